@@ -19,17 +19,17 @@ import (
 
 const modulePath = "github.com/cqrsflow/cqrsflow"
 
-// supportedDirs returns the directories of the Go packages that docs/compatibility.md lists as supported.
+// supportedDirs returns the directories of the Go packages that docs/reference/compatibility.md lists as supported.
 func supportedDirs(t *testing.T) []string {
 	t.Helper()
-	text, err := os.ReadFile("docs/compatibility.md")
+	text, err := os.ReadFile("docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	row := regexp.MustCompile(`(?m)^\| \*\*Go packages\*\*.*`).Find(text)
 	if row == nil {
-		t.Fatal("docs/compatibility.md has no table row for Go packages")
+		t.Fatal("docs/reference/compatibility.md has no table row for Go packages")
 	}
 
 	dirs := []string{"."}

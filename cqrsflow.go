@@ -27,7 +27,7 @@
 //
 // Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
 // oidc, gateway, console, experiments, compare, schedule, consumers/elasticsearch, otlp and embedded.
-// docs/compatibility.md lists the supported packages.
+// docs/reference/compatibility.md lists the supported packages.
 package cqrsflow
 
 import (
@@ -157,7 +157,7 @@ func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 //
 // Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see postgres.Spec) stay within the
 // tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics already
-// exist. See docs/tenants.md for details.
+// exist. See docs/guides/tenants.md for details.
 func Tenants() Part { return newPart(program.Part{Tenants: true}) }
 
 // Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because

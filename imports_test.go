@@ -67,7 +67,7 @@ func TestLinkedModules(t *testing.T) {
 // Each importable package is either supported, or is documented as an engine or as not supported.
 func TestImportablePackages(t *testing.T) {
 	const module = "github.com/cqrsflow/cqrsflow"
-	promised, err := os.ReadFile("docs/compatibility.md")
+	promised, err := os.ReadFile("docs/reference/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,8 @@ func TestImportablePackages(t *testing.T) {
 			unwrapped := strings.ReplaceAll(overview, "\n//", "")
 			return regexp.MustCompile(`^// Package .* ((an|the) engine|not supported)`).MatchString(unwrapped)
 		}) {
-			t.Errorf("%s is not in docs/compatibility.md, and its documentation does not say that it is an engine", dir)
+			t.Errorf("%s is not in docs/reference/compatibility.md, and its documentation does not say "+
+				"that it is an engine", dir)
 		}
 	}
 }

@@ -36,7 +36,7 @@ import (
 //   - Any other error, and a panic, is logged. The sender gets the code "internal", or the status 500.
 //     The same applies if the function returns nil, but a prepared field breaks its validation rules.
 //
-// See docs/prepare.md for details.
+// See docs/guides/prepare.md for details.
 func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {
 	var f preparer.Func
 	var zero C

@@ -36,7 +36,7 @@ const (
 // HEAD. If the pattern is invalid, or could match a request for another operation, [New] returns an error.
 //
 // Unless the route is [Public], callers must be logged in, and the handler acts as the caller: policies apply to its
-// commands and reads. See docs/routes.md.
+// commands and reads. See docs/guides/routes.md.
 func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
 	method, path, _ := strings.Cut(pattern, " ")
 	route := routeapi.Route{

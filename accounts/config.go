@@ -11,8 +11,8 @@ import (
 )
 
 // Config configures the accounts feature. If a field is not set, its value comes from its environment variable or from
-// the configuration file: see docs/configuration.md. With the embedded Kafka, keys are generated in the data directory,
-// and mails are written to its folder "outbox".
+// the configuration file: see docs/reference/configuration.md. With the embedded Kafka, keys are generated in the data
+// directory, and mails are written to its folder "outbox".
 type Config struct {
 	// Issuer is the issuer (iss) of access tokens, such as "https://shop.example". Do not change it later.
 	Issuer string `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. Do not change it later."`

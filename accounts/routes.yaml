@@ -1,4 +1,4 @@
-# These routes are appended to the gateway's built-in list. docs/gateway.md explains the keys.
+# These routes are appended to the gateway's built-in list. docs/guides/gateway.md explains the keys.
 
   - {get: /.well-known/jwks.json, backend: identity, auth: open, limits: [requests]}
 

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Every test that docs/security.md names exists in the package that it names.
+// Every test that docs/reference/security.md names exists in the package that it names.
 func TestSecurityNamesTestsThatExist(t *testing.T) {
-	text, err := os.ReadFile("../docs/security.md")
+	text, err := os.ReadFile("../docs/reference/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func TestSettingsAreDocumented(t *testing.T) {
-	const path = "../docs/configuration.md"
+	const path = "../docs/reference/configuration.md"
 	if *update {
 		if err := os.WriteFile(path, []byte(markdown()), 0o644); err != nil {
 			t.Fatal(err)
@@ -26,7 +26,7 @@ func TestSettingsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != markdown() {
-		t.Errorf("docs/configuration.md is out of date: run go test ./cli -run Settings -update")
+		t.Errorf("docs/reference/configuration.md is out of date: run go test ./cli -run Settings -update")
 	}
 }
 
@@ -72,7 +72,7 @@ func TestSettingsAreWellFormed(t *testing.T) {
 	}
 }
 
-// markdown returns the text of docs/configuration.md.
+// markdown returns the text of docs/reference/configuration.md.
 func markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration

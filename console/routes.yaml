@@ -1,4 +1,4 @@
-# Routes at the gateway, which continue its built-in list. docs/gateway.md explains the keys.
+# Routes at the gateway, which continue its built-in list. docs/guides/gateway.md explains the keys.
 
   # The console. It needs no token here, because it sends the user's token to the API, which decides who may see what.
   - {get: /, backend: console, auth: open, pages: true, limits: [requests]}

@@ -32,7 +32,7 @@ import (
 )
 
 // Config configures the servers. If a field is not set, its value comes from its environment variable or from the
-// configuration file. See docs/configuration.md.
+// configuration file. See docs/reference/configuration.md.
 type Config struct {
 	// Kafka is the address of the embedded Kafka. The default is "127.0.0.1:9092", or the next free port.
 	Kafka string `key:"dev.kafka" flag:"kafka" default:"127.0.0.1:9092" format:"listen" help:"Address of the embedded Kafka. If another process has the default port, the next free one is used."`

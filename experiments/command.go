@@ -75,7 +75,7 @@ func (c *experimentChange) send(env *subcommand.Env, name string, body any) erro
 
 type experimentDefineCmd struct {
 	experimentChange
-	Plan string `arg:"" help:"File with the plan as JSON, or - for standard input. docs/experiments.md explains plans."`
+	Plan string `arg:"" help:"File with the plan as JSON, or - for standard input. docs/reference/experiments.md explains plans."`
 }
 
 func (c *experimentDefineCmd) Run(env *subcommand.Env) error {

@@ -1,4 +1,4 @@
-# These routes are appended to the gateway's built-in routes. docs/gateway.md explains the keys.
+# These routes are appended to the gateway's built-in routes. docs/guides/gateway.md explains the keys.
 
   - {post: "/v1/experiments/{id}/define", backend: api, limits: [requests], waits: true, command: true, audit: true}
   - {post: "/v1/experiments/{id}/start", backend: api, limits: [requests], waits: true, command: true, audit: true}

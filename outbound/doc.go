@@ -1,4 +1,4 @@
-// Package outbound publishes chosen events to a Kafka topic that other teams read (docs/outbound.md).
+// Package outbound publishes chosen events to a Kafka topic that other teams read (docs/guides/outbound.md).
 //
 // A [Spec] has one function for each event type. [On] turns an event into a CloudEvent, [Tombstone] into a record
 // without a value, and [Raw] into records of any format. Add the Spec to the application with [Part].

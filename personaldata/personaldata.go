@@ -10,7 +10,7 @@
 //
 // Marked fields are encrypted in the events topic, in the history and in backups. Handlers, lists, search and
 // projections get clear text. The keys are in PostgreSQL, and cannot be rebuilt from the log, so they need backups and
-// a synchronous standby. docs/personal-data.md explains the feature, and lists the data that it cannot erase.
+// a synchronous standby. docs/guides/personal-data.md explains the feature, and lists the data that it cannot erase.
 package personaldata
 
 import (
@@ -28,7 +28,7 @@ import (
 )
 
 // Config configures the feature. If a field is not set, its value comes from its environment variable or from the
-// configuration file: see docs/configuration.md.
+// configuration file: see docs/reference/configuration.md.
 type Config struct {
 	// Keys are the wrapping keys, which encrypt the data keys in PostgreSQL and in the key file of backups. The format
 	// is "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. Without these
@@ -53,7 +53,7 @@ func (c Config) Part() cqrsflow.Part {
 		Settings: config.Section{
 			Title:  "Personal data",
 			Struct: c,
-			About: "Encryption and erasure of personal data (personaldata.Part): docs/personal-data.md. " +
+			About: "Encryption and erasure of personal data (personaldata.Part): docs/guides/personal-data.md. " +
 				"'cqrsflow dev' creates the key in its data directory.",
 		},
 		Check:  checkSettings,

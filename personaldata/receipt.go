@@ -157,8 +157,8 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 	return []Pending{{
 		Kind: PendingUnencrypted,
 		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the "+
-			"log, the history and backups, until the log is migrated (docs/personal-data.md). Number of events: %d.",
-			events),
+			"log, the history and backups, until the log is migrated (docs/guides/personal-data.md). "+
+			"Number of events: %d.", events),
 	}}
 }
 

@@ -1,4 +1,4 @@
-# These routes are appended to the gateway's built-in routes. docs/gateway.md explains the keys.
+# These routes are appended to the gateway's built-in routes. docs/guides/gateway.md explains the keys.
 
   # The timeout is longer than the longest value of the parameter "wait".
   - {post: /v1/personal-data/erase, backend: api, limits: [requests], timeout: 60s, audit: true}

@@ -34,7 +34,7 @@ const (
 
 // errNoMarks is the error of a program that has the feature, but no personal fields.
 var errNoMarks = fmt.Errorf("%w: no aggregate has a field with the option (cqrsflow.v1.personal): see "+
-	"docs/personal-data.md", event.ErrConfig)
+	"docs/guides/personal-data.md", event.ErrConfig)
 
 // consumers implements app.Feature.Consumers.
 func consumers(served []*aggregates.Type, _ []*listing.List, settings *config.Settings) []app.Consumer {

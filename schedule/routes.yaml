@@ -1,4 +1,4 @@
-# These routes are appended to the gateway's built-in routes. docs/gateway.md explains the keys.
+# These routes are appended to the gateway's built-in routes. docs/guides/gateway.md explains the keys.
 
   - {get: /v1/pipeline/schedules, backend: api, limits: [requests]}
   - {post: "/v1/pipeline/schedules/{name}/run", backend: api, limits: [requests], audit: true}

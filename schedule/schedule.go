@@ -5,7 +5,7 @@
 // were missed while no process was running are caught up. A new schedule starts when it is first deployed.
 //
 // The package also adds the subcommand `schedule`, a page in the console, and the time zone database. See
-// docs/schedules.md. For a command at a time that a stream's state contains, use cqrsflow.Deadline.
+// docs/guides/schedules.md. For a command at a time that a stream's state contains, use cqrsflow.Deadline.
 package schedule
 
 import (

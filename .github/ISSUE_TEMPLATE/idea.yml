@@ -6,7 +6,7 @@ body:
     id: goal
     attributes:
       label: What do you want to achieve?
-      description: The goal, rather than a solution. docs/limits.md says what is left out on purpose.
+      description: The goal, rather than a solution. docs/reference/limits.md says what is left out on purpose.
     validations:
       required: true
   - type: textarea

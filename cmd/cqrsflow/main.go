@@ -1,7 +1,7 @@
 // Command cqrsflow runs cqrsflow with all of its parts and the sample shop, in one process or as separate roles. It
 // also provides the commands for operating the system.
 //
-// `cqrsflow --help` lists the commands, and docs/configuration.md lists the settings.
+// `cqrsflow --help` lists the commands, and docs/reference/configuration.md lists the settings.
 package main
 
 import (

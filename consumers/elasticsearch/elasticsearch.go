@@ -24,7 +24,7 @@ import (
 )
 
 // Config configures the connection to Elasticsearch. If a field is not set, its value comes from its environment
-// variable or from the configuration file. See docs/configuration.md.
+// variable or from the configuration file. See docs/reference/configuration.md.
 type Config struct {
 	// URL contains the URLs of the nodes. If it is empty, full-text search uses PostgreSQL.
 	URL []string `key:"elasticsearch.url" format:"http" help:"Elasticsearch node URLs. All processes with the role project or api need the same URLs. If unset, full-text search uses PostgreSQL."`

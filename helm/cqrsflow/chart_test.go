@@ -612,14 +612,14 @@ func TestWithoutElasticsearch(t *testing.T) {
 // `cqrsflow recover` needs a pod with the settings of every store, while no consumer group has members. The roles that
 // join no group are api, gateway and identity.
 func TestStandby(t *testing.T) {
-	b, err := os.ReadFile("../../docs/operations.md")
+	b, err := os.ReadFile("../../docs/guides/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	m := regexp.MustCompile("(?s)`standby.yaml` has:\n\n```yaml\n(.*?)```").FindSubmatch(b)
 	if m == nil {
-		t.Fatal("docs/operations.md has no standby.yaml")
+		t.Fatal("docs/guides/operations.md has no standby.yaml")
 	}
 
 	const scaled = `roles: {gateway: {autoscaling: {type: hpa}}, api: {autoscaling: {type: hpa}}, project: {autoscaling: {type: keda}},
@@ -695,7 +695,8 @@ func TestSecrets(t *testing.T) {
 	}
 }
 
-// Each role can have a separate Kafka user. docs/security.md lists the write permissions that each user needs.
+// Each role can have a separate Kafka user. docs/reference/security.md lists the write permissions that each user
+// needs.
 func TestKafkaUsers(t *testing.T) {
 	const all = "kafka: {tls: {enabled: true, existingSecret: ca}, sasl: {mechanism: scram-sha-512, username: all, " +
 		"existingSecret: ks}}\n"

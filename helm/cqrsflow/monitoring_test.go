@@ -60,7 +60,7 @@ func TestAlerts(t *testing.T) {
 		t.Errorf("there are %d alerts", len(rules))
 	}
 
-	operations, err := os.ReadFile("../../docs/operations.md")
+	operations, err := os.ReadFile("../../docs/guides/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestAlerts(t *testing.T) {
 
 		if !regexp.MustCompile("(?m)^\\|.*`" + a.Alert + "`.*\\(runbook/" + regexp.QuoteMeta(page) + "\\)").
 			Match(operations) {
-			t.Errorf("the table in docs/operations.md lacks %s with runbook/%s", a.Alert, page)
+			t.Errorf("the table in docs/guides/operations.md lacks %s with runbook/%s", a.Alert, page)
 		}
 	}
 }

@@ -36,8 +36,8 @@ func TestReadme(t *testing.T) {
 	}
 }
 
-// The documented install command and the values in docs/operations.md are valid, and the text creates every Secret that
-// they name.
+// The documented install command and the values in docs/guides/operations.md are valid, and the text creates every
+// Secret that they name.
 func TestInstallAsDocumented(t *testing.T) {
 	for file, values := range map[string]func(string) map[string]any{
 		"files/README.head.md": func(text string) map[string]any {
@@ -50,7 +50,7 @@ func TestInstallAsDocumented(t *testing.T) {
 
 			return out
 		},
-		"../../docs/operations.md": func(text string) (out map[string]any) {
+		"../../docs/guides/operations.md": func(text string) (out map[string]any) {
 			m := regexp.MustCompile("(?s)`mine.yaml` has:\n\n```yaml\n(.*?)```").FindStringSubmatch(text)
 			if m == nil {
 				t.Fatal("there is no mine.yaml")

@@ -15,10 +15,10 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The program rejects unknown settings, so every setting in the chart must be in docs/configuration.md, which is
-// generated from the program's definitions.
+// The program rejects unknown settings, so every setting in the chart must be in docs/reference/configuration.md, which
+// is generated from the program's definitions.
 func TestSettingsExist(t *testing.T) {
-	b, err := os.ReadFile("../../docs/configuration.md")
+	b, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,14 +123,14 @@ func leaves(at string, m map[string]any) (out []string) {
 
 // The chart has the same roles as the program.
 func TestRolesExist(t *testing.T) {
-	b, err := os.ReadFile("../../docs/configuration.md")
+	b, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	m := regexp.MustCompile("Roles that this process runs. One of `(.*)`").FindSubmatch(b)
 	if m == nil {
-		t.Fatal("docs/configuration.md has no setting roles")
+		t.Fatal("docs/reference/configuration.md has no setting roles")
 	}
 
 	want := strings.Split(string(m[1]), "`, `")

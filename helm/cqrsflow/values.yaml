@@ -84,12 +84,12 @@ elasticsearch:
   caKey: ca.crt
 
 principals:
-  # Secret with the keys that sign the sender of a command (docs/policies.md). Required unless policies.mode is off.
+  # Secret with the keys that sign the sender of a command (docs/guides/policies.md). Required unless policies.mode is off.
   existingSecret: ""
   # Key under which that Secret contains the keys.
   keysKey: keys
 
-# Authorization: docs/policies.md.
+# Authorization: docs/guides/policies.md.
 policies:
   # Whether policies are enforced for commands and queries: enforce or off. With off, anyone who has a token may do
   # everything.
@@ -102,7 +102,7 @@ policies:
   # Roles of anonymous callers: unsigned commands, and requests without a token that reach the role api.
   anonymousRoles: []
 
-# Settings of the role identity: docs/identity.md.
+# Settings of the role identity: docs/guides/identity.md.
 identity:
   # Issuer of access tokens, a URL such as https://shop.example. It never changes. Required by the role identity.
   issuer: ""
@@ -136,18 +136,18 @@ identity:
     passwordKey: password
 
 oidc:
-  # Other providers of users, by name, as in the file that docs/oidc.md describes.
+  # Other providers of users, by name, as in the file that docs/guides/oidc.md describes.
   providers: {}
 
 console:
-  # Secret with the keys that encrypt the console's cookies (docs/console.md). It turns the console on, at /console, in
+  # Secret with the keys that encrypt the console's cookies (docs/guides/console.md). It turns the console on, at /console, in
   # the pods of the role gateway.
   existingSecret: ""
   # Key under which that Secret contains the keys.
   keysKey: keys
 
 personalData:
-  # Secret with the wrapping keys of personal data (docs/personal-data-keys.md). Set it if, and only if, the program has
+  # Secret with the wrapping keys of personal data (docs/guides/personal-data-keys.md). Set it if, and only if, the program has
   # personaldata.Part. The roles command, react, project and api then get the keys and access to PostgreSQL.
   existingSecret: ""
   # Key under which that Secret contains the keys.
@@ -191,7 +191,7 @@ startWaitSeconds: 3600
 # One of debug, info, warn, error.
 logLevel: info
 
-# Additional settings for all roles: keys of docs/configuration.md as nested YAML, such as {processor: {workers: 4}}.
+# Additional settings for all roles: keys of docs/reference/configuration.md as nested YAML, such as {processor: {workers: 4}}.
 config: {}
 
 serviceAccount:
@@ -294,7 +294,7 @@ roles:
       maxReplicas: 8
       # Target CPU utilization, in percent of the requested CPU.
       targetCPU: 70
-    # Settings of this role, as config above: those under gateway in docs/configuration.md.
+    # Settings of this role, as config above: those under gateway in docs/reference/configuration.md.
     config: {}
   command:
     # Run this role.
@@ -408,7 +408,7 @@ roles:
     needs: [kafka, postgres, principals, identity]
     # As for api.
     http: true
-    # Settings of this role, as config above: those under identity in docs/configuration.md.
+    # Settings of this role, as config above: those under identity in docs/reference/configuration.md.
     config: {}
 
 networkPolicy:

@@ -56,7 +56,7 @@ func TestTutorial(t *testing.T) {
 // The drill deletes Kafka and PostgreSQL, and restores one organisation.
 func TestDrill(t *testing.T) {
 	containers.Require(t) // as above
-	all, dir := blocks(t, "backup.md"), t.TempDir()
+	all, dir := blocks(t, "guides/backup.md"), t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "school")); err != nil {
 		t.Fatal(err)
 	}

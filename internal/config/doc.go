@@ -1,7 +1,7 @@
 // Package config defines and loads settings. The settings of the core are defined here, and each feature defines its
 // settings in a Section. Struct tags, described at Settings, give each setting its YAML key, environment variable,
-// flag, default, bounds and help. Flags, validation, `--help` and docs/configuration.md are all generated from these
-// tags.
+// flag, default, bounds and help. Flags, validation, `--help` and docs/reference/configuration.md are all generated
+// from these tags.
 //
 // The order of precedence, from highest to lowest, is: the application's cqrsflow.Config, flags, environment variables,
 // the YAML file, and defaults.

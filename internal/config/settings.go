@@ -28,9 +28,9 @@ type Settings struct {
 	Kafka      Kafka      `title:"Kafka" about:"Kafka 3.9 or newer. TLS is on if any of its settings is given."`
 	Postgres   Postgres   `title:"PostgreSQL" about:"PostgreSQL 15 or newer, for the read models and the history."`
 	Topology   Topology   `title:"Topics" about:"Used when 'cqrsflow topology apply' creates the topics. The number of partitions is recorded then and cannot change."`
-	Schemas    Schemas    `title:"Schema registry" about:"A Confluent-compatible schema registry, for external readers of the topics. See docs/readers.md. If the URL is unset, no registry is used."`
-	Principals Principals `title:"Principals" about:"Signatures that prove the sender of a command. See docs/policies.md."`
-	Policies   Policies   `title:"Policies" about:"Authorization of commands and queries. See docs/policies.md."`
+	Schemas    Schemas    `title:"Schema registry" about:"A Confluent-compatible schema registry, for external readers of the topics. See docs/guides/readers.md. If the URL is unset, no registry is used."`
+	Principals Principals `title:"Principals" about:"Signatures that prove the sender of a command. See docs/guides/policies.md."`
+	Policies   Policies   `title:"Policies" about:"Authorization of commands and queries. See docs/guides/policies.md."`
 	Processor  Processor  `title:"Command processor" about:"The role 'command', which decides commands and appends their events."`
 
 	schema *Schema

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/compare/internal/stats"
 )
 
-// Report is the result of a comparison. docs/compare.md explains its fields.
+// Report is the result of a comparison. docs/reference/compare.md explains its fields.
 type Report struct {
 	Aggregate string `json:"aggregate"`
 	Control   string `json:"control"`

@@ -1,6 +1,6 @@
 // Package stats compares two variants that decided the same commands: by the totals of their decisions (Pairs), and by
-// their durations (CompareSpeed). Its functions are pure, and their random numbers come from a seed. docs/compare.md
-// contains the formulas and their sources.
+// their durations (CompareSpeed). Its functions are pure, and their random numbers come from a seed.
+// docs/reference/compare.md contains the formulas and their sources.
 package stats
 
 import (

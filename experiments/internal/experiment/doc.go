@@ -3,5 +3,5 @@
 // two variants with an interval that is valid whenever it is checked (interval.go), the check of the sample ratio
 // (ratio.go), and the report with its verdict (report.go).
 //
-// docs/experiments.md explains how to use them, and where the formulas come from.
+// docs/reference/experiments.md explains how to use them, and where the formulas come from.
 package experiment

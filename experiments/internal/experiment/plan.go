@@ -33,7 +33,8 @@ const (
 	Stopped = "stopped"
 )
 
-// Plan defines an experiment. It is fixed before the first unit takes part. docs/experiments.md explains each field.
+// Plan defines an experiment. It is fixed before the first unit takes part. docs/reference/experiments.md explains each
+// field.
 type Plan struct {
 	Hypothesis string `json:"hypothesis,omitempty"`
 	Aggregate  string `json:"aggregate"`

@@ -1,4 +1,4 @@
-// Package engine turns the records of a foreign topic into commands (docs/inbound.md, docs/adr/0050).
+// Package engine turns the records of a foreign topic into commands (docs/guides/inbound.md, docs/adr/0050).
 //
 // # Steps
 //

@@ -1,5 +1,5 @@
 // Package backup copies the events of a running system to files, and restores them into another system
-// (docs/backup.md, docs/adr/0041).
+// (docs/guides/backup.md, docs/adr/0041).
 //
 // # Terms
 //

@@ -165,7 +165,7 @@ func TestWithPostgres(t *testing.T) {
 
 	t.Run("the query of the documentation imports a table of events, without reactions or mails", func(t *testing.T) {
 		m := newMailFixture(t, server, "other", 2)
-		page, err := os.ReadFile("../../../docs/backup.md")
+		page, err := os.ReadFile("../../../docs/guides/backup.md")
 		m.must(err)
 		blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 		_, err = db.Exec(t.Context(),

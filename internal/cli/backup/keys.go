@@ -56,7 +56,7 @@ func (s System) checkKeysCanBeSaved(dir string) error {
 	case s.Keys.File == "":
 		return fmt.Errorf("%w: personal data is encrypted, and cannot be restored without its keys: add --key-file "+
 			"with a path outside the backup's folder, or --without-key-file if you save the keys in another way "+
-			"(docs/backup.md#personal-data)", event.ErrConfig)
+			"(docs/guides/backup.md#personal-data)", event.ErrConfig)
 	}
 
 	if err := s.requirePostgres("the keys of personal data"); err != nil {

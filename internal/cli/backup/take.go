@@ -263,7 +263,8 @@ func (t *incrementWriter) finish(finalDir string) error {
 	t.noteUnknownTypes()
 	if t.Program.Feature("accounts") != nil {
 		t.Omissions = append(t.Omissions,
-			"users' accounts in PostgreSQL, and the keys of the configuration (docs/operations.md#users-accounts)")
+			"users' accounts in PostgreSQL, and the keys of the configuration "+
+				"(docs/guides/operations.md#users-accounts)")
 	}
 
 	schemas, err := proto.Marshal(t.schemaFiles())

@@ -1,7 +1,7 @@
 // Package compose implements response aggregation (API composition). The response to one GET request is built from the
 // responses to several other requests, called parts. The parts are sent in parallel with the caller's credentials, so
 // each part passes the same authentication, limits and policies as if the caller had sent it. Both the gateway and the
-// API serve such routes (docs/gateway.md).
+// API serve such routes (docs/guides/gateway.md).
 package compose
 
 import (

@@ -3,5 +3,5 @@
 // recognizes events whose personal fields are encrypted.
 //
 // The encryption itself, the keys and the erasure are in the feature personaldata, which implements [Cipher]. See
-// docs/personal-data.md.
+// docs/guides/personal-data.md.
 package personal

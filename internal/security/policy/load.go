@@ -28,7 +28,7 @@ type Source struct {
 //go:embed defaults/*.cedar
 var defaults embed.FS
 
-// Defaults returns the built-in policies, which docs/policies.md describes.
+// Defaults returns the built-in policies, which docs/guides/policies.md describes.
 func Defaults() []Source {
 	// The files are compiled in, so the panics cannot happen.
 	names, err := fs.Glob(defaults, "defaults/*.cedar")

@@ -268,7 +268,7 @@ func TestRelationsInCommands(t *testing.T) {
 }
 
 func TestThePoliciesOfTheGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/relations.md")
+	guide, err := os.ReadFile("../../../docs/guides/relations.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
-// Provider is an OpenID Connect provider, such as Keycloak, whose access tokens are accepted. docs/oidc.md explains the
-// file that configures providers. A Provider is safe for concurrent use.
+// Provider is an OpenID Connect provider, such as Keycloak, whose access tokens are accepted. docs/guides/oidc.md
+// explains the file that configures providers. A Provider is safe for concurrent use.
 type Provider struct {
 	// Name is the prefix of the IDs of the provider's users.
 	Name string `yaml:"-"`

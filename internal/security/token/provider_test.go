@@ -119,7 +119,7 @@ func sign(t *testing.T, alg string, h, claims object) secret.Text {
 	return secret.Of(string(signed))
 }
 
-// providers reads a file as docs/oidc.md describes it.
+// providers reads a file as docs/guides/oidc.md describes it.
 func providers(t *testing.T, text string) ([]*Provider, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "providers.yaml")

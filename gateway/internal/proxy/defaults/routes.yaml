@@ -1,4 +1,4 @@
-# The routes of cqrsflow's core. Features append their routes. docs/gateway.md explains the keys.
+# The routes of cqrsflow's core. Features append their routes. docs/guides/gateway.md explains the keys.
 # A custom routes file adds routes, and replaces routes with the same method and path.
 
 limits:
