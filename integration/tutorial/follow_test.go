@@ -1,0 +1,135 @@
+package tutorial_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+)
+
+// The tutorial works when a reader follows it literally: the test edits the files, runs the commands, and compares their
+// output with the pages. It needs a module proxy, as init does.
+func TestFollowTutorial(t *testing.T) {
+	testmode.RequireFull(t)
+
+	r := &reader{dir: filepath.Join(t.TempDir(), "helpdesk"), addr: harness.FreeAddr(t)}
+	t.Cleanup(func() { r.stopDev(t) })
+
+	for _, page := range chapters {
+		t.Run(page, func(t *testing.T) {
+			for _, b := range readBlocks(t, page) {
+				r.follow(t, b)
+			}
+		})
+	}
+}
+
+// reader is somebody who follows the tutorial, with one terminal for dev and one for all other commands.
+type reader struct {
+	dir       string    // the module
+	addr      string    // replaces localhost:8080
+	functions string    // the shell functions that have been defined
+	output    string    // the output of the latest commands
+	dev       *exec.Cmd // nil unless dev is running
+}
+
+func (r *reader) follow(t *testing.T, b block) {
+	t.Helper()
+
+	switch {
+	case b.action != "":
+		edit(t, r.dir, b)
+	case b.language == "sh":
+		r.enter(t, b.text)
+	case b.language == "json" || b.language == "text":
+		if !containsExcerpt(r.output, b.text) {
+			t.Errorf("got the output\n%s\nwant\n%s", r.output, b.text)
+		}
+	}
+}
+
+// enter runs a block of commands.
+func (r *reader) enter(t *testing.T, commands string) {
+	t.Helper()
+
+	const startDev = "go run . dev\n"
+	switch {
+	case strings.HasPrefix(commands, "git clone "): // This repository is the clone.
+	case strings.HasPrefix(commands, "go run ./cmd/cqrsflow init "):
+		r.run(t, "../..", strings.ReplaceAll(commands, "../helpdesk", r.dir))
+	case strings.HasPrefix(commands, "api() "):
+		r.functions += commands
+	case strings.HasSuffix(commands, startDev):
+		r.stopDev(t)
+		r.run(t, r.dir, strings.TrimSuffix(commands, startDev))
+		r.startDev(t)
+	default:
+		r.run(t, r.dir, commands)
+	}
+}
+
+func (r *reader) run(t *testing.T, dir, commands string) {
+	t.Helper()
+
+	script := r.functions + strings.ReplaceAll(commands, "localhost:8080", r.addr)
+	cmd := exec.CommandContext(t.Context(), "bash", "-e", "-o", "pipefail", "-c", script)
+	cmd.Dir = dir
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", commands, err, output)
+	}
+
+	t.Logf("%s%s", commands, output)
+	r.output = string(output)
+}
+
+func (r *reader) startDev(t *testing.T) {
+	t.Helper()
+
+	r.run(t, r.dir, "go build -o ../dev .\n")
+	log, err := os.Create(filepath.Join(r.dir, "../dev.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+
+	dev := exec.Command("../dev", "dev", "--http", r.addr, "--ops", harness.FreeAddr(t), "--kafka", harness.FreeAddr(t))
+	dev.Dir = r.dir
+	dev.Stdout = log
+	dev.Stderr = log
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	r.dev = dev
+
+	harness.Eventually(t, harness.Timeout, "dev is ready", func() error {
+		if output := readFile(t, log.Name()); !strings.Contains(output, "Ctrl-C stops") {
+			return fmt.Errorf("its output is:\n%s", output)
+		}
+		return nil
+	})
+}
+
+func (r *reader) stopDev(t *testing.T) {
+	t.Helper()
+
+	if r.dev == nil {
+		return
+	}
+
+	dev := r.dev
+	r.dev = nil
+	if err := dev.Process.Signal(os.Interrupt); err != nil {
+		t.Errorf("interrupt dev: %v", err)
+	}
+	if err := dev.Wait(); err != nil {
+		t.Errorf("dev: %v", err)
+	}
+
+	t.Logf("the output of dev was:\n%s", readFile(t, filepath.Join(r.dir, "../dev.log")))
+}
