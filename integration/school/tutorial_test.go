@@ -32,7 +32,7 @@ func blocks(t *testing.T, page string) (all []string) {
 // The service of the tutorial starts, and responds as the tutorial's comments describe.
 func TestTutorial(t *testing.T) {
 	containers.Require(t) // it needs none, but it needs the program, which the other tests would not build
-	script := blocks(t, "tutorial/transactions.md")[1]
+	script := blocks(t, "tutorial/sample-school.md")[1]
 	harness.Binary(t)
 	t.Chdir(t.TempDir())
 	service := harness.Start(t, "school", nil)
