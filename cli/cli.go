@@ -21,18 +21,18 @@ var commandLine = tool.Tool{Name: "cqrsflow", Description: "CQRS and event sourc
 // in which they first appear here.
 type cli struct {
 	Dev   devCmd   `cmd:"" group:"Run" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
-	Serve serveCmd `cmd:"" group:"Run" help:"Run selected roles against external Kafka and PostgreSQL servers."`
+	Serve serveCmd `cmd:"" group:"Run" help:"Run the roles in --roles against external Kafka and PostgreSQL servers."`
 
-	Publish subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome."`
+	Publish subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is not accepted."`
 	Import  importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
 	Stream  streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 
 	Projection  projectionCmd  `cmd:"" group:"Projections" help:"List, verify, rebuild and roll back projections."`
-	DeadLetters deadLettersCmd `cmd:"" group:"Projections" help:"Show, retry or drop events and records that a projection, reactor, outbound or inbound could not handle."`
+	DeadLetters deadLettersCmd `cmd:"" group:"Projections" help:"Show, retry or drop events and records that a projection, subscriber, reactor, outbound topic or inbound topic could not handle."`
 
 	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`
-	Doctor   doctorCmd   `cmd:"" group:"Operations" help:"Check the requirements of the roles with the settings of serve: logins, permissions, topics, PostgreSQL and search. Changes nothing. Exits with 1 if a check fails."`
+	Doctor   doctorCmd   `cmd:"" group:"Operations" help:"Check that the servers meet the requirements of the roles: logins, permissions, topics, PostgreSQL and search. Takes the settings of serve, and changes nothing. Exits with 1 if a check fails."`
 	Ready    readyCmd    `cmd:"" group:"Operations" help:"Show the readiness checks of a process. Exits with 1 if the process is not ready."`
 	Smoke    smokeCmd    `cmd:"" group:"Operations" help:"Run an end-to-end test over HTTP: send commands, and query lists and searches. Changes nothing."`
 	Version  versionCmd  `cmd:"" group:"Operations" help:"Print the version; --version does the same."`

@@ -47,7 +47,7 @@ const deadLetterTimeLayout = "2006-01-02T15:04:05Z"
 
 type deadLettersListCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" optional:"" name:"consumer" help:"List only the dead letters of this projection, reactor, outbound or inbound."`
+	Projection string `arg:"" optional:"" name:"consumer" help:"List only the dead letters of this projection, subscriber, reactor, outbound topic or inbound topic."`
 }
 
 func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
@@ -131,8 +131,8 @@ type deadLetterEvent struct {
 
 type deadLettersShowCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
-	Stream     string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record."`
+	Projection string `arg:"" name:"consumer" help:"Name of the projection, subscriber, reactor, outbound topic or inbound topic."`
+	Stream     string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record."`
 }
 
 func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
@@ -287,8 +287,8 @@ func decodeDeadLetterEvent(
 
 type deadLettersRetryCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
-	Stream     string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound, the number of a record. Defaults to all."`
+	Projection string `arg:"" name:"consumer" help:"Name of the projection, subscriber, reactor, outbound topic or inbound topic."`
+	Stream     string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound topic, the number of a record. Defaults to all."`
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
@@ -318,8 +318,8 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 
 type deadLettersDropCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" name:"consumer" help:"The projection, reactor, outbound or inbound."`
-	Stream     string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound, the number of a record, or 'all' for all dead letters."`
+	Projection string `arg:"" name:"consumer" help:"Name of the projection, subscriber, reactor, outbound topic or inbound topic."`
+	Stream     string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record, or 'all' for all dead letters."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {

@@ -116,7 +116,7 @@ type policyExplainCmd struct {
 	Resource  string              `arg:"" optional:"" help:"Stream of the command: AGGREGATE/ID, such as order/o-1."`
 	Attr      map[string]string   `help:"Attributes and relations of the stream's state, such as status=paid, owner=u-1 or editors=u-1,u-2. All others have their initial values."`
 	New       bool                `help:"Assume that the stream does not exist yet."`
-	Assigns   map[string]string   `help:"Users whom the command puts into relations, such as owner=u-1."`
+	Assigns   map[string]string   `help:"Relations that the command assigns to users, such as owner=u-1."`
 	Backdated bool                `help:"Assume that the command sets its own effective time."`
 	Settings  subcommand.Settings `embed:""`
 }

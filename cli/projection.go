@@ -86,7 +86,7 @@ func fetchProjectionVersions(ctx context.Context, api subcommand.Client) ([]cons
 
 type projectionCancelCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection."`
+	Projection string `arg:"" help:"Name of the projection."`
 }
 
 func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
@@ -102,7 +102,7 @@ func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
 
 type projectionDropCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection."`
+	Projection string `arg:"" help:"Name of the projection."`
 	Version    int    `help:"The retired version to delete. Omit it to delete all versions of a projection that was removed from the program."`
 }
 

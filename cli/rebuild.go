@@ -96,7 +96,7 @@ func (c *rebuildCmd) Run(env *subcommand.Env) error {
 
 type rollbackCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" help:"The projection."`
+	Projection string `arg:"" help:"Name of the projection."`
 }
 
 func (c *rollbackCmd) Run(env *subcommand.Env) error {

@@ -13,10 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/outbound"
+	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/schedule"
 )
 
@@ -52,7 +55,12 @@ var documentedProgram = sync.OnceValue(func() *app.Program {
 		return inbound.Command[*orderv1.PayOrder]{}, inbound.ErrSkip
 	}
 	run := func(context.Context, *cqrsflow.App, time.Time) error { return nil }
+	tombstone := outbound.Tombstone(func(*event.Recorded, *orderv1.OrderPaid) string { return "key" })
 	program, err := app.NewProgram(append(allParts(),
+		personaldata.Part(),
+		outbound.Part(outbound.Spec{
+			Name: "paid", Topic: "paid", First: outbound.End, On: []outbound.Handler{tombstone},
+		}),
 		inbound.Part(inbound.Spec{Name: "payments", Topic: "payments", First: inbound.End, On: inbound.Raw(handle)}),
 		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
 	)...)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -10,24 +9,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 func TestSettingsAreDocumented(t *testing.T) {
-	const path = "../docs/reference/configuration.md"
-	if *update {
-		if err := os.WriteFile(path, []byte(markdown()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	got, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(got) != markdown() {
-		t.Errorf("docs/reference/configuration.md is out of date: run go test ./cli -run Settings -update")
-	}
+	docpage.Check(t, "../docs/reference/configuration.md", markdown(), *update, "go test ./cli -run Settings -update")
 }
 
 // Every definition has a default of its own type and within its own bounds, and no two share a name.
@@ -79,6 +66,8 @@ func markdown() string {
 
 <!-- Generated from the settings' definitions: go test ./cli -run Settings -update -->
 
+This page lists every setting of the core and of the features.
+
 Every setting can be given as a flag, as an environment variable, or in a YAML file (` +
 		"`--config FILE` or `CQRSFLOW_CONFIG`" + `).
 Flags take precedence over the environment, the environment over the file, and the file over the default. An unknown key in
@@ -103,11 +92,12 @@ In Go, ` + "`cqrsflow.Config`" + ` and the ` + "`Config`" +
 		` of each feature have typed fields for these settings. A field that is not zero
 takes precedence over everything else. A feature's settings exist only in programs that have its part.
 
-A command takes the flags of the settings that it uses; ` + "`cqrsflow COMMAND --help`" + ` lists them.
+A command takes the flags of the settings that it uses; ` + "`cqrsflow COMMAND --help`" + ` and the
+[command line reference](cli.md) list them.
 `)
 	for _, g := range documentedSchema().Sections {
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| key | flag | variable | default | |\n|---|---|---|---|---|\n",
-			g.Title, g.About)
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n", g.Title, docpage.Markdown(g.About))
+		b.WriteString("| Key | Flag | Variable | Default | Description |\n|---|---|---|---|---|\n")
 		for _, d := range documentedSchema().Settings {
 			if d.Group != g.Name {
 				continue
@@ -126,19 +116,19 @@ A command takes the flags of the settings that it uses; ` + "`cqrsflow COMMAND -
 }
 
 func defaultsOf(s config.Setting) string {
-	out := ""
+	var defaults []string
 	if s.Default != "" {
-		out = "`" + s.Default + "`"
+		defaults = append(defaults, "`"+s.Default+"`")
 	}
 	if s.Dev != "" {
-		out += ", in dev `" + s.Dev + "`"
+		defaults = append(defaults, "in dev `"+s.Dev+"`")
 	}
 
-	return out
+	return strings.Join(defaults, ", ")
 }
 
 func notesOf(s config.Setting) string {
-	out := []string{s.Help}
+	out := []string{docpage.Markdown(s.Help)}
 	if s.OneOf != nil {
 		out = append(out, "One of `"+strings.Join(s.OneOf, "`, `")+"`.")
 	}
@@ -161,7 +151,7 @@ func notesOf(s config.Setting) string {
 		out = append(out, "Secret.")
 	}
 
-	return strings.ReplaceAll(strings.Join(out, " "), "|", "\\|")
+	return strings.Join(out, " ")
 }
 
 // documentedSchema returns the settings of all features, including those that cmd/cqrsflow does not have.

@@ -173,9 +173,9 @@ func showEvents(w io.Writer, events []shownEvent) {
 
 type streamStateCmd struct {
 	streamFlags
-	Version     *int64    `xor:"at" help:"The state at this version."`
-	RecordedAt  time.Time `xor:"at" name:"recorded-at" help:"The state as it was recorded at this time (RFC 3339)."`
-	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"The state that was effective at this time, as known now."`
+	Version     *int64    `xor:"at" help:"Print the state at this version."`
+	RecordedAt  time.Time `xor:"at" name:"recorded-at" help:"Print the state as it was recorded at this time (RFC 3339)."`
+	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"Print the state that was effective at this time (RFC 3339), including events that were recorded later."`
 }
 
 // stateResponse is the HTTP API's response that contains a state.

@@ -23,8 +23,8 @@ type compareCmd struct {
 	Control     string              `help:"Baseline variant. The default is the variant of --served."`
 	Candidate   string              `help:"Variant to evaluate. The default is the first variant other than the baseline."`
 	Served      string              `help:"Variant that was the default when the commands were decided. The default is the current default variant."`
-	From        time.Time           `help:"Only commands decided at this time or later (RFC 3339)."`
-	To          time.Time           `help:"Only commands decided before this time."`
+	From        time.Time           `help:"Compare only commands that were decided at this time or later (RFC 3339)."`
+	To          time.Time           `help:"Compare only commands that were decided before this time (RFC 3339)."`
 	Streams     int                 `help:"Number of streams to compare, chosen by a hash of their IDs, so that they are the same each time; 0 for all."`
 	Diverge     bool                `help:"Let each variant continue from the state that its own decisions lead to, instead of judging each decision on the state that was live."`
 	Metric      []string            `help:"Metrics to compare. The default is all metrics of the aggregate type."`

@@ -172,7 +172,7 @@ func (c *experimentWidenCmd) Run(e *subcommand.Env) error {
 
 type experimentStopCmd struct {
 	experimentChange
-	Reason string `help:"Reason for stopping, such as what was decided."`
+	Reason string `help:"Reason for stopping, such as the variant that has won."`
 }
 
 func (c *experimentStopCmd) Run(env *subcommand.Env) error {
@@ -206,7 +206,7 @@ func experimentPath(id, suffix string) (string, error) {
 
 type experimentListCmd struct {
 	experimentQuery
-	Status string `enum:",defined,running,stopped" default:"" help:"Only experiments with this status: defined, running or stopped."`
+	Status string `enum:",defined,running,stopped" default:"" help:"List only experiments with this status: defined, running or stopped."`
 }
 
 // listItem is an item in the response of GET /v1/experiments.

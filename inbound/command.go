@@ -24,8 +24,8 @@ import (
 // inboundCmd groups the subcommands for inbound topics. Their dead letters belong to the subcommand dead-letters.
 type inboundCmd struct {
 	Status  statusCmd  `cmd:"" help:"Show the lag, the waiting records and the problems of inbound topics."`
-	Resume  resumeCmd  `cmd:"" help:"Say where to continue after a topic was recreated, or its unread records have expired."`
-	Forget  forgetCmd  `cmd:"" help:"Delete the progress, the waiting records and the dead letters of a removed inbound."`
+	Resume  resumeCmd  `cmd:"" help:"Set the position at which reading continues, after a topic was recreated or its unread records have expired."`
+	Forget  forgetCmd  `cmd:"" help:"Delete the progress, the waiting records and the dead letters of an inbound topic that was removed from the program."`
 	Produce produceCmd `cmd:"" help:"Write a record to an inbound topic of a running dev."`
 }
 
@@ -77,7 +77,7 @@ func findTopic(env *subcommand.Env, name string) (string, error) {
 
 type statusCmd struct {
 	subcommand.OpsFlags
-	Name string `arg:"" optional:"" help:"Show only this inbound, with its first dead letters and waiting records."`
+	Name string `arg:"" optional:"" help:"Show only this inbound topic, with its first dead letters and waiting records."`
 }
 
 func (c *statusCmd) Run(env *subcommand.Env) error {
@@ -140,9 +140,9 @@ func printRecords(w io.Writer, records []api.InboundRecord) {
 
 type resumeCmd struct {
 	subcommand.OpsFlags
-	Name string `arg:"" help:"The inbound."`
-	From string `required:"" placeholder:"start|end|TIME" help:"Where to continue: at the oldest record, after the newest, or at a time such as 2026-01-31T09:00:00Z."`
-	All  bool   `help:"Also move the partitions that could continue. This repeats or skips records."`
+	Name string `arg:"" help:"Name of the inbound topic."`
+	From string `required:"" placeholder:"start|end|TIME" help:"Where to continue: start for the oldest record, end for new records only, or a time such as 2026-01-31T09:00:00Z."`
+	All  bool   `help:"Also move the positions of the partitions that are intact. This repeats or skips records."`
 }
 
 func (c *resumeCmd) Run(env *subcommand.Env) error {
@@ -175,7 +175,7 @@ func (c *resumeCmd) Run(env *subcommand.Env) error {
 
 type forgetCmd struct {
 	subcommand.OpsFlags
-	Name string `arg:"" help:"The inbound, which must no longer be in the program."`
+	Name string `arg:"" help:"Name of the inbound topic, which must no longer be in the program."`
 }
 
 func (c *forgetCmd) Run(env *subcommand.Env) error {
@@ -196,7 +196,7 @@ func (c *forgetCmd) Run(env *subcommand.Env) error {
 const produceTimeout = 10 * time.Second
 
 type produceCmd struct {
-	Name     string              `arg:"" help:"The inbound whose topic gets the record, or the name of that topic."`
+	Name     string              `arg:"" help:"Name of the inbound topic, or of its topic in Kafka."`
 	Value    string              `arg:"" help:"The record's value, or - to read it from the standard input, which may be empty."`
 	Key      string              `help:"The record's key."`
 	Header   map[string]string   `placeholder:"KEY=VALUE" mapsep:"none" help:"A header of the record. Can be repeated."`

@@ -41,7 +41,7 @@ func commands(*app.Program) []app.Command {
 	return []app.Command{{
 		Name:    "outbound",
 		Group:   "Streams",
-		Help:    "Look at the records of outbound topics.",
+		Help:    "Read the records of outbound topics.",
 		Grammar: &outboundCmd{Read: readCmd{Settings: subcommand.NewSettings("General", "Kafka")}},
 	}}
 }

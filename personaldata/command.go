@@ -8,7 +8,7 @@ type personalDataCmd struct {
 	Export      exportCmd      `cmd:"" help:"Print the personal data of a subject as JSON."`
 	Status      statusCmd      `cmd:"" help:"Count the data keys, by state and by wrapping key."`
 	Rotate      rotateCmd      `cmd:"" help:"Wrap all data keys with the current wrapping key, while the system runs. It can be repeated."`
-	DeclareLost declareLostCmd `cmd:"" help:"Show the keys that events need but PostgreSQL lacks, and exit with 1 if there are any. With --confirm, give up their data, so that readers continue."`
+	DeclareLost declareLostCmd `cmd:"" help:"Show the keys that events need but PostgreSQL lacks, and exit with 1 if there are any. With --confirm, record these keys as lost, so that readers continue without their data."`
 	ImportKeys  importKeysCmd  `cmd:"" help:"Add the keys of a backup's key file that PostgreSQL lacks. Erased keys stay erased."`
 }
 

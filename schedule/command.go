@@ -17,8 +17,8 @@ import (
 type scheduleCmd struct {
 	List  listCmd  `cmd:"" help:"Show the state of each schedule, its next occurrence and its latest error."`
 	Run   runCmd   `cmd:"" help:"Repeat a failing occurrence now, or add an occurrence at the current time."`
-	Skip  skipCmd  `cmd:"" help:"Give up the next occurrence, and cancel its run."`
-	Reset resetCmd `cmd:"" help:"Forget the progress of a schedule, including all occurrences that are due."`
+	Skip  skipCmd  `cmd:"" help:"Skip the next occurrence, and cancel its run."`
+	Reset resetCmd `cmd:"" help:"Delete the progress of a schedule, including all occurrences that are due."`
 }
 
 func newScheduleCmd() scheduleCmd {
@@ -87,7 +87,7 @@ func (c *runCmd) Run(env *subcommand.Env) error {
 
 type skipCmd struct {
 	actionFlags
-	At string `help:"The time of the occurrence, as the list shows it. Required unless the occurrence is due."`
+	At string `help:"The time of the occurrence, as 'schedule list' shows it. Required unless the occurrence is due."`
 }
 
 func (c *skipCmd) Run(env *subcommand.Env) error {

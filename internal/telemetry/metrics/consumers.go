@@ -22,11 +22,11 @@ var (
 	checkpointDesc = prometheus.NewDesc("cqrsflow_projection_checkpoint_offset",
 		"Offset of the next record to process.", partitionLabels, nil)
 	orderedDesc = prometheus.NewDesc("cqrsflow_projection_ordered",
-		"1 if the projection's partitions wait for each other, otherwise 0.", versionLabels, nil)
+		"1 if the projection applies the events of all partitions in recorded order, otherwise 0.", versionLabels, nil)
 	deadLetterStreamsDesc = prometheus.NewDesc("cqrsflow_projection_dead_letter_streams",
-		"Streams that projections and reactors have dead-lettered.", versionLabels, nil)
+		"Streams that currently have dead letters.", versionLabels, nil)
 	foreignRecordsDesc = prometheus.NewDesc("cqrsflow_projection_foreign_records",
-		"Records skipped since assignment because cqrsflow did not write them.", versionLabels, nil)
+		"Records that cqrsflow did not write, skipped since their partitions were assigned.", versionLabels, nil)
 	reactorEventsDesc = prometheus.NewDesc("cqrsflow_reactor_events_total",
 		"Events that a reactor has handled.", []string{"reactor"}, nil)
 	reactorCommandsDesc = prometheus.NewDesc("cqrsflow_reactor_commands_total",

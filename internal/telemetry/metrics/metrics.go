@@ -48,12 +48,12 @@ type Metrics struct {
 func New() *Metrics {
 	return &Metrics{
 		outcomes: newCounter("cqrsflow_command_outcomes_total",
-			"Commands by outcome.", "aggregate", "kind", "replayed"),
+			"Commands that the processor has finished, by the kind of their outcome.", "aggregate", "kind", "replayed"),
 		transactionSeconds: newHistogram("cqrsflow_transaction_seconds",
-			"Duration of the processor's transactions.", DurationBuckets, "committed"),
+			"Duration of the processor's Kafka transactions.", DurationBuckets, "committed"),
 		transactionCommands: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "cqrsflow_transaction_commands",
-			Help:    "Commands per transaction.",
+			Help:    "Commands per Kafka transaction.",
 			Buckets: prometheus.ExponentialBuckets(1, 4, 9),
 		}),
 		loadedStreams: newCounter("cqrsflow_streams_loaded_total",
@@ -65,13 +65,13 @@ func New() *Metrics {
 		restoredEvents: newCounter("cqrsflow_restored_events_total",
 			"Events read to restore partitions.", "aggregate"),
 		rejectedReactions: newCounter("cqrsflow_caused_commands_rejected_total",
-			"Commands with a cause, such as an event that a reactor handled, that were not accepted.",
+			"Commands that were not accepted and that have a causation ID, such as the commands of reactors.",
 			"aggregate", "code"),
 		panics: newCounter("cqrsflow_decider_panics_total",
 			"Panics in an aggregate's functions.", "aggregate"),
 		variants: newCounter("cqrsflow_command_variants_total",
-			"Commands that name a variant, by result: the variant was used, or the default was used because the "+
-				"variant was unsigned, unknown or failed.", "aggregate", "result"),
+			"Commands that name a variant, by result: used, unsigned, unknown or failed. "+
+				"In the last three cases, the default variant has decided.", "aggregate", "result"),
 		denials: newCounter("cqrsflow_command_denials_total",
 			"Commands that were denied. The process logs the principal and the policy.", "aggregate", "code"),
 		policyReloads: newCounter("cqrsflow_policy_reloads_total",
@@ -79,7 +79,7 @@ func New() *Metrics {
 		appliedRecords: newCounter("cqrsflow_projection_applied_total",
 			"Events and outcomes applied to read models.", "projection", "source"),
 		deadLetters: newCounter("cqrsflow_projection_dead_letters_total",
-			"Events that projections and reactors have dead-lettered.", "projection"),
+			"Events that projections and reactors have dead-lettered in this process.", "projection"),
 		batchSeconds: newHistogram("cqrsflow_projection_batch_seconds",
 			"Duration of applying a batch to a read model.", DurationBuckets, "projection"),
 		commandSeconds: newHistogram("cqrsflow_command_seconds",

@@ -12,7 +12,7 @@ func newMetrics() *metrics {
 	return &metrics{
 		failing: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "cqrsflow_schedule_failing",
-			Help: "1 if a run of the schedule's pending occurrence has failed, or hangs.",
+			Help: "1 if a run of the schedule's pending occurrence has failed or hangs, otherwise 0.",
 		}, []string{"schedule"}),
 		lag: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "cqrsflow_schedule_lag_seconds",

@@ -39,15 +39,17 @@ func Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
 		return []app.Command{
 			{
-				Name:  "init",
-				Group: "Run",
-				Help: "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
-					"values for the Helm chart.",
+				Name:    "init",
+				Group:   "Run",
+				Help:    initHelp,
 				Grammar: &initCmd{},
 			},
 		}
 	}})
 }
+
+const initHelp = "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
+	"values for the Helm chart."
 
 type initCmd struct {
 	Name   string `arg:"" help:"Module path, such as helpdesk or example.com/helpdesk, whose last element names the directory. Alternatively a directory, such as ../helpdesk or a dot."`

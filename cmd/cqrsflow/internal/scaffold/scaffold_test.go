@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -64,5 +66,32 @@ func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
 
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("the folder was left behind")
+	}
+}
+
+// The test that generates the reference page cannot import this package, so it has a copy of the grammar (initCommand).
+func TestInitIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/reference/cli.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, section, _ := strings.Cut(string(page), "\n## init\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	if !strings.Contains(section, initHelp) {
+		t.Errorf("got the section\n%s\nwant the description %q", section, initHelp)
+	}
+
+	fields := reflect.VisibleFields(reflect.TypeFor[initCmd]())
+	if got := strings.Count(section, "\n| `"); got != len(fields) {
+		t.Errorf("got %d arguments and flags, want %d", got, len(fields))
+	}
+
+	for _, field := range fields {
+		name := strings.ToLower(field.Name)
+		help := field.Tag.Get("help")
+		if !regexp.MustCompile("`(<|--)" + name + `\b.*` + regexp.QuoteMeta(help)).MatchString(section) {
+			t.Errorf("got the section\n%s\nwant %s with the description %q", section, name, help)
+		}
 	}
 }
