@@ -13,7 +13,7 @@ import (
 //
 // A boundary limits throughput. Its aggregate types share one set of topics, and all streams of a tenant are on one
 // partition. Each tenant therefore has a single writer. An application without tenants has a single writer for the
-// whole boundary. See docs/reference/limits.md for measured rates.
+// whole boundary. See docs/benchmarks/README.md for measured rates.
 //
 // You can add new aggregate types to a boundary at any time. Moving a type that already has topics into or out of a
 // boundary requires a migration.
