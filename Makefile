@@ -62,6 +62,23 @@ race:
 race-full:
 	go test -race -timeout 25m . $(RACE_PACKAGES)
 
+.PHONY: site site-serve
+
+SITE_TOOLS = dist/site-tools
+
+# Builds the documentation site in dist/site. Fails on a broken link, and on a page that is not in the navigation.
+site: $(SITE_TOOLS)/installed
+	$(SITE_TOOLS)/bin/mkdocs build --strict
+
+# Serves the documentation site, and rebuilds it whenever a page changes.
+site-serve: $(SITE_TOOLS)/installed
+	$(SITE_TOOLS)/bin/mkdocs serve
+
+$(SITE_TOOLS)/installed: tools/site/requirements.txt
+	python3 -m venv $(SITE_TOOLS)
+	$(SITE_TOOLS)/bin/pip install --quiet --requirement $<
+	touch $@
+
 .PHONY: chart binary image release
 
 # Tests the Helm chart and its README.

@@ -65,15 +65,15 @@ func TestCompose(t *testing.T) {
 		}
 	}
 
-	readme, err := os.ReadFile("../../README.md")
+	contributing, err := os.ReadFile("../../CONTRIBUTING.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, server := range []string{"kafka", "postgres", "elasticsearch"} {
 		s := file.Services[server]
-		if !strings.Contains(string(readme), "`"+s.Image+"`") || len(s.Health.Test) == 0 {
-			t.Errorf("%s: %+v; it needs a health check and the image that the README names", server, s)
+		if !strings.Contains(string(contributing), "`"+s.Image+"`") || len(s.Health.Test) == 0 {
+			t.Errorf("%s: %+v; it needs a health check and the image that CONTRIBUTING.md names", server, s)
 		}
 	}
 }
