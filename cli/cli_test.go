@@ -109,7 +109,7 @@ func TestUsage(t *testing.T) {
 			code: 2,
 			err:  `unknown aggregate type "house"; there are user, experiment, order, customer`,
 		},
-		"no stream":  {args: []string{"stream", "show", "o-1"}, code: 2, err: "such as order/o-1"},
+		"no stream":  {args: []string{"stream", "show", "o-1"}, code: 2, err: "write AGGREGATE/ID"},
 		"bad stream": {args: []string{"stream", "show", "order/o 1"}, code: 2, err: "the stream ID"},
 		"no such command of the aggregate": {
 			args: []string{"publish", "order/o-1", "burn"}, code: 2,
