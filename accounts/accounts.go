@@ -3,7 +3,7 @@
 // are tracked and throttled, and users can be erased (GDPR).
 //
 // The package also adds the subcommand `user`, and the aggregate "user", whose events let reactors follow
-// registrations, role changes and erasures. See docs/guides/identity.md and docs/guides/users.md.
+// registrations, role changes and erasures. See docs/guides/accounts.md.
 //
 // Omit this package if another system authenticates requests: see package oidc and cqrsflow.Config.Authenticate.
 package accounts
@@ -50,7 +50,7 @@ func (c Config) Part() cqrsflow.Part {
 		Settings: config.Section{
 			Title:  "Accounts",
 			Struct: c,
-			About: "The role 'identity' (accounts.Part), where users log in: docs/guides/identity.md. 'cqrsflow dev' " +
+			About: "The role 'identity' (accounts.Part), where users log in: docs/guides/accounts.md. 'cqrsflow dev' " +
 				"creates the keys in its data directory and writes mails to its outbox.",
 		},
 		Role: config.Role{

@@ -60,7 +60,7 @@ func TestAlerts(t *testing.T) {
 		t.Errorf("there are %d alerts", len(rules))
 	}
 
-	operations, err := os.ReadFile("../../docs/guides/operations.md")
+	index, err := os.ReadFile("../../docs/runbook/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,9 +90,9 @@ func TestAlerts(t *testing.T) {
 			t.Errorf("docs/runbook/%s does not name %s", page, a.Alert)
 		}
 
-		if !regexp.MustCompile("(?m)^\\|.*`" + a.Alert + "`.*\\(runbook/" + regexp.QuoteMeta(page) + "\\)").
-			Match(operations) {
-			t.Errorf("the table in docs/guides/operations.md lacks %s with runbook/%s", a.Alert, page)
+		if !regexp.MustCompile("(?m)^\\|.*`" + a.Alert + "`.*\\(" + regexp.QuoteMeta(page) + "\\)").
+			Match(index) {
+			t.Errorf("the table in docs/runbook/README.md lacks %s with %s", a.Alert, page)
 		}
 	}
 }

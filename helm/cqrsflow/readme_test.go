@@ -36,7 +36,7 @@ func TestReadme(t *testing.T) {
 	}
 }
 
-// The documented install command and the values in docs/guides/operations.md are valid, and the text creates every
+// The documented install command and the values in docs/guides/kubernetes.md are valid, and the text creates every
 // Secret that they name.
 func TestInstallAsDocumented(t *testing.T) {
 	for file, values := range map[string]func(string) map[string]any{
@@ -50,8 +50,8 @@ func TestInstallAsDocumented(t *testing.T) {
 
 			return out
 		},
-		"../../docs/guides/operations.md": func(text string) (out map[string]any) {
-			m := regexp.MustCompile("(?s)`mine.yaml` has:\n\n```yaml\n(.*?)```").FindStringSubmatch(text)
+		"../../docs/guides/kubernetes.md": func(text string) (out map[string]any) {
+			m := regexp.MustCompile("(?s)`mine.yaml` has:\n\n *```yaml\n(.*?) *```").FindStringSubmatch(text)
 			if m == nil {
 				t.Fatal("there is no mine.yaml")
 			}

@@ -102,7 +102,7 @@ policies:
   # Roles of anonymous callers: unsigned commands, and requests without a token that reach the role api.
   anonymousRoles: []
 
-# Settings of the role identity: docs/guides/identity.md.
+# Settings of the role identity: docs/guides/accounts.md.
 identity:
   # Issuer of access tokens, a URL such as https://shop.example. It never changes. Required by the role identity.
   issuer: ""

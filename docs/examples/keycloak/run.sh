@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs Keycloak and a cqrsflow whose users are in Keycloak, until Ctrl-C. docs/guides/keycloak.md says what to try. Arguments are
+# Runs Keycloak and a cqrsflow whose users are in Keycloak, until Ctrl-C. docs/guides/oidc.md says what to try. Arguments are
 # flags for `cqrsflow dev`. KEYCLOAK is a command that runs Keycloak on the port that it is given, with the administrator
 # admin and the password admin; without it, Docker does that. PORT is Keycloak's port, and CQRSFLOW the program.
 set -euo pipefail

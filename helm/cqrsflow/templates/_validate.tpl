@@ -94,7 +94,7 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- fail "policies.files and policies.existingConfigMap are both set: use one of them" -}}
 {{- end -}}
 {{- if and (eq .mode "enforce") (not $values.principals.existingSecret) -}}
-{{- fail "policies are enforced, but nothing proves who sent a command: create a Secret with the keys (docs/guides/operations.md) and set principals.existingSecret to its name, or set policies.mode=off" -}}
+{{- fail "policies are enforced, but nothing proves who sent a command: create a Secret with the keys (docs/guides/kubernetes.md) and set principals.existingSecret to its name, or set policies.mode=off" -}}
 {{- end -}}
 {{- end -}}
 {{- if or (hasKey $roles "gateway") (hasKey $roles "api") -}}
@@ -161,10 +161,10 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- end -}}
 {{- end -}}
 {{- if not $values.identity.existingSecret -}}
-{{- fail (printf "%s encrypts the seeds of second factors: create a Secret with the key %s (docs/guides/operations.md) and set identity.existingSecret to its name" $at $values.identity.keysKey) -}}
+{{- fail (printf "%s encrypts the seeds of second factors: create a Secret with the key %s (docs/guides/kubernetes.md) and set identity.existingSecret to its name" $at $values.identity.keysKey) -}}
 {{- end -}}
 {{- if not $values.principals.existingSecret -}}
-{{- fail (printf "%s logs users in, who could do everything, because nothing proves who sent a command: create a Secret with the keys (docs/guides/operations.md) and set principals.existingSecret to its name" $at) -}}
+{{- fail (printf "%s logs users in, who could do everything, because nothing proves who sent a command: create a Secret with the keys (docs/guides/kubernetes.md) and set principals.existingSecret to its name" $at) -}}
 {{- end -}}
 {{- if not $values.identity.tokenKeysSecret -}}
 {{- fail (printf "%s signs access tokens: create a Secret with the key (kubectl create secret generic cqrsflow-token-keys --from-file=2026-01.pem) and set identity.tokenKeysSecret to its name" $at) -}}

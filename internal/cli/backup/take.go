@@ -264,7 +264,7 @@ func (t *incrementWriter) finish(finalDir string) error {
 	if t.Program.Feature("accounts") != nil {
 		t.Omissions = append(t.Omissions,
 			"users' accounts in PostgreSQL, and the keys of the configuration "+
-				"(docs/guides/operations.md#users-accounts)")
+				"(docs/guides/disaster-recovery.md#back-up-and-restore-accounts)")
 	}
 
 	schemas, err := proto.Marshal(t.schemaFiles())
