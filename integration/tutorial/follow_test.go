@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// The tutorial works when a reader follows it literally: the test edits the files, runs the commands, and compares their
-// output with the pages. It needs a module proxy, as init does.
+// The tutorial works when a reader follows it literally: the test edits the files, runs the commands, and compares
+// their output with the pages. It needs a module proxy, as init does.
 func TestFollowTutorial(t *testing.T) {
 	testmode.RequireFull(t)
 

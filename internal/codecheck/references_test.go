@@ -34,6 +34,12 @@ var externalNames = []string{
 	"minAddress", "TestPay", "TestOpenOrders",
 }
 
+// typeAlongPages name files and code that the reader creates. The tests in integration/tutorial check these pages.
+var typeAlongPages = []string{
+	"docs/tutorial/first-aggregate.md", "docs/tutorial/read-models.md", "docs/tutorial/reactors.md",
+	"docs/tutorial/transactions.md", "docs/guides/schema-evolution.md", "docs/guides/embedding.md",
+}
+
 // Comments and documents refer only to files and names that exist.
 func TestReferences(t *testing.T) {
 	files := repository(t)
@@ -42,6 +48,10 @@ func TestReferences(t *testing.T) {
 	for _, f := range files {
 		// A decision record describes the code at the time of the decision.
 		if strings.HasPrefix(f.path, "docs/adr/") {
+			continue
+		}
+
+		if slices.Contains(typeAlongPages, f.path) {
 			continue
 		}
 
