@@ -101,7 +101,7 @@ linters:
           files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
           allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/accounts/internal/domain, google.golang.org/protobuf]
         3-examples:
-          files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "!$test"]
+          files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/examples/depot/**/*.go", "**/examples/depot/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/runner, desc: "rule 3: the shop uses only what is promised"}

@@ -7,6 +7,7 @@ modules:
     lint: # one package, whose folder is the module
       use: [STANDARD, COMMENTS]
       except: [PACKAGE_DIRECTORY_MATCH]
+  - path: examples/depot
   - path: internal/testkit/freight
   - path: internal/testkit/hotel
   - path: dist/third_party

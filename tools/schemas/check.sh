@@ -26,6 +26,7 @@ mkdir "$tmp/old"
 git archive --output "$tmp/old.tar" "$against" schemas examples/shop examples/school
 tar -xf "$tmp/old.tar" -C "$tmp/old"
 mkdir -p "$tmp/old/internal/testkit"
+cp -R examples/depot "$tmp/old/examples" # buf.yaml names it
 cp -R internal/testkit/freight internal/testkit/hotel "$tmp/old/internal/testkit" # buf.yaml names them
 mkdir "$tmp/old/dist"
 cp -R dist/third_party "$tmp/old/dist"

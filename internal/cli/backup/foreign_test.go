@@ -165,7 +165,7 @@ func TestWithPostgres(t *testing.T) {
 
 	t.Run("the query of the documentation imports a table of events, without reactions or mails", func(t *testing.T) {
 		m := newMailFixture(t, server, "other", 2)
-		page, err := os.ReadFile("../../../docs/guides/backup.md")
+		page, err := os.ReadFile("../../../docs/guides/migrating-from-a-table.md")
 		m.must(err)
 		blocks := regexp.MustCompile("(?s)```sql\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 		_, err = db.Exec(t.Context(),
@@ -174,7 +174,7 @@ func TestWithPostgres(t *testing.T) {
 				(ARRAY['{"balance": 10}', '{"amount": 3}', '{"to": "p0", "amount": 3}', '{"amount": 1}'])[n % 4 + 1]::jsonb,
 				timestamptz '2020-01-01 00:00Z' + (ARRAY[0, 200, 100, 300])[n % 4 + 1] * interval '1 s' - n / 4 * interval '1 s' FROM generate_series(0, 39) n`)
 		m.must(err)
-		rows, _ := db.Query(t.Context(), strings.Replace(blocks[1][1], "order.v1.", "school.v1.", 1))
+		rows, _ := db.Query(t.Context(), strings.Replace(blocks[1][1], "depot.v1.", "school.v1.", 1))
 		lines, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		m.must(err)
 		m.restore(Options{Path: filepath.Dir(writeLines(t, lines...))})

@@ -1,0 +1,5 @@
+limits:
+  visitors: {requests: 30, window: 1m, by: address}
+  tracking: {requests: 200, window: 1s, by: route}
+routes:
+  - {get: "/track/{id}", backend: api, auth: public, timeout: 30s, limits: [visitors, tracking]}

@@ -1,0 +1,38 @@
+package depot
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/event"
+	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
+)
+
+// WriteBack returns the subscriber that copies new events to the table of the old event store.
+func WriteBack(old *pgxpool.Pool) cqrsflow.Part {
+	return cqrsflow.Subscriber(subscribe.Spec{Name: "write_back", On: []subscribe.Handler{
+		writeBack[*depotv1.Charged](old),
+		writeBack[*depotv1.ChargeReversed](old),
+		writeBack[*depotv1.Closed](old),
+		writeBack[*depotv1.CarriedOver](old),
+	}})
+}
+
+func writeBack[E proto.Message](old *pgxpool.Pool) subscribe.Handler {
+	return subscribe.On(func(ctx context.Context, e *event.Recorded, body E) error {
+		data, err := protojson.Marshal(body)
+		if err != nil {
+			return err
+		}
+
+		_, err = old.Exec(ctx, `INSERT INTO events (stream_type, stream_id, version, type, data, created_at)
+			VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (stream_type, stream_id, version) DO NOTHING`,
+			e.Aggregate, e.Stream, e.Version, proto.MessageName(body).Name(), data, e.Time)
+		return err
+	})
+}
