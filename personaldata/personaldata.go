@@ -10,7 +10,8 @@
 //
 // Marked fields are encrypted in the events topic, in the history and in backups. Handlers, lists, search and
 // projections get clear text. The keys are in PostgreSQL, and cannot be rebuilt from the log, so they need backups and
-// a synchronous standby. docs/guides/personal-data.md explains the feature, and lists the data that it cannot erase.
+// a synchronous standby. docs/guides/personal-data.md is the guide, and docs/concepts/personal-data.md lists the data
+// that cannot be erased.
 package personaldata
 
 import (

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The values of Remainder.Place for the copies of clear text. docs/guides/personal-data.md describes them.
+// The values of Remainder.Place for the copies of clear text. docs/reference/personal-data.md describes them.
 const (
 	placeCommands       = "commands"
 	placeOutcomes       = "outcomes"

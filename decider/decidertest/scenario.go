@@ -23,7 +23,7 @@
 //   - A command handler must not copy a personal text into an unmarked field, a field of another subject, an ID or a
 //     rejection.
 //
-// [IgnoreLeaks] makes exceptions. docs/guides/personal-data.md describes the limits of these checks.
+// [IgnoreLeaks] makes exceptions. docs/reference/personal-data.md describes the limits of these checks.
 package decidertest
 
 import (

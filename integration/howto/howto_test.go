@@ -98,8 +98,18 @@ func TestMorePartitions(t *testing.T) {
 	roles.Stop(t)
 
 	require.Contains(t, s.run(t, restore), "in 16 partitions")
-	s.run(t, moveAccounts)
 	s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot2", "CQRSFLOW_PARTITIONS=16")
+
+	t.Run("renaming the schema of the accounts is not enough", func(t *testing.T) {
+		harness.Exec(t, s.servers.Postgres, "ALTER SCHEMA depot_accounts RENAME TO depot2_accounts")
+		defer harness.Exec(t, s.servers.Postgres, "ALTER SCHEMA depot2_accounts RENAME TO depot_accounts")
+
+		output, err := s.try(t, "cqrsflow serve --roles identity --http "+s.http+" --ops "+s.ops)
+		require.Error(t, err)
+		require.Contains(t, output, "owned by cqrsflow, prefix depot2;")
+	})
+
+	s.run(t, moveAccounts)
 	roles = s.serve(t)
 	s.run(t, check)
 
