@@ -31,7 +31,7 @@ func TestRunbookCommands(t *testing.T) {
 		t.Fatalf("%d pages, %v", len(pages), err)
 	}
 
-	mentioned := regexp.MustCompile("(?m)(?:^|`|-- )cqrsflow ([a-z][^`#\n]*)")
+	mentioned := regexp.MustCompile("(?m)(?:^|`|-- )cqrsflow ([a-z][^`#>\n]*)")
 	for _, page := range pages {
 		b, err := os.ReadFile(page)
 		if err != nil {
@@ -88,13 +88,14 @@ func parses(t *testing.T, page, args string) {
 // People copy commands from every page. Their flags and variables exist.
 func TestDocumentedFlags(t *testing.T) {
 	settings := map[string]bool{"CQRSFLOW_EVENTS": true, "CQRSFLOW_FULL": true} // variables of the tests
-	for _, d := range shop().Schema.Settings {
+	for _, d := range documentedProgram().Schema.Settings {
 		settings[d.Env], settings[d.FileEnv()] = true, true
 	}
 
 	block := regexp.MustCompile("(?ms)^ *```(?:sh|console)\n(.*?)^ *```")
 	quoted := regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'`)
-	command := regexp.MustCompile(`(?m)^ *(?:\$ |go run \./cmd/|.* -- /?)?cqrsflow ([a-z][^#&…\n]*)`)
+	command := regexp.MustCompile(`(?m)^ *(?:\$ |go run \./cmd/|.* -- /?)?cqrsflow ([a-z][^#&>…\n]*)`)
+	timeVariable := regexp.MustCompile(`--time \$\w+`)
 	variable := regexp.MustCompile(`(CQRSFLOW_\w+)=`)
 	commands, variables := 0, 0
 	for _, pattern := range []string{"../README.md", "../docs/*.md", "../docs/*/*.md"} {
@@ -121,7 +122,7 @@ func TestDocumentedFlags(t *testing.T) {
 					quoted.ReplaceAllString(strings.ReplaceAll(m[1], "\\\n", " "), "x"), -1) {
 					commands++
 					if !strings.HasPrefix(c[1], "init") { // only cmd/cqrsflow has init
-						parses(t, page, c[1])
+						parses(t, page, timeVariable.ReplaceAllString(c[1], "--time 2026-01-31"))
 					}
 				}
 			}

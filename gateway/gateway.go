@@ -52,8 +52,8 @@ func (c Config) Part() cqrsflow.Part {
 		Settings: config.Section{
 			Title:  "Gateway",
 			Struct: c,
-			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/guides/gateway.md. 'cqrsflow " +
-				"dev' runs it in front of the roles in its own process.",
+			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/guides/gateway.md. " +
+				"'cqrsflow dev' runs it in front of the roles in its own process.",
 		},
 	})
 }
