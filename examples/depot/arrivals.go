@@ -23,7 +23,8 @@ var Arrivals = outbound.Spec{
 }
 
 // Locations fills a compacted topic with the depot of each parcel, as plain text.
-var Locations = outbound.Spec{Name: "locations", Topic: "public.locations", First: outbound.Start,
+var Locations = outbound.Spec{
+	Name: "locations", Topic: "public.locations", First: outbound.Start,
 	On: []outbound.Handler{
 		outbound.Raw(func(e *event.Recorded, scanned *depotv1.Scanned) ([]outbound.Record, error) {
 			return []outbound.Record{{Key: []byte(e.Stream), Value: []byte(scanned.Depot)}}, nil
