@@ -113,6 +113,7 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 			kgo.SessionTimeout(cfg.SessionTimeout),
 			kgo.HeartbeatInterval(min(heartbeatInterval, cfg.SessionTimeout/3)),
 			kgo.RebalanceTimeout(cfg.TransactionTimeout + rejoinTimeout),
+			kgo.WithHooks(groupErrorHook{w, sessionCtx}),
 		},
 		Producer: []kgo.Opt{kgo.ProducerBatchMaxBytes(int32(max(1<<20, cfg.EventBytes+recordOverhead)))},
 		Group:    cfg.group,
@@ -125,6 +126,20 @@ func (w *worker) sessionConfig(sessionCtx context.Context, offsets kadm.TopicsSe
 			w.onAssigned(sessionCtx, consumer, partitions)
 		},
 		Revoked: w.onRevoked,
+	}
+}
+
+// groupErrorHook records that the worker has lost its membership of the group. The client calls the hook before it
+// joins again. A poll returns the same error, but after a long transaction, the worker can be a member again by then.
+type groupErrorHook struct {
+	w          *worker
+	sessionCtx context.Context
+}
+
+// OnGroupManageError implements kgo.HookGroupManageError.
+func (h groupErrorHook) OnGroupManageError(err error) {
+	if h.sessionCtx.Err() == nil { // the client of an ended session must not change the status of the next one
+		h.w.setJoinError(&kgo.ErrGroupSession{Err: err})
 	}
 }
 
@@ -212,10 +227,6 @@ func (w *worker) handleFetchErrors(sessionCtx context.Context, client *kgo.Clien
 	fetches.EachError(func(topic string, number int32, err error) {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 			return
-		}
-
-		if session, ok := errors.AsType[*kgo.ErrGroupSession](err); ok {
-			w.setJoinError(session)
 		}
 
 		w.log.Log(sessionCtx, topology.GroupErrorLevel(err), "fetching commands",
