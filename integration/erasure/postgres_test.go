@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // findInPostgres searches all rows of all tables and materialized views, in all schemas.
@@ -18,19 +19,11 @@ func (s *system) findInPostgres(t *testing.T, texts []string) (findings []findin
 		places[s.schemaOf(version)] = version.place()
 	}
 
-	conn := s.connect(t)
-	rows, _ := conn.Query(t.Context(), `
-		SELECT n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE c.relkind IN ('r', 'm') AND n.nspname NOT IN ('pg_catalog', 'information_schema')`)
-	tables, err := pgx.CollectRows(rows, pgx.RowToStructByPos[struct{ Schema, Name string }])
+	tables, err := validate.DumpTables(t.Context(), s.connect(t))
 	require.NoError(t, err)
 
 	for _, table := range tables {
-		name := pgx.Identifier{table.Schema, table.Name}.Sanitize()
-		sql := `SELECT coalesce(string_agg(r::text, ' '), '') FROM ` + name + ` r`
-		var content string
-		require.NoError(t, conn.QueryRow(t.Context(), sql).Scan(&content))
-		findings = append(findings, findIn([]byte(content), texts, name, places[table.Schema])...)
+		findings = append(findings, findIn([]byte(table.Content), texts, table.Name, places[table.Schema])...)
 	}
 
 	return findings

@@ -136,6 +136,12 @@ func (p *Process) Kill9() error {
 	return nil
 }
 
+// Freeze suspends the process with SIGSTOP. Its connections stay open, but it does not respond until Thaw is called.
+func (p *Process) Freeze() error { return p.cmd.Process.Signal(syscall.SIGSTOP) }
+
+// Thaw lets a frozen process continue.
+func (p *Process) Thaw() error { return p.cmd.Process.Signal(syscall.SIGCONT) }
+
 // Stop sends SIGINT, as Ctrl-C does, and expects the process to exit with code 0.
 func (p *Process) Stop(t testing.TB) {
 	t.Helper()

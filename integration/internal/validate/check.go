@@ -87,7 +87,7 @@ func (l *Log) checkEvents(report *problems, commands map[commandPosition]*Record
 		}
 
 		stream := streamKey{evt.Aggregate, evt.Key}
-		version, err := evt.number("ce_streamversion")
+		version, err := evt.Number("ce_streamversion")
 		if err != nil {
 			report.add("%w", err)
 			continue
@@ -112,7 +112,7 @@ func (l *Log) checkEvents(report *problems, commands map[commandPosition]*Record
 		}
 
 		recorded[stream] = recordedAt
-		offset, err := evt.number("ce_commandoffset")
+		offset, err := evt.Number("ce_commandoffset")
 		if err != nil {
 			report.add("%w", err)
 			continue
@@ -185,7 +185,7 @@ func (l *Log) checkOutcomes(
 	seen := map[commandPosition]bool{}
 	for i := range l.Outcomes {
 		outcomeRecord := &l.Outcomes[i]
-		offset, err := outcomeRecord.number("ce_commandoffset")
+		offset, err := outcomeRecord.Number("ce_commandoffset")
 		if err != nil {
 			report.add("%w", err)
 			continue

@@ -33,8 +33,8 @@ func (r *Record) String() string {
 	return fmt.Sprintf("%s/%d@%d %s", r.Aggregate, r.Partition, r.Offset, r.Key)
 }
 
-// number returns a header that must be a number.
-func (r *Record) number(header string) (int64, error) {
+// Number returns a header that must be a number.
+func (r *Record) Number(header string) (int64, error) {
 	n, err := strconv.ParseInt(r.Headers[header], 10, 64)
 	if err != nil {
 		return 0, fmt.Errorf("%s: header %s is %q", r, header, r.Headers[header])
@@ -74,8 +74,11 @@ func Ends(ctx context.Context, admin *kadm.Client, system harness.Target, topics
 
 // ReadLog reads all topics up to their current ends. No transaction may be open.
 func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
-	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
-	defer cancel()
+	return ReadLogOf(ctx, system, Aggregates...)
+}
+
+// ReadLogOf is like ReadLog, for the named aggregate types or consistency boundaries.
+func ReadLogOf(ctx context.Context, system harness.Target, aggregates ...string) (*Log, error) {
 	log := &Log{}
 	type target struct {
 		aggregate string
@@ -83,7 +86,7 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 	}
 	targets := map[string]target{}
 	var topics []string
-	for _, aggregateName := range Aggregates {
+	for _, aggregateName := range aggregates {
 		for name, into := range map[string]*[]Record{
 			"commands": &log.Commands,
 			"events":   &log.Events,
@@ -95,26 +98,57 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 		}
 	}
 
+	partitions, err := readTopics(ctx, system, topics, func(r *kgo.Record) {
+		to := targets[r.Topic]
+		*to.into = append(*to.into, record(to.aggregate, r))
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	log.partitions = partitions
+	return log, nil
+}
+
+// ReadTopic returns the committed records of any topic, such as an outbound topic. No transaction may be open.
+func ReadTopic(ctx context.Context, system harness.Target, topic string) ([]Record, error) {
+	var records []Record
+	_, err := readTopics(ctx, system, []string{topic}, func(r *kgo.Record) {
+		records = append(records, record(topic, r))
+	})
+	return records, err
+}
+
+// readTopics calls visit with the committed records of the topics, up to their current ends. It returns the largest
+// number of partitions of a topic.
+func readTopics(
+	ctx context.Context,
+	system harness.Target,
+	topics []string,
+	visit func(*kgo.Record),
+) (partitions int32, err error) {
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
+	defer cancel()
 	reader, err := kafkaclient.NewReader([]kgo.Opt{kgo.SeedBrokers(system.Seeds()...), kgo.DisableClientMetrics()},
 		kgo.ConsumeTopics(topics...),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer reader.Close()
 	ends, err := kadm.NewClient(reader.Client).ListEndOffsets(ctx, topics...)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 
 	if err := ends.Error(); err != nil {
-		return nil, err
+		return 0, err
 	}
 
 	unread := map[string]map[int32]bool{}
 	ends.Each(func(o kadm.ListedOffset) {
-		log.partitions = max(log.partitions, o.Partition+1)
+		partitions = max(partitions, o.Partition+1)
 		if o.Offset > 0 {
 			if unread[o.Topic] == nil {
 				unread[o.Topic] = map[int32]bool{}
@@ -126,18 +160,17 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 	for len(unread) > 0 {
 		fetches := reader.PollFetches(ctx)
 		if err := ctx.Err(); err != nil {
-			return nil, fmt.Errorf("read the log, partitions left: %v: %w", unread, err)
+			return 0, fmt.Errorf("read the log, partitions left: %v: %w", unread, err)
 		}
 
 		if err := fetches.Err(); err != nil {
-			return nil, err
+			return 0, err
 		}
 
 		fetches.EachRecord(func(r *kgo.Record) {
 			end, _ := ends.Lookup(r.Topic, r.Partition)
 			if r.Offset < end.Offset && !r.Attrs.IsControl() {
-				to := targets[r.Topic]
-				*to.into = append(*to.into, record(to.aggregate, r))
+				visit(r)
 			}
 
 			if r.Offset >= end.Offset-1 { // on transactional topics, the last record is a marker
@@ -149,7 +182,7 @@ func ReadLog(ctx context.Context, system harness.Target) (*Log, error) {
 		})
 	}
 
-	return log, nil
+	return partitions, nil
 }
 
 // record converts a Kafka record.

@@ -129,7 +129,7 @@ func (l *Log) history(ctx context.Context, target harness.Target) error {
 	want := map[string]place{}
 	for i := range l.Events {
 		e := &l.Events[i]
-		command, err := e.number("ce_commandoffset")
+		command, err := e.Number("ce_commandoffset")
 		if err != nil {
 			return err
 		}

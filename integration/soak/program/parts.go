@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/examples/school"
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/schedule"
+)
+
+// additionalParts returns a reactor, a subscriber, a deadline, and a schedule that is due more often than once a month.
+func additionalParts() []cqrsflow.Part {
+	return []cqrsflow.Part{
+		cqrsflow.Reactor(reactor.Spec{Name: "refunds", First: reactor.Start, On: []reactor.Handler{reactor.On(refund)}}),
+		cqrsflow.Subscriber(subscribe.Spec{Name: "gifts", FromStart: true, On: []subscribe.Handler{subscribe.On(gift)}}),
+		cqrsflow.Aggregate(orders, cqrsflow.List("paid_at"), cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
+		schedule.Part(schedule.Spec{Name: "grants", Cron: "* * * * *", Location: "UTC", Run: grant}),
+	}
+}
+
+// refund credits a withdrawal. The wallet accepts any number of credits, so a repeated reaction would be recorded.
+func refund(e *event.Recorded, _ *schoolv1.CourseLeft) (event.StreamID, *schoolv1.ReceivePayment) {
+	return e.Stream, &schoolv1.ReceivePayment{Amount: 7}
+}
+
+// gift opens the wallet of a new student. A subscriber can be called again, and the wallet then rejects the command.
+func gift(ctx context.Context, e *event.Recorded, _ *schoolv1.StudentRegistered) error {
+	wallets, err := cqrsflow.Client(cqrsflow.FromContext(ctx), school.Wallets)
+	if err != nil {
+		return err
+	}
+
+	_, err = wallets.Do(ctx, e.Stream, &schoolv1.OpenWallet{Balance: 500})
+	if _, rejected := errors.AsType[*event.Rejection](err); rejected {
+		return nil
+	}
+
+	return err
+}
+
+// orders are shipped by a deadline as soon as they are paid. The handlers have no rules, so a repeated command or
+// deadline would be recorded.
+var orders = decider.New[*orderv1.OrderState]("order",
+	decider.Handle(func(c decider.Command, _ *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
+		return decider.Events{&orderv1.OrderPaid{PaidAt: timestamppb.New(c.RecordedTime)}}, nil
+	}),
+	decider.Handle(func(decider.Command, *orderv1.OrderState, *orderv1.ShipOrder) (decider.Events, error) {
+		return decider.Events{&orderv1.OrderShipped{}}, nil
+	}),
+	decider.Apply(func(s *orderv1.OrderState, e *orderv1.OrderPaid) { s.PaidAt = e.PaidAt }),
+	decider.Apply(func(s *orderv1.OrderState, _ *orderv1.OrderShipped) { s.PaidAt = nil }))
+
+// grant tops up the wallet s0 of each tenant. The ID of the payment contains the minute of the occurrence.
+func grant(ctx context.Context, app *cqrsflow.App, at time.Time) error {
+	wallets, err := cqrsflow.Client(app, school.Wallets)
+	if err != nil {
+		return err
+	}
+
+	tenants, err := cqrsflow.Read(app, school.Wallets).Tenants(ctx)
+	if err != nil {
+		return err
+	}
+
+	command := &schoolv1.TopUp{Payment: fmt.Sprint("grant-", at.Unix()/60), Amount: 1}
+	for _, tenant := range tenants {
+		if _, err := wallets.Do(principal.WithTenant(ctx, tenant), "s0", command); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
