@@ -34,7 +34,7 @@ func (s *soak) checkRestore(t *testing.T, in inputs, original []decision) {
 	restored := harness.NewSystemWithoutTopics(t, s.Prefix+"copy", s.Servers, settings...)
 	t.Log(restored.Must(t, "restore", s.backup.dir, "--key-file", s.backup.keyFile).Stdout)
 
-	decisions, err := readDecisions(t.Context(), restored.Target)
+	decisions, err := readEvents(t.Context(), restored.Target)
 	require.NoError(t, err)
 	require.NoError(t, checkBackup(in.calls, s.backup.began, original, decisions))
 

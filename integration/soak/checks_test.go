@@ -226,13 +226,14 @@ func TestGrowthIsFound(t *testing.T) {
 
 	for _, resource := range resources {
 		t.Run(resource.name, func(t *testing.T) {
-			leak := func(i int) float64 { return 50 + resource.allowance*float64(i)/50 }
+			leak := func(i int) float64 { return 50 + resource.allowance*float64(i)/40 }
 			assert.ErrorContains(t, checkFlat(series(resource.name, leak)), resource.name+": grew")
 		})
 	}
 
 	t.Run("a warm-up and peaks during faults are allowed", func(t *testing.T) {
-		assert.NoError(t, checkFlat(series(goroutines, func(i int) float64 { return float64(10*min(i, 20) + i%2*10*i) })))
+		usage := func(i int) float64 { return float64(10*min(i, 20) + i%2*10*i) }
+		assert.NoError(t, checkFlat(series(goroutines, usage)))
 	})
 	t.Run("a resource that is not measured", func(t *testing.T) {
 		assert.ErrorContains(t, checkFlat(series(openFiles, func(int) float64 { return 0 })), "not measured")

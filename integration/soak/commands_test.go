@@ -94,7 +94,8 @@ func opening(tenant string) (commands []command) {
 
 	for n := range int32(coursesPerTenant) {
 		body := &schoolv1.OpenCourse{Title: fmt.Sprint("Course ", n), Capacity: seatsPerCourse, Price: 100 * n}
-		commands = append(commands, command{viaAPI, "admin", stream{tenant, "course", fmt.Sprint("c", n)}, "open", body})
+		course := stream{tenant, "course", fmt.Sprint("c", n)}
+		commands = append(commands, command{viaAPI, "admin", course, "open", body})
 	}
 
 	return commands

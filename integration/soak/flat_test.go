@@ -64,7 +64,8 @@ func median(samples []sample, resource string) float64 {
 	return sortedValues(samples, resource)[len(samples)/2]
 }
 
-// checkFlat compares the medians of the early and the late window.
+// checkFlat compares the lowest value of the late window with the median of the early window. A leak raises even the
+// lowest value, whereas the idle connections that a fault leaves behind for a minute do not.
 func checkFlat(samples []sample) error {
 	windows := calmWindows(samples)
 	if len(windows[earlyWindow]) < calmSamples {
@@ -74,7 +75,7 @@ func checkFlat(samples []sample) error {
 	var errs []error
 	for _, resource := range resources {
 		early := median(windows[earlyWindow], resource.name)
-		late := median(windows[lateWindow], resource.name)
+		late := sortedValues(windows[lateWindow], resource.name)[0]
 		switch {
 		case early == 0 || late == 0:
 			errs = append(errs, fmt.Errorf("%s: not measured", resource.name))

@@ -30,8 +30,6 @@ type decision struct {
 	replayed bool
 	time     time.Time
 	events   []recorded
-	// eventCount is the number of events that the outcome lists.
-	eventCount int
 }
 
 // recorded is an event in the log.
@@ -69,107 +67,129 @@ func (p position) compare(other position) int {
 }
 
 // readDecisions reads the log as docs/format/records.md describes it. The decisions of each partition are in order.
+// The topics are not read at the same instant, so an outcome and its events can disagree while commands are decided.
 func readDecisions(ctx context.Context, target harness.Target) ([]decision, error) {
 	log, err := validate.ReadLogOf(ctx, target, logs...)
 	if err != nil {
 		return nil, err
 	}
 
-	decisions := map[position]*decision{}
+	accepted, err := groupEvents(log.Events)
+	if err != nil {
+		return nil, err
+	}
+
+	decisions := map[position]decision{}
 	for _, r := range log.Outcomes {
-		at, d, err := parseOutcome(r)
-		if err != nil {
+		var outcome cqrsflowv1.Outcome
+		at, d, err := parseDecision(r)
+		if err := errors.Join(err, proto.Unmarshal(r.Value, &outcome)); err != nil {
 			return nil, fmt.Errorf("outcome %v: %w", &r, err)
 		}
-		if decisions[at] != nil {
+
+		if _, exists := decisions[at]; exists {
 			return nil, fmt.Errorf("the command %v has two outcomes", at)
 		}
 
+		d.code = codeOf(&outcome)
+		d.replayed = outcome.Replayed
+		d.events = accepted[at].events
+		if !d.replayed && len(d.events) != len(outcome.Events) {
+			return nil, fmt.Errorf("the command %v has the events %v, but its outcome is {%v}", at, d.events, &outcome)
+		}
+
 		decisions[at] = d
+		delete(accepted, at)
 	}
 
-	latest := map[position]int64{} // the offset of the latest command with events, by partition
-	for _, r := range log.Events {
-		at, e, err := parseEvent(r)
-		if err != nil {
+	for at, d := range accepted {
+		return nil, fmt.Errorf("the command %v has the events %v, but no outcome", at, d.events)
+	}
+
+	return inOrder(decisions), nil
+}
+
+// readEvents returns only the decisions that have events. It needs no outcomes, which a restored system lacks.
+func readEvents(ctx context.Context, target harness.Target) ([]decision, error) {
+	log, err := validate.ReadLogOf(ctx, target, logs...)
+	if err != nil {
+		return nil, err
+	}
+
+	accepted, err := groupEvents(log.Events)
+	return inOrder(accepted), err
+}
+
+// groupEvents groups events by their command. It requires that the events are in the order of their commands.
+func groupEvents(records []validate.Record) (map[position]decision, error) {
+	decisions := map[position]decision{}
+	latest := map[position]int64{} // the offset of the latest command, by partition
+	for _, r := range records {
+		at, d, decisionErr := parseDecision(r)
+		e, eventErr := parseEvent(r)
+		if err := errors.Join(decisionErr, eventErr); err != nil {
 			return nil, fmt.Errorf("event %v: %w", &r, err)
 		}
 
 		partition := position{log: at.log, partition: at.partition}
-		if decisions[at] == nil || at.offset < latest[partition] {
-			return nil, fmt.Errorf("the event %v has no outcome, or is not in the order of the commands", e)
+		if at.offset < latest[partition] {
+			return nil, fmt.Errorf("the event %v follows an event of a later command", e)
 		}
 
 		latest[partition] = at.offset
-		decisions[at].events = append(decisions[at].events, e)
+		d.events = append(decisions[at].events, e)
+		decisions[at] = d
 	}
 
-	var ordered []decision
+	return decisions, nil
+}
+
+func inOrder(decisions map[position]decision) (ordered []decision) {
 	for _, at := range slices.SortedFunc(maps.Keys(decisions), position.compare) {
-		d := decisions[at]
-		if len(d.events) != d.eventCount {
-			// The topics are not read at the same instant, so the caller must try again.
-			return nil, fmt.Errorf("the command %v has %d events, but its outcome lists %d",
-				at, len(d.events), d.eventCount)
-		}
-
-		ordered = append(ordered, *d)
+		ordered = append(ordered, decisions[at])
 	}
 
-	return ordered, nil
+	return ordered
 }
 
-func positionOf(r validate.Record) (position, error) {
-	offset, err := r.Number("ce_commandoffset")
-	return position{r.Aggregate, r.Partition, offset}, err
-}
-
-func parseOutcome(r validate.Record) (position, *decision, error) {
-	var outcome cqrsflowv1.Outcome
-	bodyErr := proto.Unmarshal(r.Value, &outcome)
-	at, positionErr := positionOf(r)
+// parseDecision reads the headers that events and outcomes have in common.
+func parseDecision(r validate.Record) (position, decision, error) {
+	offset, offsetErr := r.Number("ce_commandoffset")
 	recordedTime, timeErr := time.Parse(time.RFC3339Nano, r.Headers["ce_recordedtime"])
-
-	d := &decision{
-		log:       r.Aggregate,
-		commandID: r.Headers["ce_causationid"],
-		code:      outcome.Code,
-		replayed:  outcome.Replayed,
-		time:      recordedTime,
-	}
-	if outcome.Kind == cqrsflowv1.Outcome_KIND_DENIED {
-		d.code = denied
-	}
-	if !outcome.Replayed {
-		d.eventCount = len(outcome.Events)
-	}
-
-	return at, d, errors.Join(bodyErr, positionErr, timeErr)
+	d := decision{log: r.Aggregate, commandID: r.Headers["ce_causationid"], time: recordedTime}
+	return position{r.Aggregate, r.Partition, offset}, d, errors.Join(offsetErr, timeErr)
 }
 
-func parseEvent(r validate.Record) (position, recorded, error) {
+func codeOf(outcome *cqrsflowv1.Outcome) string {
+	if outcome.Kind == cqrsflowv1.Outcome_KIND_DENIED {
+		return denied
+	}
+
+	return outcome.Code
+}
+
+func parseEvent(r validate.Record) (recorded, error) {
 	if bytes.Contains(r.Value, []byte(namePrefix)) {
-		return position{}, recorded{}, errors.New("a name is not encrypted")
+		return recorded{}, errors.New("a name is not encrypted")
 	}
 
 	messageType, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(r.Headers["ce_type"]))
 	if err != nil {
-		return position{}, recorded{}, err
+		return recorded{}, err
 	}
 
 	// The encrypted personal fields are an unknown field.
 	body := messageType.New().Interface()
 	bodyErr := proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(r.Value, body)
-	at, positionErr := positionOf(r)
 	version, versionErr := r.Number("ce_streamversion")
 
-	return at, recorded{
+	return recorded{
 		change:   change{streamOf(r), body},
 		version:  version,
 		time:     r.Headers["ce_time"],
 		origin:   r.Headers["cqrs-origin"],
 		metadata: r.Headers["cqrs-metadata"],
-	}, errors.Join(bodyErr, positionErr, versionErr)
+	}, errors.Join(bodyErr, versionErr)
 }
 
 func streamOf(r validate.Record) stream {

@@ -49,13 +49,12 @@ type seatRow struct{ Title, Name, Teachers string }
 
 // checkCurrentRows compares the read models with a model that has replayed the current log.
 func checkCurrentRows(ctx context.Context, target harness.Target, in inputs) error {
-	decisions, err := readDecisions(ctx, target)
+	decisions, err := readEvents(ctx, target)
 	if err != nil {
 		return err
 	}
 
-	// A restore keeps the order of events, but not the place of other commands between them.
-	replayed, err := replayLog(in, withEvents(decisions))
+	replayed, err := replayLog(in, decisions)
 	if err != nil {
 		return err
 	}

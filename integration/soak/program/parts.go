@@ -22,9 +22,11 @@ import (
 
 // additionalParts returns a reactor, a subscriber, a deadline, and a schedule that is due more often than once a month.
 func additionalParts() []cqrsflow.Part {
+	refunds := reactor.Spec{Name: "refunds", First: reactor.Start, On: []reactor.Handler{reactor.On(refund)}}
+	gifts := subscribe.Spec{Name: "gifts", FromStart: true, On: []subscribe.Handler{subscribe.On(gift)}}
 	return []cqrsflow.Part{
-		cqrsflow.Reactor(reactor.Spec{Name: "refunds", First: reactor.Start, On: []reactor.Handler{reactor.On(refund)}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "gifts", FromStart: true, On: []subscribe.Handler{subscribe.On(gift)}}),
+		cqrsflow.Reactor(refunds),
+		cqrsflow.Subscriber(gifts),
 		cqrsflow.Aggregate(orders, cqrsflow.List("paid_at"), cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		schedule.Part(schedule.Spec{Name: "grants", Cron: "* * * * *", Location: "UTC", Run: grant}),
 	}
