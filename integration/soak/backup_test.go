@@ -42,18 +42,27 @@ func (s *soak) checkRestore(t *testing.T, in inputs, original []decision) {
 	settle(t, func() error { return checkCurrentRows(t.Context(), restored.Target, in) })
 }
 
-// checkBackup requires that each tenant's restored commands are the beginning of its original commands, with the same
+// recordKey returns the key of a decision's records. The log has an order only for each key.
+func recordKey(d decision) stream {
+	first := d.events[0].stream
+	if d.log == boundary {
+		return stream{tenant: first.tenant}
+	}
+
+	return first
+}
+
+// checkBackup requires that each key's restored commands are the beginning of its original commands, with the same
 // events, and that they include all commands that had been acknowledged when the backup began.
 func checkBackup(calls map[string]*call, began time.Time, original, restored []decision) error {
-	type sequence struct{ log, tenant string }
-	remaining := map[sequence][]decision{}
+	remaining := map[stream][]decision{}
 	for _, d := range withEvents(original) {
-		key := sequence{d.log, d.events[0].stream.tenant}
+		key := recordKey(d)
 		remaining[key] = append(remaining[key], d)
 	}
 
 	for _, got := range withEvents(restored) {
-		key := sequence{got.log, got.events[0].stream.tenant}
+		key := recordKey(got)
 		if len(remaining[key]) == 0 {
 			return fmt.Errorf("the backup has the additional command %s", got.commandID)
 		}

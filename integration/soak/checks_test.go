@@ -73,7 +73,8 @@ func (h *history) addCall(sent command, code string, events ...recorded) {
 }
 
 func (h *history) addDecision(commandID, code string, events ...recorded) {
-	h.decisions = append(h.decisions, decision{commandID: commandID, code: code, time: noon, events: events})
+	d := decision{log: boundary, commandID: commandID, code: code, time: noon, events: events}
+	h.decisions = append(h.decisions, d)
 }
 
 func (h *history) callAt(i int) *call { return h.calls[h.decisions[i].commandID] }

@@ -25,8 +25,11 @@ const (
 	secondRelease = "SOAK_RELEASE=2"
 )
 
-// logs are the program's consistency boundary, and its aggregate types outside that boundary.
-var logs = []string{"school", "rate", "order"}
+// boundary is the program's consistency boundary.
+const boundary = "school"
+
+// logs are the boundary, and the aggregate types outside it.
+var logs = []string{boundary, "rate", "order"}
 
 // settings apply to all processes and subcommands.
 var settings = []string{
