@@ -31,3 +31,8 @@ install promtool prometheus
 install nginx nginx-light
 install pgbouncer pgbouncer
 install kcat kcat
+install psql postgresql-client
+install jq jq
+install zstd zstd
+install curl curl
+install openssl openssl

@@ -23,7 +23,7 @@ jobs:
         with:
           go-version: 1.26.x # the latest, with all fixes of the standard library
           check-latest: true
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer kcat
       - run: .ci/run
   vulnerabilities:
     runs-on: ubuntu-latest

@@ -22,5 +22,5 @@ jobs:
         with:
           go-version: 1.26.x
           check-latest: true
-      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends python3-venv prometheus nginx-light pgbouncer kcat
       - run: .ci/full ${{ matrix.part }}

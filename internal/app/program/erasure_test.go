@@ -123,13 +123,15 @@ func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 			program.Part{Subscriber: &subscribe.Spec{Name: "mail", On: []subscribe.Handler{
 				subscribeTo[*hotelv1.Registered](), subscribeTo[*decider.Forgotten](),
 			}}},
-			ofGuests, []string{"guest"},
+			ofGuests,
+			[]string{"guest"},
 		},
 		"reactor": {
 			program.Part{Reactor: &reactor.Spec{Name: "notes", On: []reactor.Handler{
 				reactTo[*hotelv1.Registered](), reactTo[*decider.Forgotten](),
 			}}},
-			ofGuests, []string{"guest"},
+			ofGuests,
+			[]string{"guest"},
 		},
 		"outbound topic": {program.Part{Outbound: outbound}, ofGuests, []string{"guest"}},
 		"only erasures": {
