@@ -22,8 +22,12 @@ theme:
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
 
+extra_css:
+  - site.css
+
 hooks:
   - tools/site/links.py
+  - tools/site/ranking.py
 
 # These extensions render lists, code and the anchors of headings as GitHub does.
 markdown_extensions:
