@@ -85,8 +85,8 @@ func (p *process) createSampleUsers(ctx context.Context) (generated string, err 
 // sampleUsersNote explains how to log in. The password argument is empty unless the password has just been generated.
 func sampleUsersNote(password string) string {
 	if password == "" {
-		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password from the first " +
-			"start\n(if it is lost, the subcommand `user create` creates another user)\n\n"
+		return "Sample users: admin@example.com, clerk@…, auditor@…, customer@…, with the password that was set or " +
+			"printed\nat the first start (if it is lost, the subcommand `user create` creates another user)\n\n"
 	}
 
 	return fmt.Sprintf("Sample users admin@example.com, clerk@…, auditor@…, customer@… have the password %s\n(it is "+

@@ -229,6 +229,7 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 		defer bars[i].Abandon()
 	}
 
+	stalls := make([]stallDetector, len(results))
 	lastResponse := time.Now()
 	lastBuilderSeen := time.Now()
 	var warnedUnavailable, warnedNoBuilder bool
@@ -267,6 +268,10 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 			if version.State == rebuild.Building {
 				pending++
 				allHaveBuilders = allHaveBuilders && version.Members > 0
+				if stalls[i].observe(version, time.Now()) {
+					printStall(display, result.Projection)
+				}
+
 				continue
 			}
 

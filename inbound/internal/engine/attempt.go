@@ -75,8 +75,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	if outcome.Code == producer.CodeCommandIDReused {
-		e.cfg.Log.Warn("a record counts as a duplicate, although its command differs from the first one with its ID",
-			"id", command.RecordID, "partition", record.Kafka.Partition, "offset", record.Kafka.Offset)
+		return resultOfReusedID(command)
 	}
 
 	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn), tenant: command.Tenant}
@@ -93,6 +92,21 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	return decided
+}
+
+// resultOfReusedID classifies a record whose command differs from an accepted command with the same ID.
+func resultOfReusedID(command Command) result {
+	if command.RecordID == "" {
+		// The ID is the record's position, so this very record has been accepted. Its command differs because the
+		// handler adds the current time or looks something up.
+		return result{verdict: duplicate, tenant: command.Tenant}
+	}
+
+	// The record may be a correction of the earlier one, which must not get lost.
+	reason := fmt.Errorf("%s for %s: %s: a different command was accepted for the ID %q; drop this record if it "+
+		"repeats the earlier one; if it is a correction, let the handler give it another ID, and retry it",
+		command.Type, command.Address(), producer.CodeCommandIDReused, command.RecordID)
+	return result{verdict: dead, reason: reason, tenant: command.Tenant}
 }
 
 // resultOfError classifies the error of a handler.
@@ -127,14 +141,14 @@ func verdictOfOutcome(outcome *event.Outcome, retryOn []string) verdict {
 	}
 
 	switch outcome.Code {
-	case producer.CodeCommandIDReused:
-		// A handler may add the current time or looked-up data, so a repeated record can have another command.
-		return duplicate
 	case producer.CodePrincipalExpired, producer.CodePrincipalInvalid:
 		// The clocks or the keys are wrong, which affects all records.
 		return undecided
 	case producer.CodePermissionDenied, producer.CodeUnknownCommand, producer.CodeNotPrepared:
 		// During a rolling update, the processor may not have the inbound's policy or its command yet.
+		return waiting
+	case producer.CodeStreamUndecodable:
+		// During a rolling update or after a rollback, the stream may have an event of a newer release.
 		return waiting
 	}
 

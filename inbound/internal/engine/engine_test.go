@@ -189,6 +189,25 @@ func TestDeadLetterOfRejectionMentionsRetryOn(t *testing.T) {
 	}
 }
 
+func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", producer.CodeCommandIDReused)
+	f.write("a1")
+	f.start()
+
+	const want = `a different command was accepted for the ID "a1"`
+	if got := f.awaitStored(0, 1)[0].Reason; !strings.Contains(got, want) {
+		t.Errorf("got the reason %q, want %q", got, want)
+	}
+}
+
+func TestRepeatedRecordWithoutIDIsADuplicate(t *testing.T) {
+	if got := resultOfReusedID(Command{}).verdict; got != duplicate {
+		t.Errorf("got %s, want %s", got, duplicate)
+	}
+}
+
 func TestUnavailableRecordHoldsBackOnlyItsKey(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
@@ -489,12 +508,12 @@ func TestResultOfError(t *testing.T) {
 
 func TestVerdictOfOutcome(t *testing.T) {
 	for code, want := range map[string]verdict{
-		producer.CodeCommandIDReused:  duplicate,
-		producer.CodePrincipalExpired: undecided,
-		producer.CodePermissionDenied: waiting,
-		producer.CodeInvalid:          dead,
-		producer.CodeInternal:         dead,
-		"listed":                      waiting,
+		producer.CodeStreamUndecodable: waiting,
+		producer.CodePrincipalExpired:  undecided,
+		producer.CodePermissionDenied:  waiting,
+		producer.CodeInvalid:           dead,
+		producer.CodeInternal:          dead,
+		"listed":                       waiting,
 	} {
 		if got := verdictOfOutcome(&event.Outcome{Kind: event.Rejected, Code: code}, []string{"listed"}); got != want {
 			t.Errorf("%s: got %s, want %s", code, got, want)
