@@ -19,7 +19,7 @@ func TestOtherSearchServers(t *testing.T) {
 	script := harness.ServerScript(t, "search.sh")
 	for _, name := range []string{"elasticsearch", "opensearch"} {
 		t.Run(name, func(t *testing.T) {
-			// OpenSearch 2 does not run on the latest
+			// OpenSearch 2 does not run on the Java that Elasticsearch 9 needs.
 			if java := os.Getenv("JAVA_21"); java != "" && name == "elasticsearch" {
 				t.Setenv("JAVA_HOME", java)
 			}
@@ -53,28 +53,31 @@ func TestOtherSearchServers(t *testing.T) {
 			all := s.Serve(t, strings.Join(harness.AllRoles, ","))
 			all.AwaitReady(t)
 			want := shop(t, s, 20)
+			statsPath := "/" + s.Prefix + "-orders*/_stats/search"
+			var before searchStats
+			if err := get(statsPath, &before); err != nil || len(before.Indices) != 1 {
+				t.Fatalf("the indexes before the rebuild: got %+v and the error %v, want one index", before, err)
+			}
+
 			s.Must(t, "projection", "rebuild", "orders_search")
-			// PostgreSQL would return the same results.
+			// PostgreSQL would return the same results, so only the server's statistics show who has answered.
 			harness.Eventually(t, harness.Timeout, "the new index serves searches", func() error {
 				if err := validate.Search(t.Context(), s.Target, want); err != nil {
 					t.Fatal(err)
 				}
 
-				var stats struct {
-					All struct {
-						Total struct {
-							Search struct {
-								Queries int `json:"query_total"`
-							}
-						}
-					} `json:"_all"`
-				}
-				if err := get("/"+s.Prefix+"-orders*2*/_stats/search",
-					&stats); err != nil || stats.All.Total.Search.Queries > 0 {
+				var after searchStats
+				if err := get(statsPath, &after); err != nil {
 					return err
 				}
 
-				return fmt.Errorf("%+v", stats)
+				for index, stats := range after.Indices {
+					if _, isOld := before.Indices[index]; !isOld && stats.Total.Search.Queries > 0 {
+						return nil
+					}
+				}
+
+				return fmt.Errorf("before the rebuild: %+v, now: %+v", before, after)
 			})
 			all.Stop(t)
 			if log := all.Stderr.String(); strings.Contains(log, "rejected the request") ||
@@ -82,5 +85,16 @@ func TestOtherSearchServers(t *testing.T) {
 				t.Errorf("the log:\n%s", log)
 			}
 		})
+	}
+}
+
+// searchStats is the response of the index stats API, with the number of queries that each index has served.
+type searchStats struct {
+	Indices map[string]struct {
+		Total struct {
+			Search struct {
+				Queries int `json:"query_total"`
+			}
+		}
 	}
 }
