@@ -113,7 +113,7 @@ type policyExplainCmd struct {
 	Principal string              `default:"anonymous" help:"The principal: user:ID, service:NAME or anonymous."`
 	Roles     []string            `help:"Roles of the principal."`
 	Action    string              `arg:"" help:"A command, such as pay or order.v1.PayOrder, or a query, such as orders.read."`
-	Resource  string              `arg:"" optional:"" help:"Stream of the command: AGGREGATE/ID, such as order/o-1."`
+	Resource  string              `arg:"" optional:"" help:"Stream of the command: [TENANT/]AGGREGATE/ID, such as order/o-1."`
 	Attr      map[string]string   `help:"Attributes and relations of the stream's state, such as status=paid, owner=u-1 or editors=u-1,u-2. All others have their initial values."`
 	New       bool                `help:"Assume that the stream does not exist yet."`
 	Assigns   map[string]string   `help:"Relations that the command assigns to users, such as owner=u-1."`
@@ -322,6 +322,11 @@ func parsePrincipal(text string, roles []string) (principal.Principal, error) {
 		return principal.Principal{}, nil
 	case caller.Kind != principal.User && caller.Kind != principal.Service:
 		return caller, fmt.Errorf("--principal is %q; write user:ID, service:NAME or anonymous", text)
+	}
+
+	if strings.Contains(id, "/") {
+		return caller, fmt.Errorf("--principal is %q; leave out the tenant, because policies are the same in "+
+			"all tenants", text)
 	}
 
 	if err := event.CheckStreamID(id); err != nil {

@@ -165,6 +165,7 @@ func TestPolicyExplain(t *testing.T) {
 			"colour=red",
 		},
 		`order has no relation "driver"`: {"pay", "order/o-1", "--assigns", "driver=ada"},
+		"leave out the tenant":           {"--principal", "user:acme/a", "pay", "order/o-1"},
 		"it can have only one user":      {"pay", "order/o-1", "--attr", "owner=ada,bea"},
 		`order has no command "burn"`:    {"--principal", "user:a", "burn", "order/o-1"},
 		"which has no resource":          {"--principal", "user:a", "orders.read", "order/o-1"},

@@ -73,6 +73,11 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 				version.Projection, version.Version, state, version.Group, version.GroupState, version.Members,
 				version.Done, version.Total, version.Lag)
 		}
+
+		if slices.ContainsFunc(versions, func(v consumeradmin.ProjectionVersion) bool { return v.Lag > 0 }) {
+			fmt.Fprintln(w, "\nLAG includes records that a projection skips, such as Kafka's transaction markers.\n"+
+				"A small lag can therefore remain until the projection applies its next event.")
+		}
 	})
 }
 

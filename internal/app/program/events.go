@@ -75,7 +75,8 @@ func recordedAs(aggregateType *aggregates.Type, name string) []string {
 func explainMissing(types []*aggregates.Type, name string) string {
 	for _, t := range types {
 		if slices.Contains(t.Events, name) {
-			return "an old type that functions receive as " + cmp.Or(decodedType(t, name), "another one, or not at all")
+			current := cmp.Or(decodedType(t, name), "another one, or not at all")
+			return "an old type that functions receive as " + current + "; handle the current type instead"
 		}
 	}
 
@@ -83,7 +84,7 @@ func explainMissing(types []*aggregates.Type, name string) string {
 		return "which only aggregates with personal fields have"
 	}
 
-	return "which no aggregate registers"
+	return "which no aggregate registers; is their aggregate among the parts of the program?"
 }
 
 // decodedType returns the type to which the codec decodes an empty event of a recorded type. It returns "" if decoding

@@ -252,9 +252,7 @@ func (r *resolver) addProjection(part Part) error {
 		var missing string
 		resolved.Wants, missing = recordedEventTypes(r.set.Types, events)
 		if missing != "" {
-			return configErrorf(
-				"the read model %s reads events of the type %s; is their aggregate among the parts of the program?",
-				name, missing)
+			return configErrorf("the read model %s reads events of the type %s", name, missing)
 		}
 
 		if err := checkErasure(name, r.set.Types, events); err != nil {
