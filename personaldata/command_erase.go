@@ -130,5 +130,7 @@ func (c *exportCmd) Run(env *subcommand.Env) error {
 		return subcommand.Failed{}
 	}
 
+	fmt.Fprintln(env.Stderr, "Outside the subject's own stream, the export has only the events with a personal field "+
+		"of the subject. Events that merely name the subject's ID are missing.")
 	return nil
 }

@@ -548,3 +548,21 @@ func runPersonalData(ctx context.Context, t *testing.T, parts []cqrsflow.Part, a
 	err = parsed.Run(&subcommand.Env{Stdout: &stdout, Stderr: &stderr, Program: program, Ctx: ctx})
 	return stdout.String(), err
 }
+
+func TestExportHasAllEventsOfTheOwnStream(t *testing.T) {
+	guests := hotel.Guests.With(decider.Ignore[*hotelv1.Anonymized](),
+		decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
+			return decider.Events{&hotelv1.Anonymized{}}, nil
+		}))
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, cqrsflow.Aggregate(guests))
+	mustSend(ctx, t, s.App, guests, "g-1", &hotelv1.Register{Name: "Ada"})
+	mustSend(ctx, t, s.App, guests, "g-1", &hotelv1.Anonymize{}) // any event without marks would do
+
+	data, err := personaldata.Export(ctx, s.App, "g-1")
+	require.NoError(t, err)
+	require.Len(t, data.Streams, 1)
+	require.Len(t, data.Streams[0].Events, 2)
+	assert.Equal(t, "hotel.v1.Anonymized", data.Streams[0].Events[1].Type)
+}

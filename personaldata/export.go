@@ -47,7 +47,8 @@ type ExportedStream struct {
 	ID event.StreamID `json:"id,omitempty"`
 	// State contains the subject's personal fields in the current state. It is nil if none is set.
 	State json.RawMessage `json:"state,omitempty"`
-	// Events are the events with personal fields of the subject, oldest first.
+	// Events are the events with personal fields of the subject, oldest first. If the stream is the subject itself,
+	// they also include the events that have no personal fields in their schema.
 	Events []ExportedEvent `json:"events" nullable:"false"`
 }
 
@@ -235,6 +236,7 @@ func (s service) exportStream(
 	}
 
 	filter.Unmarked = true
+	filter.OwnStream = string(stream.ID) == subject && streamIsSubject(typ)
 	exported.Events, err = exportEvents(ctx, history, typ, filter)
 	return exported, err
 }
@@ -266,7 +268,7 @@ func streamIsSubject(typ *aggregates.Type) bool {
 	return false
 }
 
-// exportEvents returns the events of a stream in which a filter finds personal fields.
+// exportEvents returns the events of a stream that a filter selects.
 func exportEvents(
 	ctx context.Context,
 	history *readstore.History,
@@ -293,8 +295,7 @@ func exportEvents(
 	}
 }
 
-// appendEvent appends an event to a list if a filter finds personal fields in it. An event of an old type appears as it
-// was recorded, unless only its current type has such fields.
+// appendEvent appends an event to a list if a filter selects it.
 func appendEvent(
 	list []ExportedEvent,
 	typ *aggregates.Type,
@@ -304,27 +305,26 @@ func appendEvent(
 	if e.Err != nil {
 		return nil, e.Err
 	}
+	if e.Type == personal.ForgottenType { // The event may name other subjects.
+		return list, nil
+	}
 
 	bodies, err := erasure.Bodies(typ, &e.Envelope)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, body := range bodies {
-		selected := filter.Of(body)
-		if selected == nil {
-			continue
-		}
-
-		data, err := protojson.Marshal(selected)
-		return append(list, ExportedEvent{
-			Type:         schemas.Name(selected),
-			Version:      e.Version,
-			Time:         e.Time,
-			RecordedTime: e.RecordedTime,
-			Data:         data,
-		}), err
+	selected := filter.OfEvent(bodies)
+	if selected == nil {
+		return list, nil
 	}
 
-	return list, nil
+	data, err := protojson.Marshal(selected)
+	return append(list, ExportedEvent{
+		Type:         schemas.Name(selected),
+		Version:      e.Version,
+		Time:         e.Time,
+		RecordedTime: e.RecordedTime,
+		Data:         data,
+	}), err
 }

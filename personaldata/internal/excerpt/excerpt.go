@@ -17,6 +17,28 @@ type Filter struct {
 	// Unmarked also selects the unmarked fields of each message whose personal fields all belong to the subject. In a
 	// message with several subjects, the marks do not show whom an unmarked field describes.
 	Unmarked bool
+	// OwnStream means that the stream is the subject itself, so that its events without marks describe the subject.
+	OwnStream bool
+}
+
+// OfEvent returns the subject's data in an event, or nil if there is none. forms contains the event as it was recorded
+// and, for an old type, in its current form. The recorded form is used unless only the current form has such data.
+func (f Filter) OfEvent(forms []proto.Message) proto.Message {
+	hasMarks := false
+	for _, form := range forms {
+		if selected := f.Of(form); selected != nil {
+			return selected
+		}
+
+		hasMarks = hasMarks || personal.MarksOf(form.ProtoReflect().Descriptor()) != nil
+	}
+
+	// If one form has marks, the unmarked fields of the other form may contain the data of other subjects.
+	if f.OwnStream && !hasMarks {
+		return forms[0]
+	}
+
+	return nil
 }
 
 // Of returns a new message with the subject's personal fields and with the fields that contain the subject's ID. Lists

@@ -56,3 +56,25 @@ func TestFilter(t *testing.T) {
 		})
 	}
 }
+
+func TestEventsWithoutMarks(t *testing.T) {
+	unmarked := &hotelv1.Contact{Name: "Bob"}
+	ofBob := &hotelv1.Companion{GuestId: "bob", Name: "Bob"}
+	own := Filter{Subject: "ada", Stream: "ada", Unmarked: true, OwnStream: true}
+	tests := map[string]struct {
+		filter Filter
+		forms  []proto.Message
+		want   proto.Message
+	}{
+		"in the subject's own stream":          {own, []proto.Message{unmarked}, unmarked},
+		"in another stream":                    {Filter{Subject: "ada", Stream: "b-1"}, []proto.Message{unmarked}, nil},
+		"upcast to the data of another person": {own, []proto.Message{unmarked, ofBob}, nil},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := test.filter.OfEvent(test.forms); !proto.Equal(got, test.want) {
+				t.Errorf("got %v, want %v", got, test.want)
+			}
+		})
+	}
+}
