@@ -43,8 +43,8 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
+
 )
 
 // login is the login of a program: whoever names themselves.
@@ -329,13 +329,69 @@ func TestMain(m *testing.M) {
 	pgtest.Main(m)
 }
 
+const samplePassword = "a long enough password 7"
+
+// logInAsClerk logs in as a sample user, and returns the header with the access token.
+func logInAsClerk(t *testing.T, app *cqrsflow.App) string {
+	t.Helper()
+	r := httptest.NewRequest(http.MethodPost, "/v1/auth/login",
+		strings.NewReader(`{"email":"clerk@example.com","password":"`+samplePassword+`"}`))
+	r.Header.Set("Content-Type", "application/json")
+	w := httptest.NewRecorder()
+	app.ServeHTTP(w, r)
+	var tokens struct{ AccessToken string }
+	if err := json.Unmarshal(w.Body.Bytes(), &tokens); err != nil || w.Code != http.StatusOK {
+		t.Fatalf("a login: %d %s", w.Code, w.Body)
+	}
+
+	return "Authorization: Bearer " + tokens.AccessToken
+}
+
+func TestUsersBelongToTheDevTenant(t *testing.T) {
+	t.Parallel()
+	app := run(t, cqrsflow.Tenants(), cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()),
+		cqrsflow.Policies(order.Policies), accounts.Config{SamplePassword: samplePassword, DevTenant: "acme"}.Part())
+	if err := app.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	orders, err := cqrsflow.Client(app, order.Aggregate)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	token := logInAsClerk(t, app)
+	for tenant, want := range map[string]int{"acme": http.StatusOK, "other": http.StatusNotFound} {
+		id := event.StreamID("of-" + tenant)
+		line := &orderv1.Line{Sku: "x", Name: "X", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}
+		command := &orderv1.PlaceOrder{Customer: "ada", Lines: []*orderv1.Line{line}}
+		ctx := principal.WithTenant(t.Context(), tenant)
+		result, err := orders.Do(ctx, id, command)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		status, body := ask(app, "/v1/orders/"+string(id), "", token, "Cqrs-After: "+result.Position.String())
+		if status != want {
+			t.Errorf("an order of %s: got %d %s, want %d", tenant, status, body, want)
+		}
+	}
+}
+
+func TestDevTenantIsRejectedOnRealServers(t *testing.T) {
+	_, err := cqrsflow.New(cqrsflow.Config{Authenticate: login}, cqrsflow.Tenants(),
+		cqrsflow.Aggregate(order.Aggregate), accounts.Config{DevTenant: "acme"}.Part())
+	if want := "is permitted only with the embedded Kafka"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
+	}
+}
+
 // Accounts, the gateway and the console work inside another program, beside its own login.
 func TestFeaturesUnderNew(t *testing.T) {
-	const password = "a long enough password 7"
 	for name, parts := range map[string][]cqrsflow.Part{
 		"the console alone": {console.Part()},
-		"with accounts":     {console.Part(), accounts.Config{SamplePassword: password}.Part()},
-		"behind a gateway":  {console.Part(), accounts.Config{SamplePassword: password}.Part(), gateway.Part()},
+		"with accounts":     {console.Part(), accounts.Config{SamplePassword: samplePassword}.Part()},
+		"behind a gateway":  {console.Part(), accounts.Config{SamplePassword: samplePassword}.Part(), gateway.Part()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -364,18 +420,7 @@ func TestFeaturesUnderNew(t *testing.T) {
 				return
 			}
 
-			r := httptest.NewRequest(http.MethodPost, "/v1/auth/login",
-				strings.NewReader(`{"email":"clerk@example.com","password":"`+password+`"}`))
-			w := httptest.NewRecorder()
-			r.Header.Set("Content-Type", "application/json")
-			app.ServeHTTP(w, r)
-			var tokens struct{ AccessToken string }
-			if err := json.Unmarshal(w.Body.Bytes(), &tokens); err != nil || w.Code != http.StatusOK {
-				t.Fatalf("a login: %d %s", w.Code, w.Body)
-			}
-
-			if status, body := ask(app, "/v1/orders/of-ada", "",
-				"Authorization: Bearer "+tokens.AccessToken); status != http.StatusOK {
+			if status, body := ask(app, "/v1/orders/of-ada", "", logInAsClerk(t, app)); status != http.StatusOK {
 				t.Errorf("with the access token: %d %s", status, body)
 			}
 		})

@@ -56,6 +56,9 @@ type Config struct {
 	// SamplePassword is the password with which the sample users, such as admin@example.com, are created. If it is
 	// empty, `cqrsflow dev` generates a password, and an App creates no sample users.
 	SamplePassword string `key:"dev.password" secret:"true" help:"Password for the sample users admin@example.com, clerk@…, auditor@… and customer@… when they are created. Without it, 'cqrsflow dev' generates one and prints it once, and an App creates none."`
+	// DevTenant makes all users belong to this tenant, so that an application with tenants can be tried in the console
+	// and over HTTP. It is permitted only with the embedded Kafka. If it is empty, users have no tenant.
+	DevTenant string `key:"dev.tenant" help:"Tenant to which all users of the built-in accounts belong, for trying out an application with tenants. Only with the embedded Kafka."`
 }
 
 // Check returns an error if settings contradict each other. cqrsflow.New and the command line call it.
@@ -73,6 +76,11 @@ func checkSettings(settings *config.Settings, local bool) error {
 	cfg := config.Of[Config](settings)
 	hasRole := func(role string) bool { return slices.Contains(settings.Roles.Roles, role) }
 	var errs []error
+	if cfg.DevTenant != "" && !local {
+		errs = append(errs, fmt.Errorf("%w: %s is permitted only with the embedded Kafka; remove it",
+			event.ErrConfig, settings.Name("dev.tenant")))
+	}
+
 	if hasRole(role) {
 		keys := []string{"identity.issuer", "identity.mail_from"}
 		if !local {

@@ -43,6 +43,10 @@ func (p *process) addSampleUsers() {
 		}
 
 		p.Notes = append(p.Notes, sampleUsersNote(password))
+		if p.Program.Tenants {
+			p.Notes = append(p.Notes, devTenantNote(p.cfg.DevTenant))
+		}
+
 		return ctx.Err()
 	})
 }

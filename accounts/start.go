@@ -47,6 +47,7 @@ func start(running *app.Process) error {
 	p.API.Described = identity.Operations()
 	p.API.Problems = identity.Problems()
 	if p.Local {
+		p.At(app.Configure, p.checkDevTenant)
 		p.At(app.Configure, p.createLocalSecrets)
 	}
 
@@ -178,7 +179,8 @@ func (p *process) addTokenVerifier(context.Context) (err error) {
 		return p.Settings.InvalidValue("identity.issuer", err)
 	}
 
-	p.Verifiers = append(p.Verifiers, identity.Verifier{Tokens: p.identityConfig.Verifier, Sessions: p.db})
+	verifier := identity.Verifier{Tokens: p.identityConfig.Verifier, Sessions: p.db, Tenant: p.cfg.DevTenant}
+	p.Verifiers = append(p.Verifiers, verifier)
 	return nil
 }
 

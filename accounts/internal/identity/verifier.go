@@ -27,6 +27,8 @@ type Verifier struct {
 	}
 	// Sessions checks that the token's session is still valid, and returns the user's current roles.
 	Sessions CurrentRoles
+	// Tenant is given to every caller. It is empty, except during development.
+	Tenant string
 }
 
 // Verify checks an access token. It also rejects a token whose session has ended, and a token with a role that the user
@@ -54,5 +56,6 @@ func (v Verifier) Verify(ctx context.Context, accessToken secret.Text) (auth.Cal
 		}
 	}
 
+	caller.Tenant = v.Tenant
 	return caller, nil
 }
