@@ -44,7 +44,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
-
 )
 
 // login is the login of a program: whoever names themselves.
