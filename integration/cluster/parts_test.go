@@ -94,7 +94,7 @@ func (r *release) loadPartsImage(t *testing.T) {
 // post sends a command of the organisation acme, and waits until the lists contain its effect.
 func (r *release) post(t *testing.T, path, body string) {
 	t.Helper()
-	resp := r.Do(t, http.MethodPost, path, body, "Cqrs-Tenant: acme", "Cqrs-Wait-For: sql")
+	resp := r.Do(t, http.MethodPost, path, body, "Cqrs-Tenant: acme", "Cqrs-Wait-For: sql, history")
 	if resp.Status >= http.StatusMultipleChoices {
 		t.Fatalf("POST %s: got %s, want a success", path, resp)
 	}
