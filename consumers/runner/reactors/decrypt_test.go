@@ -41,7 +41,10 @@ func TestReactorWaitsForKeys(t *testing.T) {
 	cfg.Cipher = cipher
 	r, _ := start(t, cfg)
 	cipher.AwaitFailures(t)
-	require.Contains(t, r.Status().Reason, "the key is missing")
+	// Between two attempts, a poll that ends before the event is fetched again clears the reason.
+	logtest.Until(t, "the status has the reason", func() bool {
+		return strings.Contains(r.Status().Reason, "the key is missing")
+	})
 	assertSent(t, log)
 
 	cipher.Unavailable.Store(false)
