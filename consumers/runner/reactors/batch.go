@@ -296,18 +296,7 @@ func (t *transactor) end(ctx context.Context, tx *transaction, failure error) er
 	return nil
 }
 
-// clearFailure clears the last error, provided that the group has been joined. It is called after a poll that returned
-// no event to react to.
-func (r *Reactor) clearFailure() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.status.Joined {
-		r.mu.status.Reason = ""
-		r.mu.failingSince = time.Time{}
-	}
-}
-
-// recordCommit adds a committed transaction to the status, and clears the last error.
+// recordCommit adds a committed transaction to the status.
 func (r *Reactor) recordCommit(tx *transaction) {
 	var records int64
 	for _, sent := range tx.sent {
@@ -324,8 +313,6 @@ func (r *Reactor) recordCommit(tx *transaction) {
 
 	r.mu.status.DeadLetteredEvents += int64(tx.deadLettered)
 	r.mu.status.Transactions++
-	r.mu.status.Reason = ""
-	r.mu.failingSince = time.Time{}
 	r.mu.Unlock()
 	if tx.deadLettered > 0 && r.cfg.OnDeadLetters != nil {
 		r.cfg.OnDeadLetters(tx.deadLettered)

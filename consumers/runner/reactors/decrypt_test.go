@@ -41,16 +41,17 @@ func TestReactorWaitsForKeys(t *testing.T) {
 	cfg.Cipher = cipher
 	r, _ := start(t, cfg)
 	cipher.AwaitFailures(t)
-	// Between two attempts, a poll that ends before the event is fetched again clears the reason.
-	logtest.Until(t, "the status has the reason", func() bool {
-		return strings.Contains(r.Status().Reason, "the key is missing")
-	})
+	require.Contains(t, r.Status().Reason, "the key is missing")
+	failingSince := r.Status().Failing
+	cipher.AwaitFailures(t)
+	require.Equal(t, failingSince, r.Status().Failing, "the failure must last between the attempts")
 	assertSent(t, log)
 
 	cipher.Unavailable.Store(false)
 	awaitCommand(t, log)
 	assertSent(t, log, "ada")
 	assertDeadLetters(t, r)
+	logtest.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
 }
 
 func TestAlteredEventIsDeadLettered(t *testing.T) {

@@ -13,8 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -39,6 +37,8 @@ type Reactor struct {
 		sync.Mutex
 		status       Status
 		failingSince time.Time
+		// failedOffsets locates the records that caused the last error. It is nil if no records caused the error.
+		failedOffsets map[topicPartition]int64
 		// serverFault reports whether the last error was caused by Kafka, and not by the application or its data.
 		serverFault bool
 	}
@@ -191,19 +191,6 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 	r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err),
 		"the "+r.cfg.kind()+" failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
-}
-
-// recordFailure records why the reactor does not work.
-func (r *Reactor) recordFailure(err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.mu.failingSince.IsZero() {
-		r.mu.failingSince = time.Now()
-	}
-
-	_, unreadable := errors.AsType[*kgo.ErrDecompressTooLarge](err)
-	r.mu.status.Reason = err.Error()
-	r.mu.serverFault = !unreadable && (errors.Is(err, event.ErrUnavailable) || errors.Is(err, event.ErrOutcomeUnknown))
 }
 
 // prepare ensures that every partition has a valid committed offset, from which the client can start. It does not need

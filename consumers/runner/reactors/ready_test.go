@@ -4,11 +4,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/event"
+	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
@@ -53,6 +58,51 @@ func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
 
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
 	logtest.Until(t, "the reactor is degraded", r.Degraded)
+}
+
+// Progress in one partition must not clear the failure of another, whose broker answers later.
+func TestFailureOutlastsProgressInOtherPartitions(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
+	cfg := config(t, log)
+	cfg.From = reactor.Start
+	cfg.Aggregates = logtest.Types(t, "order", "customer")
+	cfg.Wants["customer"] = []string{"customer.v1.PurchaseRecorded"}
+	cfg.React = func(*event.Recorded) ([]reactors.Command, error) { return nil, nil }
+	r, _ := start(t, cfg)
+	awaitReason(t, r, "order.v9.Unheard")
+	failingSince := r.Status().Failing
+
+	log.Cluster.Fault(kfake.Fault{
+		Keys:  []kmsg.Key{kmsg.Fetch},
+		Topic: orderEvents,
+		Err:   kerr.NotLeaderForPartition,
+		Count: -1,
+	})
+	// The second transaction shows that the reactor has finished the poll of the first.
+	for transactions := range int64(2) {
+		log.Append(t, "customer", logtest.One("c-1", &customerv1.PurchaseRecorded{Order: "o-2"}))
+		logtest.Until(t, "a transaction is committed", func() bool { return r.Status().Transactions > transactions })
+	}
+
+	require.Contains(t, r.Status().Reason, "order.v9.Unheard")
+	require.Equal(t, failingSince, r.Status().Failing)
+}
+
+func TestFailureEndsWhenAnotherMemberHasPassedTheEvent(t *testing.T) {
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
+	old := config(t, log)
+	old.First = reactor.Start
+	r, _ := start(t, old)
+	awaitReason(t, r, "personaldata.Part()")
+
+	next := old
+	next.Instance = "b"
+	next.Cipher = &ciphertest.Cipher{}
+	start(t, next)
+	awaitCommand(t, log)
+	logtest.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
 }
 
 func TestLag(t *testing.T) {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -16,88 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
-// only the session's goroutine may use it, except for streamCount.
-type assignment struct {
-	topicPartition
-	aggregate string
-	// deadLetterPartition is the partition of the dead-letter topic that stores this partition's dead letters.
-	deadLetterPartition topicPartition
-	deadLetters         *deadLetterIndex
-	// rejected contains the events whose records the target has rejected and that are not dead-lettered yet, with the
-	// reasons, by offset.
-	rejected map[int64]error
-	// streamCount is the number of dead-lettered streams, for Status.
-	streamCount atomic.Int64
-}
-
-// updateStreamCount updates the number of streams for Status.
-func (s *assignment) updateStreamCount() { s.streamCount.Store(int64(len(s.deadLetters.queues))) }
-
-// assignments contains the assigned partitions. It is safe for concurrent use, because the client's callbacks change
-// it.
-type assignments struct {
-	mu          sync.Mutex
-	byPartition map[topicPartition]*assignment
-}
-
-// get returns the assignment of a partition, or nil if this member does not own the partition.
-func (s *assignments) get(p topicPartition) *assignment {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byPartition[p]
-}
-
-// add adds newly assigned partitions. After an interrupted rebalance, the client can report a partition again although
-// it was not revoked. Its assignment is kept, because the session may have retried dead letters since the new one was
-// read.
-func (s *assignments) add(all []*assignment) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byPartition == nil {
-		s.byPartition = map[topicPartition]*assignment{}
-	}
-
-	for _, assigned := range all {
-		if s.byPartition[assigned.topicPartition] == nil {
-			s.byPartition[assigned.topicPartition] = assigned
-		}
-	}
-}
-
-// remove removes revoked partitions.
-func (s *assignments) remove(revoked map[string][]int32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for topic, numbers := range revoked {
-		for _, number := range numbers {
-			delete(s.byPartition, topicPartition{topic, number})
-		}
-	}
-}
-
-// all returns the assigned partitions, in no particular order.
-func (s *assignments) all() []*assignment {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := make([]*assignment, 0, len(s.byPartition))
-	for _, assigned := range s.byPartition {
-		out = append(out, assigned)
-	}
-
-	return out
-}
-
-// deadLetteredStreams returns the number of dead-lettered streams.
-func (s *assignments) deadLetteredStreams() int {
-	n := int64(0)
-	for _, assigned := range s.all() {
-		n += assigned.streamCount.Load()
-	}
-
-	return int(n)
-}
 
 // restoreAssigned restores the dead letters of newly assigned partitions. The Kafka client calls it only after all
 // pending offset commits of these partitions have ended, so no former owner can commit any more. The dead-letter topic
@@ -116,6 +32,7 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 			assigned := &assignment{
 				topicPartition: topicPartition{topic, number},
 				aggregate:      aggregate,
+				next:           offset.EpochOffset().Offset,
 				deadLetterPartition: topicPartition{
 					topology.TopicsOf(t.reactor.cfg.Prefix, aggregate).DeadLetters,
 					number,

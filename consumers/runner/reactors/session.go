@@ -85,6 +85,8 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		if err := transactions.pollOnce(ctx); err != nil {
 			return err
 		}
+
+		r.clearFailureIfRecovered(transactions.assignments)
 	}
 
 	return context.Cause(ctx)
@@ -118,8 +120,9 @@ func (t *transactor) consumerOptions(fail context.CancelCauseFunc) []kgo.Opt {
 }
 
 // onAssigned records that the group has been joined, and the membership for commitStartOffsets, which runs next.
-func (t *transactor) onAssigned(consumer *kgo.Client, _ map[string][]int32) {
+func (t *transactor) onAssigned(consumer *kgo.Client, added map[string][]int32) {
 	t.member.id, t.member.generation = consumer.GroupMetadata()
+	t.assignments.expect(added)
 	t.reactor.mu.Lock()
 	defer t.reactor.mu.Unlock()
 	t.reactor.mu.status.Joined = true
@@ -241,7 +244,7 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 		}
 	} else {
 		if err := t.processBatch(ctx, fetches); err != nil {
-			return err
+			return &recordsError{lastOffsets: lastOffsets(fetches), err: err}
 		}
 		if !t.committed {
 			return nil
@@ -249,6 +252,8 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 
 		t.pauseIfBusy(ctx, fetches.NumRecords())
 	}
+
+	t.assignments.advance(lastOffsets(fetches))
 
 	hasDeadLetters := t.assignments.deadLetteredStreams() > 0
 	marksDue := hasDeadLetters && time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval

@@ -33,7 +33,6 @@ func (t *transactor) wantsNone(fetches kgo.Fetches) bool {
 // skipUnwanted handles a poll without events to react to. Its offsets are committed with the next transaction, or
 // separately after skippedCommitDelay. An error ends the session.
 func (t *transactor) skipUnwanted(ctx context.Context, recordCount int) error {
-	t.reactor.clearFailure()
 	if recordCount > 0 && t.skippedSince.IsZero() {
 		t.skippedSince = time.Now()
 	}

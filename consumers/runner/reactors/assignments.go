@@ -1,0 +1,139 @@
+package reactors
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
+// only the session's goroutine may use it, except for streamCount.
+type assignment struct {
+	topicPartition
+	aggregate string
+	// next is the offset of the first record that has been neither processed nor skipped.
+	next int64
+	// deadLetterPartition is the partition of the dead-letter topic that stores this partition's dead letters.
+	deadLetterPartition topicPartition
+	deadLetters         *deadLetterIndex
+	// rejected contains the events whose records the target has rejected and that are not dead-lettered yet, with the
+	// reasons, by offset.
+	rejected map[int64]error
+	// streamCount is the number of dead-lettered streams, for Status.
+	streamCount atomic.Int64
+}
+
+// updateStreamCount updates the number of streams for Status.
+func (s *assignment) updateStreamCount() { s.streamCount.Store(int64(len(s.deadLetters.queues))) }
+
+// assignments contains the assigned partitions. It is safe for concurrent use, because the client's callbacks change
+// it.
+type assignments struct {
+	mu          sync.Mutex
+	byPartition map[topicPartition]*assignment
+	// restoring contains the partitions that the group has assigned, but whose dead letters are still being restored.
+	// It is nil until the session has joined the group.
+	restoring map[topicPartition]bool
+}
+
+// expect records the partitions that a rebalance has added. add is called for them when they have been restored.
+func (s *assignments) expect(added map[string][]int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.restoring == nil {
+		s.restoring = map[topicPartition]bool{}
+	}
+
+	for topic, numbers := range added {
+		for _, number := range numbers {
+			if p := (topicPartition{topic, number}); s.byPartition[p] == nil {
+				s.restoring[p] = true
+			}
+		}
+	}
+}
+
+// get returns the assignment of a partition, or nil if this member does not own the partition.
+func (s *assignments) get(p topicPartition) *assignment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byPartition[p]
+}
+
+// add adds newly assigned partitions. After an interrupted rebalance, the client can report a partition again although
+// it was not revoked. Its assignment is kept, because the session may have retried dead letters since the new one was
+// read.
+func (s *assignments) add(all []*assignment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byPartition == nil {
+		s.byPartition = map[topicPartition]*assignment{}
+	}
+
+	for _, assigned := range all {
+		delete(s.restoring, assigned.topicPartition)
+		if s.byPartition[assigned.topicPartition] == nil {
+			s.byPartition[assigned.topicPartition] = assigned
+		}
+	}
+}
+
+// remove removes revoked partitions.
+func (s *assignments) remove(revoked map[string][]int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for topic, numbers := range revoked {
+		for _, number := range numbers {
+			delete(s.byPartition, topicPartition{topic, number})
+			delete(s.restoring, topicPartition{topic, number})
+		}
+	}
+}
+
+// advance records that the records up to these offsets have been processed or skipped.
+func (s *assignments) advance(lastOffsets map[topicPartition]int64) {
+	for p, last := range lastOffsets {
+		if assigned := s.get(p); assigned != nil {
+			assigned.next = last + 1
+		}
+	}
+}
+
+// havePassed reports whether the session has joined the group, has restored all its partitions, and has passed the
+// offsets in those partitions that it owns. Only the session's goroutine may call it.
+func (s *assignments) havePassed(offsets map[topicPartition]int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.restoring == nil || len(s.restoring) > 0 {
+		return false
+	}
+
+	for p, offset := range offsets {
+		if assigned := s.byPartition[p]; assigned != nil && assigned.next <= offset {
+			return false
+		}
+	}
+
+	return true
+}
+
+// all returns the assigned partitions, in no particular order.
+func (s *assignments) all() []*assignment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]*assignment, 0, len(s.byPartition))
+	for _, assigned := range s.byPartition {
+		out = append(out, assigned)
+	}
+
+	return out
+}
+
+// deadLetteredStreams returns the number of dead-lettered streams.
+func (s *assignments) deadLetteredStreams() int {
+	n := int64(0)
+	for _, assigned := range s.all() {
+		n += assigned.streamCount.Load()
+	}
+
+	return int(n)
+}
