@@ -385,6 +385,32 @@ func TestDevTenantIsRejectedOnRealServers(t *testing.T) {
 	}
 }
 
+func TestInvalidDevTenantIsRejected(t *testing.T) {
+	_, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Data: t.TempDir()}, cqrsflow.Tenants(),
+		cqrsflow.Aggregate(order.Aggregate), accounts.Config{DevTenant: "acme/west"}.Part(),
+		embedded.Config{Kafka: free}.Part())
+	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "acme/west") {
+		t.Errorf("got %v, want a configuration error that names the tenant", err)
+	}
+}
+
+func TestDevTenantNeedsTenants(t *testing.T) {
+	t.Parallel()
+	cfg := cqrsflow.Config{Authenticate: login, Data: t.TempDir(), OpsAddr: free, Logger: slog.New(slog.DiscardHandler)}
+	app, err := cqrsflow.New(cfg, cqrsflow.Aggregate(order.Aggregate), accounts.Config{DevTenant: "acme"}.Part(),
+		embedded.Config{Kafka: free}.Part())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // ends Run if the setting is accepted
+	defer cancel()
+	err = app.Run(ctx)
+	if want := "the application has no tenants"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
+	}
+}
+
 // Accounts, the gateway and the console work inside another program, beside its own login.
 func TestFeaturesUnderNew(t *testing.T) {
 	for name, parts := range map[string][]cqrsflow.Part{

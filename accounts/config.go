@@ -75,12 +75,7 @@ func (c *Config) Check() error {
 func checkSettings(settings *config.Settings, local bool) error {
 	cfg := config.Of[Config](settings)
 	hasRole := func(role string) bool { return slices.Contains(settings.Roles.Roles, role) }
-	var errs []error
-	if cfg.DevTenant != "" && !local {
-		errs = append(errs, fmt.Errorf("%w: %s is permitted only with the embedded Kafka; remove it",
-			event.ErrConfig, settings.Name("dev.tenant")))
-	}
-
+	errs := []error{checkDevTenant(settings, local)}
 	if hasRole(role) {
 		keys := []string{"identity.issuer", "identity.mail_from"}
 		if !local {

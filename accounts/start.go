@@ -47,7 +47,7 @@ func start(running *app.Process) error {
 	p.API.Described = identity.Operations()
 	p.API.Problems = identity.Problems()
 	if p.Local {
-		p.At(app.Configure, p.checkDevTenant)
+		p.At(app.Configure, p.requireTenants)
 		p.At(app.Configure, p.createLocalSecrets)
 	}
 

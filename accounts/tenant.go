@@ -6,24 +6,37 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
-// checkDevTenant returns an error if the setting dev.tenant is invalid, or if the application has no tenants.
-func (p *process) checkDevTenant(context.Context) error {
-	if p.cfg.DevTenant == "" {
+// checkDevTenant returns an error if the setting dev.tenant is invalid, or is set for a process that is not local.
+func checkDevTenant(settings *config.Settings, local bool) error {
+	tenant := config.Of[Config](settings).DevTenant
+	if tenant == "" {
 		return nil
 	}
 
-	if !p.Program.Tenants {
-		return p.Settings.InvalidValue("dev.tenant",
-			errors.New("the application has no tenants; add the part cqrsflow.Tenants(), or remove the setting"))
+	if !local {
+		return fmt.Errorf("%w: %s is permitted only with the embedded Kafka; remove it",
+			event.ErrConfig, settings.Name("dev.tenant"))
 	}
 
-	if err := event.CheckTenant(p.cfg.DevTenant); err != nil {
-		return p.Settings.InvalidValue("dev.tenant", err)
+	if err := event.CheckTenant(tenant); err != nil {
+		return settings.InvalidValue("dev.tenant", err)
 	}
 
 	return nil
+}
+
+// requireTenants returns an error if dev.tenant is set for an application without tenants. It is a startup step,
+// because the check of the settings does not know the application's parts.
+func (p *process) requireTenants(context.Context) error {
+	if p.cfg.DevTenant == "" || p.Program.Tenants {
+		return nil
+	}
+
+	return p.Settings.InvalidValue("dev.tenant",
+		errors.New("the application has no tenants; add the part cqrsflow.Tenants(), or remove the setting"))
 }
 
 // devTenantNote explains what the sample users of an application with tenants can see.
