@@ -566,3 +566,18 @@ func TestExportHasAllEventsOfTheOwnStream(t *testing.T) {
 	require.Len(t, data.Streams[0].Events, 2)
 	assert.Equal(t, "hotel.v1.Anonymized", data.Streams[0].Events[1].Type)
 }
+
+func TestExportOmitsTheErasure(t *testing.T) {
+	app := sharedApp(t)
+	ctx := t.Context()
+	mustSend(ctx, t, app, hotel.Guests, "returning", &hotelv1.Register{Name: "Ada"})
+	_, err := personaldata.Erase(ctx, app, "returning")
+	require.NoError(t, err)
+	mustSend(ctx, t, app, hotel.Guests, "returning", &hotelv1.Note{Text: "is back"})
+
+	data, err := personaldata.Export(ctx, app, "returning")
+	require.NoError(t, err)
+	require.Len(t, data.Streams, 1)
+	require.Len(t, data.Streams[0].Events, 1)
+	assert.Equal(t, event.Version(3), data.Streams[0].Events[0].Version, "version 2 is the Forgotten event")
+}

@@ -223,8 +223,10 @@ func (s service) exportStream(
 		return ExportedStream{}, ignoreNotFound(err) // an aborted transaction can leave keys without a stream
 	}
 
+	idIsASubject := streamIsSubject(typ)
+	ownStream := idIsASubject && string(stream.ID) == subject
 	exported := ExportedStream{Aggregate: typ.Name}
-	if string(stream.ID) == subject || !streamIsSubject(typ) {
+	if ownStream || !idIsASubject {
 		exported.ID = stream.ID
 	}
 
@@ -236,7 +238,7 @@ func (s service) exportStream(
 	}
 
 	filter.Unmarked = true
-	filter.OwnStream = string(stream.ID) == subject && streamIsSubject(typ)
+	filter.OwnStream = ownStream
 	exported.Events, err = exportEvents(ctx, history, typ, filter)
 	return exported, err
 }
