@@ -25,8 +25,11 @@ func TestLinks(t *testing.T) {
 			return err
 		case d.IsDir() && path != "." && d.Name()[0] == '.':
 			return fs.SkipDir
-		// that is checked as a part of the chart's README
-		case filepath.Ext(path) != ".md" || d.Name() == "README.head.md":
+		case path == "dist": // generated and downloaded files
+			return fs.SkipDir
+		case d.Name() == "README.head.md": // checked as a part of the chart's README
+			return nil
+		case filepath.Ext(path) != ".md":
 			return nil
 		}
 

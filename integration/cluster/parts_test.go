@@ -91,7 +91,7 @@ func (r *release) loadPartsImage(t *testing.T) {
 	r.must(t, filepath.Join(os.Getenv(scriptsEnv), "load.sh"), "parts:cluster-1")
 }
 
-// post sends a command of the organisation acme, and waits until the lists contain its effect.
+// post sends a command of the organisation acme, and waits until the lists and the history contain its effect.
 func (r *release) post(t *testing.T, path, body string) {
 	t.Helper()
 	resp := r.Do(t, http.MethodPost, path, body, "Cqrs-Tenant: acme", "Cqrs-Wait-For: sql, history")
