@@ -1,6 +1,9 @@
 package reactors_test
 
 import (
+	"log/slog"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -89,20 +92,46 @@ func TestFailureOutlastsProgressInOtherPartitions(t *testing.T) {
 	require.Equal(t, failingSince, r.Status().Failing)
 }
 
+// A member that has failed at an event recovers when it gets the partition back after another member has processed the
+// event, although no further event arrives.
 func TestFailureEndsWhenAnotherMemberHasPassedTheEvent(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
-	old := config(t, log)
-	old.First = reactor.Start
+	next := config(t, log)
+	next.First = reactor.Start
+	next.Cipher = &ciphertest.Cipher{}
+
+	// The old release has no cipher. It is suspended in the log call between its failure and its next session.
+	resume := make(chan struct{})
+	old := next
+	old.Instance = "old"
+	old.Cipher = nil
+	old.Logger = slog.New(slog.NewTextHandler(suspendingWriter{"restarting", resume}, nil))
 	r, _ := start(t, old)
+	resumeOnce := sync.OnceFunc(func() { close(resume) })
+	defer resumeOnce()
 	awaitReason(t, r, "personaldata.Part()")
 
-	next := old
-	next.Instance = "b"
-	next.Cipher = &ciphertest.Cipher{}
-	start(t, next)
+	_, stop := start(t, next)
 	awaitCommand(t, log)
+	stop()
+
+	resumeOnce()
 	logtest.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
+}
+
+// suspendingWriter discards log lines. For a line that contains text, it first waits until resume is closed.
+type suspendingWriter struct {
+	text   string
+	resume <-chan struct{}
+}
+
+func (w suspendingWriter) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), w.text) {
+		<-w.resume
+	}
+
+	return len(line), nil
 }
 
 func TestLag(t *testing.T) {
