@@ -57,6 +57,9 @@ func TestSubcommandsOnDev(t *testing.T) {
 		t.Errorf("got %s, want one credit from the service inbound.credits", events)
 	}
 
+	target.Must(t, "inbound", "produce", "credits", "--key", "ada", `{"id": "c-1", "amount": 6}`)
+	awaitOutput(t, target, `a different command was accepted for the ID "c-1"`, "dead-letters", "list")
+
 	dev.Stop(t)
 }
 
