@@ -411,6 +411,40 @@ func TestDevTenantNeedsTenants(t *testing.T) {
 	}
 }
 
+// Without policies nothing restricts a caller, so a visitor for whom the login returns the zero principal is rejected.
+func TestVisitorsNeedALoginWithoutPolicies(t *testing.T) {
+	for name, parts := range map[string][]cqrsflow.Part{"directly": nil, "behind a gateway": {gateway.Part()}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testmode.RequireServers(t)
+			app := runApp(t, cqrsflow.Config{PolicyMode: "off", Authenticate: optionalLogin},
+				append(parts, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()), console.Part())...)
+			if err := app.Ready(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+
+			paths := []string{"/v1/orders", "/v1/orders/o-1/events", "/v1/principal", "/console/lists/order"}
+			for _, path := range paths {
+				if status, body := ask(app, path, ""); status != http.StatusUnauthorized {
+					t.Errorf("%s for a visitor: got %d %s, want 401", path, status, body)
+				}
+			}
+
+			command := httptest.NewRecorder()
+			app.ServeHTTP(command, httptest.NewRequest(http.MethodPost, "/v1/orders/o-1/pay", nil))
+			if command.Code != http.StatusUnauthorized {
+				t.Errorf("a visitor's command: got %d %s, want 401", command.Code, command.Body)
+			}
+
+			for _, path := range []string{"/v1/orders", "/console/lists/order"} {
+				if status, body := ask(app, path, "ada"); status != http.StatusOK {
+					t.Errorf("%s for a user: got %d %s, want 200", path, status, body)
+				}
+			}
+		})
+	}
+}
+
 // Accounts, the gateway and the console work inside another program, beside its own login.
 func TestFeaturesUnderNew(t *testing.T) {
 	for name, parts := range map[string][]cqrsflow.Part{

@@ -1,17 +1,12 @@
 package apicore
 
-import (
-	"errors"
-	"net/http"
+import "net/http"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-)
-
-// admitsAnonymous reports whether a request that failed authentication with err continues as the anonymous principal.
-// The operation then checks the policies as for any caller. Invalid credentials are never treated as missing
-// credentials. Without policies, anonymous requests are not admitted, because nothing would restrict them.
-func (s *Server) admitsAnonymous(rt *Route, err error) bool {
-	if !errors.Is(err, auth.ErrNoCredentials) || !s.service.PermitsAnonymous() {
+// admitsAnonymous reports whether a request without credentials continues as the anonymous principal. The operation
+// then checks the policies as for any caller. Without policies, anonymous requests are not admitted, because nothing
+// would restrict them.
+func (s *Server) admitsAnonymous(rt *Route) bool {
+	if !s.service.PermitsAnonymous() {
 		return false
 	}
 

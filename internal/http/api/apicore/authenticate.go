@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
 // authenticate puts the principal into the request's context. It is called for every route except those with
@@ -17,6 +18,13 @@ func (s *Server) authenticate(call *Call, route *Route) error {
 	}
 
 	ctx, err := s.cfg.Authenticate(call.Request)
+	// The application's login returns the anonymous principal for a visitor, who has no more rights than a caller
+	// without credentials.
+	isVisitor := err == nil && principal.FromContext(ctx).Kind == principal.Anonymous
+	if isVisitor && !s.admitsAnonymous(route) {
+		err = auth.ErrNoCredentials
+	}
+
 	switch {
 	case errors.Is(err, event.ErrUnavailable): // fail closed if the credentials cannot be verified
 		return &CausedProblem{
@@ -24,7 +32,7 @@ func (s *Server) authenticate(call *Call, route *Route) error {
 				WithHeader("Retry-After", "1"),
 			Cause: err,
 		}
-	case s.admitsAnonymous(route, err):
+	case errors.Is(err, auth.ErrNoCredentials) && s.admitsAnonymous(route):
 		call.NoCredentials = true
 		ctx = principal.NewContext(call.Request.Context(), principal.Principal{})
 	case err != nil:

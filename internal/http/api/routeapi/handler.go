@@ -115,8 +115,8 @@ func (h *Handler) actor(call *apicore.Call) (principal.Principal, error) {
 		return principal.Principal{}, nil
 	}
 
-	// The application's login may return the anonymous principal without an error. Built-in operations then rely on the
-	// policies, but a custom handler may do things that no policy covers.
+	// Built-in operations rely on the policies to restrict an anonymous caller, but a custom handler may do things that
+	// no policy covers.
 	caller := principal.FromContext(call.Request.Context())
 	if caller.Kind == principal.Anonymous {
 		return caller, apicore.NewProblem(apicore.CodeUnauthenticated, "You are not logged in.")
