@@ -3,6 +3,7 @@ package results
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
@@ -26,7 +27,7 @@ func (s *sums) addEvent(assignment event.Assignment, e *event.Recorded) {
 	if event.CheckStreamID(event.StreamID(assignment.Experiment)) != nil {
 		return
 	}
-	if event.CheckStreamID(event.StreamID(assignment.Unit)) != nil {
+	if !isUnit(assignment.Unit) {
 		return
 	}
 
@@ -47,6 +48,16 @@ func (s *sums) addEvent(assignment event.Assignment, e *event.Recorded) {
 	forEachNumber(message.ProtoReflect(), "", func(field, number string) {
 		s.addMeasure(assignment.Experiment, typ, field, assignment.Unit, number)
 	})
+}
+
+// isUnit reports whether s is a valid unit: an ID such as "ada", or a tenant and an ID such as "acme/ada".
+func isUnit(s string) bool {
+	tenant, id, hasTenant := strings.Cut(s, "/")
+	if !hasTenant {
+		return event.CheckStreamID(s) == nil
+	}
+
+	return event.CheckTenant(tenant) == nil && event.CheckStreamID(id) == nil
 }
 
 // addOutcome adds a posted value. It counts only if the unit is also seen in events.

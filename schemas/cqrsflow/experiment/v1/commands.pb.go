@@ -206,6 +206,7 @@ func (x *StopExperiment) GetReason() string {
 type RecordOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID of the unit: 1 to 128 of the characters A-Z a-z 0-9 . _ : -
+	// The unit of a tenant begins with the tenant and a slash, such as "acme/ada".
 	Unit string `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
 	// The name of a metric of the plan. The metric must not be computed from events.
 	Metric string `protobuf:"bytes,2,opt,name=metric,proto3" json:"metric,omitempty"`
@@ -278,10 +279,10 @@ const file_cqrsflow_experiment_v1_commands_proto_rawDesc = "" +
 	"\bcoverage\x18\x01 \x01(\x05B\n" +
 	"\xbaH\a\x1a\x05\x18\x90N(\x01R\bcoverage\"2\n" +
 	"\x0eStopExperiment\x12 \n" +
-	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\xd0\x0fR\x06reason\"\xeb\x01\n" +
-	"\rRecordOutcome\x12\x87\x01\n" +
-	"\x04unit\x18\x01 \x01(\tBs\xbaHp\xba\x01m\n" +
-	"\tstream_id\x126must be 1 to 128 of the characters A-Z a-z 0-9 . _ : -\x1a(this.matches('^[A-Za-z0-9._:-]{1,128}$')R\x04unit\x12!\n" +
+	"\x06reason\x18\x01 \x01(\tB\b\xbaH\x05r\x03\x18\xd0\x0fR\x06reason\"\xa9\x02\n" +
+	"\rRecordOutcome\x12\xc5\x01\n" +
+	"\x04unit\x18\x01 \x01(\tB\xb0\x01\xbaH\xac\x01\xba\x01\xa8\x01\n" +
+	"\x04unit\x12]must be 1 to 128 of the characters A-Z a-z 0-9 . _ : -, optionally after a tenant and a slash\x1aAthis.matches('^([A-Za-z0-9._:-]{1,64}/)?[A-Za-z0-9._:-]{1,128}$')R\x04unit\x12!\n" +
 	"\x06metric\x18\x02 \x01(\tB\t\xbaH\x06r\x04\x10\x01\x18@R\x06metric\x12-\n" +
 	"\x05value\x18\x03 \x01(\x01B\x17\xbaH\x14\x12\x12\x19\x00\x004&\xf5k\fC)\x00\x004&\xf5k\f\xc3R\x05valueBJZHgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1;experimentv1b\x06proto3"
 
