@@ -100,6 +100,13 @@ func TestCustomersDoNotChooseTheirVariant(t *testing.T) {
 			t.Errorf("%s for %q: %q", tc.who, tc.unit, p[len(p)-1].Variant)
 		}
 	}
+
+	// The body names the customer c1. Whether ada may order for that customer is up to the policies.
+	f.do(http.MethodPost, "/v1/orders/o2/place", placeBody, "Authorization", "Bearer ada/customer")
+	published := f.processor.mu.published
+	if last := published[len(published)-1]; last.Stream != "o2" || last.Variant != "ship=v2@ada" {
+		t.Errorf("the command for %s has the variant %q, want one for o2 with the unit ada", last.Stream, last.Variant)
+	}
 }
 
 func TestBatchesAreAssigned(t *testing.T) {

@@ -37,8 +37,9 @@ func (h *Handler) assign(ctx context.Context, sub *submission, unitField, unit s
 	}
 
 	caller := sub.aggregate.Caller(principal.FromContext(ctx))
+	customer := func() string { return cmp.Or(sub.owner(), unit) }
 	if h.isCustomer(caller, sub.aggregate) {
-		unit = caller.ID
+		customer = func() string { return caller.ID }
 	}
 
 	tenant, _ := sub.aggregate.Tenant(ctx) // if a required tenant is missing, the command fails elsewhere
@@ -53,7 +54,7 @@ func (h *Handler) assign(ctx context.Context, sub *submission, unitField, unit s
 	}
 	units := Units{
 		Stream:   withTenant(string(sub.command.Stream)),
-		Customer: func() string { return withTenant(cmp.Or(sub.owner(), unit)) },
+		Customer: func() string { return withTenant(customer()) },
 	}
 	if caller.Kind == principal.User {
 		units.User = withTenant(caller.ID)
