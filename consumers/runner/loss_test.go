@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -87,6 +88,31 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 	}
 
 	requireAppliedOnce(t, sink, 0, 40)
+}
+
+// A new version of a read model is not built from a log whose first events were deleted, unless an operator has
+// accepted their loss.
+func TestDeletedEventsStopARebuild(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order")
+	log.Append(t, "order", placed("o-1"), placed("o-2"))
+	require.NoError(t, log.Cluster.DeleteRecords("cqrsflow.order.events", 0, 1))
+
+	sink := newMemorySink()
+	r, stop := start(t, config(t, log, sink))
+	awaitStates(t, r, runner.Stopped)
+	_, why := r.Ready()
+	require.Contains(t, why, "cqrsflow recover --lost cqrsflow.order.events/0")
+	stop()
+	require.Zero(t, sink.count())
+
+	top := topology.New(newClient(t, log), topology.Config{Partitions: 1, Replication: 1}, []string{"order"})
+	_, err := top.Recover(t.Context(), "cqrsflow.order.events/0")
+	require.NoError(t, err)
+
+	r, _ = start(t, config(t, log, sink))
+	awaitReady(t, r)
+	require.Equal(t, 1, sink.count())
 }
 
 // If the brokers temporarily report a topic as unknown, its partitions do not count as lost.

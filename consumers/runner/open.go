@@ -88,6 +88,11 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	case !found && owner.cfg.Once:
 		checkpoint, err = w.storeInitialCheckpoint(ctx, partition, bounds)
 		found = true
+	case !found && partition.Source == Events && bounds.start > recovery.FirstEvent():
+		// A stream whose events were all deleted leaves no gap in its versions, so its rows would be missing silently.
+		err = fmt.Errorf("%w of %s: the log starts at %d, so its first events were deleted; restore the missing "+
+			"records, or accept their loss with `cqrsflow recover --lost %s/%d`",
+			errLost, partition, bounds.start, partition.Topic, partition.Number)
 	case !found:
 		checkpoint = Checkpoint{TopicID: partition.TopicID, Next: bounds.start, CommandOffset: noCommand}
 	case owner.cfg.Once && checkpoint.TopicID != partition.TopicID && bounds.recoveredAt > 0:
