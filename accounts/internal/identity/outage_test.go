@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
@@ -153,6 +154,28 @@ func TestOldKeysRetire(t *testing.T) {
 
 	in(1).expect(200, "")
 	in(2).expect(200, "")
+}
+
+// Operators remove an old key after this message, so it must not be logged while a seed cannot be decrypted.
+func TestRotationIsNotReportedWithAnUnreadableSeed(t *testing.T) {
+	const message = "the current key encrypts all second factors"
+	keys := []string{
+		"a:" + strings.Repeat("a", 43),
+		"z:" + strings.Repeat("z", 42) + "w,y:" + strings.Repeat("y", 42) + "w",
+	}
+	f, c, _ := newLoggedInFixture(t, options{instances: 2, change: func(cfg *identity.Config) {
+		parsed, err := secret.ParseKeys(keys[0])
+		must(t, err)
+		cfg.Secrets, keys = parsed, keys[1:]
+	}})
+	logtest.Until(t, "the first cleanup has ended", func() bool { return strings.Contains(f.log.String(), message) })
+
+	c.enrol()
+	must(t, f.services[1].CleanUp(t.Context()))
+	_, later, found := strings.Cut(f.log.String(), "the key of a second factor is not configured")
+	if !found || strings.Contains(later, message) {
+		t.Errorf("want an error without a later report of success, got:\n%s", f.log)
+	}
 }
 
 // interrupted verifies passwords, and calls then before it returns.

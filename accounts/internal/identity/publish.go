@@ -111,11 +111,13 @@ func (s *Service) cleanUp(ctx context.Context) error {
 	}
 
 	keyIDs := s.keys.seeds.IDs() // The current key is first.
+	allReadable := true
 	reencrypted, err := s.cfg.Accounts.ReencryptSeeds(ctx, keyIDs[0], func(user, sealed string) string {
 		seed, ok := s.openSeed(user, sealed)
 		if !ok {
 			s.cfg.Logger.Error("the key of a second factor is not configured, so its user cannot log in; cqrsflow "+
 				"user reset-factor removes the factor", "user", user)
+			allReadable = false
 			return ""
 		}
 
@@ -126,7 +128,7 @@ func (s *Service) cleanUp(ctx context.Context) error {
 	}
 
 	// Operators wait for this message before they remove an old key.
-	if reencrypted > 0 || len(keyIDs) > 1 {
+	if allReadable && (reencrypted > 0 || len(keyIDs) > 1) {
 		s.cfg.Logger.Info("the current key encrypts all second factors",
 			"current", keyIDs[0], "unused", keyIDs[1:], "changed", reencrypted)
 	}
