@@ -25,7 +25,7 @@ var (
 	// simpleName matches the name of a worker or a service.
 	simpleName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
 	// builtinServices are the services of cqrsflow and its features, which built-in policies give wide permissions.
-	builtinServices = []string{"app", "cli", "identity", "react"}
+	builtinServices = []string{"app", "cli", "identity", "personal-data", "react"}
 )
 
 // addRoute checks and adds the part's custom route, if there is one. It must run after all other paths were added.
