@@ -17,7 +17,7 @@ x-role: &role
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   tmpfs: ["/tmp"]
-  stop_grace_period: 30s
+  stop_grace_period: 45s
   healthcheck:
     test: ["CMD", "/cqrsflow", "ready"]
     interval: 5s
