@@ -16,7 +16,8 @@ func ExampleOn() {
 
 	_ = subscribe.Spec{Name: "shipping_mails", On: []subscribe.Handler{
 		subscribe.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
-			return send(ctx, e.ID(), "Your order "+string(e.Stream)+" is on its way.")
+			key := e.Address().Origin(e.Version)
+			return send(ctx, key, "Your order "+string(e.Stream)+" is on its way.")
 		}),
 	}}
 }

@@ -47,7 +47,7 @@ type Handler struct {
 // If an event can never be handled, f must call [DeadLetter] and return the result.
 //
 // f can be called more than once for an event, for example after the process was killed. Give the receiving system an
-// idempotency key, such as e.ID().
+// idempotency key, such as e.Address().Origin(e.Version), which is unique across aggregate types and tenants.
 //
 // ctx ends after [Spec].Timeout, and when the process stops. To read states and lists or to run queries, get the App
 // from cqrsflow.FromContext. Calls with ctx run in the event's tenant.

@@ -13,7 +13,8 @@ import (
 // Surveys is a subscriber that sends a survey when a ticket is closed.
 var Surveys = subscribe.Spec{Name: "surveys", On: []subscribe.Handler{
 	subscribe.On(func(ctx context.Context, e *event.Recorded, _ *ticketv1.Closed) error {
-		return Send(ctx, e.ID(), "How did we do with ticket "+string(e.Stream)+"?")
+		key := e.Address().Origin(e.Version)
+		return Send(ctx, key, "How did we do with ticket "+string(e.Stream)+"?")
 	}),
 }}
 
