@@ -156,7 +156,8 @@ type ProcessorConfig struct {
 	// DedupCount is the number of accepted commands in the deduplication window of each partition. A repetition of a
 	// command in the window is not executed again. The default is 1,000,000.
 	DedupCount int `key:"processor.dedup_count"`
-	// DedupAge is the longest time for which a command stays in the deduplication window. The default is 24 h.
+	// DedupAge is the age at which a command may leave the deduplication window, even if the window has fewer than
+	// DedupCount commands. The command can stay twice as long, or longer in an idle partition. The default is 24 h.
 	DedupAge time.Duration `key:"processor.dedup_age"`
 	// SnapshotEvents is the number of events in a partition that triggers a snapshot round, which writes the changed
 	// states to the snapshots topic. A round also starts after ten minutes. The default is 100,000.

@@ -17,6 +17,9 @@ type Spec struct {
 	// First is where the reactor starts in a system in which it has never run, unless the setting react.from is set.
 	// With [Start], it reacts to all past events. With [End], it reacts only to new events. If First is empty, the
 	// reactor fails to start until react.from is set.
+	//
+	// First applies separately to each aggregate type or boundary, so it also applies when a later release reacts to
+	// another one. It does not apply after a recovery of the log.
 	First From
 	// MaxReactions limits the length of a chain of reactions that starts with one command, which stops endless loops.
 	// The default is 1,000. An event beyond the limit is dead-lettered.

@@ -136,7 +136,7 @@ type Processor struct {
 	Workers        int           `key:"processor.workers" flag:"workers" default:"2" min:"1" max:"64" help:"Number of concurrent transactions, each with its own partitions."`
 	BatchRecords   int           `key:"processor.batch_records" default:"5000" min:"1" max:"100000" help:"Maximum number of commands per transaction."`
 	DedupCount     int           `key:"processor.dedup_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated command is not applied again. Each command uses 4 bytes of memory."`
-	DedupAge       time.Duration `key:"processor.dedup_age" default:"24h" min:"1m" max:"720h" help:"Maximum time for which a partition remembers an accepted command."`
+	DedupAge       time.Duration `key:"processor.dedup_age" default:"24h" min:"1m" max:"720h" help:"Age at which a partition may forget an accepted command. It can remember the command for longer."`
 	SnapshotEvents int           `key:"processor.snapshot_events" default:"100000" min:"1" help:"Number of events per partition after which the changed streams are written to the snapshots topic. They are written after ten minutes at the latest."`
 	Reject         []string      `key:"processor.reject" help:"Commands to reject without running the aggregate, because it hangs or crashes on them. An entry is a position as shown in log messages (order/3@17), a stream (order/o-1) or a command type (order.v1.PayOrder)."`
 	EventBytes     Size          `key:"processor.event_bytes" default:"900KiB" min:"1KiB" max:"100MiB" help:"Maximum size of an event; the brokers' message.max.bytes must be larger."`
