@@ -40,7 +40,7 @@ func TestSurvey(t *testing.T) {
 		}
 	}
 
-	for id := ""; id != "t-4/2"; {
+	for id := ""; id != "ticket/t-4/2"; {
 		select {
 		case id = <-sent:
 		case <-time.After(time.Minute):
