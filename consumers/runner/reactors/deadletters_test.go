@@ -337,7 +337,11 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	log.Append(t, "order", paid(other, "c-1"))
 	logtest.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
 	mustMark(t, 1, r.Retry, stream) // a valid mark, which is processed after the records above
-	logtest.Until(t, "tried again", func() bool { return tried.Load() == 3 })
+	// Stopping the reactor before the attempt is committed would abort its transaction.
+	logtest.Until(t, "the attempt is committed", func() bool {
+		letters := listDeadLetters(t, r)
+		return len(letters) == 1 && letters[0].Attempts == 3
+	})
 	stop()
 	assertDeadLetters(t, r, stream+"@0 attempts 3")
 }
