@@ -99,12 +99,11 @@ linters:
         3-domain:
           list-mode: strict
           files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/accounts/internal/domain, google.golang.org/protobuf]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain, google.golang.org/protobuf]
         3-examples:
           files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/examples/depot/**/*.go", "**/examples/depot/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/runner, desc: "rule 3: the shop uses only what is promised"}
             - {pkg: github.com/cqrsflow/cqrsflow/producer/processor, desc: "rule 3: the shop uses only what is promised"}
         3-no-examples:
           files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!$test"]
@@ -113,26 +112,28 @@ linters:
         4-producer:
           files: ["**/producer/**/*.go", "**/producer/*.go", "!$test"]
           deny:
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers, desc: "rule 4: the write side and the read side meet only in the log"}
+            # With the slash, the package consumers itself is allowed. It has only errors and constants.
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/, desc: "rule 4: the write side and the read side meet only in the log"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/engine, desc: "rule 4: the write side and the read side meet only in the log"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/readside/readstore, desc: "rule 4: the write side and the read side meet only in the log"}
         4-consumers:
-          files: ["**/consumers/runner/**/*.go", "**/consumers/runner/*.go", "**/internal/readside/readstore/*.go", "**/compare/internal/**/*.go", "!$test"]
+          files: ["**/internal/engine/**/*.go", "!**/consumers/inbound/**", "**/internal/readside/readstore/*.go", "**/compare/internal/**/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
         5-features:
           files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/schedule/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/postgrestest/**", "!**/examples/**", "!$test"]
           deny:
-            - {pkg: github.com/cqrsflow/cqrsflow/accounts, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/oidc, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/gateway, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/console, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/experiments, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/compare, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/auth/accounts, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/auth/oidc, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/web/gateway, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/web/console, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/variants/experiments, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/variants/compare, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/otlp, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/inbound, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/outbound, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/inbound, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/outbound, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/personaldata, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/schedule, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/consumers/schedule, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/embedded, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
         6-cedar:
@@ -140,7 +141,8 @@ linters:
           deny:
             - {pkg: github.com/cedar-policy/cedar-go, desc: "rule 6: only internal/security/policy imports Cedar"}
         6-pebble:
-          files: ["**/*.go", "!**/processor/internal/store/*.go", "!**/compare/internal/replay/*.go", "!**/testkit/**"]
+          files: ["**/*.go", "!**/processor/internal/store/*.go", "!**/compare/internal/replay/*.go", "!**/testkit/**",
+            "!**/processor/disk_test.go"]
           deny:
             - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the stores of the processor and of compare import Pebble"}
         6-elasticsearch:
@@ -153,6 +155,19 @@ linters:
             - {pkg: github.com/elastic/go-elasticsearch/v8$, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/typedapi, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/esutil, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
+        7-below-engines:
+          files: ["**/internal/aggregates/**", "**/internal/base/**", "**/internal/config/**", "**/internal/kafka/**", "**/internal/postgres/**", "**/internal/readside/**", "**/internal/schema/**", "**/internal/security/**", "**/internal/telemetry/**", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/engine, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/cli, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/http/api, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
+        7-engines:
+          files: ["**/internal/engine/**", "!**/consumers/inbound/**", "!$test"]
+          deny:
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: an engine imports nothing above it"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/cli, desc: "rule 7: an engine imports nothing above it"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/http, desc: "rule 7: an engine imports nothing above it"}
   exclusions:
     generated: strict
     rules:

@@ -18,6 +18,7 @@ generate: third-party
 	$(BUF) generate internal/testkit/dcb --output internal/testkit/dcb
 	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
 	$(BUF) generate internal/testkit/hotel --output internal/testkit/hotel
+	$(BUF) generate integration/random/internal --output integration/random/internal
 	$(BUF) generate docs/examples/ticket --output docs/examples/ticket
 
 # Fails if generated code is stale, or if a schema violates buf's lint rules or cannot read the data of the latest
@@ -50,10 +51,10 @@ test:
 	go test ./...
 
 # The packages that start goroutines.
-RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./compare/... ./accounts/... ./gateway/... ./embedded/... \
-	./internal/app/... ./internal/base/lifecycle ./internal/cli/backup ./internal/http/... ./internal/kafka/txn \
-	./internal/readside/... ./internal/security/... ./internal/telemetry/... ./inbound/... ./outbound/... ./schedule/... \
-	./personaldata/...
+RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./variants/compare/... ./auth/accounts/... \
+	./web/gateway/... ./embedded/... ./internal/app/... ./internal/base/lifecycle ./internal/base/usercode \
+	./internal/cli/backup ./internal/engine/... ./internal/http/... ./internal/kafka/txn ./internal/readside/... \
+	./internal/security/... ./internal/telemetry/... ./personaldata/...
 
 # The root package runs whole applications on embedded servers. The other packages run only their tests without servers.
 race:

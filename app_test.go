@@ -26,16 +26,17 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/accounts"
-	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
-	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
@@ -246,10 +247,11 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 		t.Errorf("the list has %q", got)
 	}
 
-	if all, err := metrics.Gather(); err != nil ||
-		!strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total") {
-		t.Errorf("the metrics are %v, %v", all, err)
-	}
+	// The caller can get an outcome before it is counted.
+	logtest.Until(t, "the registry has the metrics", func() bool {
+		all, err := metrics.Gather()
+		return err == nil && strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total")
+	})
 
 	f, err := devfile.Find(c.Data)
 	if f == nil {

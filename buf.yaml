@@ -10,6 +10,7 @@ modules:
   - path: examples/depot
   - path: internal/testkit/freight
   - path: internal/testkit/hotel
+  - path: integration/random/internal
   - path: dist/third_party
 lint:
   use:

@@ -34,6 +34,9 @@ x-environment: &environment
   CQRSFLOW_START_WAIT: 10m
   # The operator's token, for the API and the operations port.
   CQRSFLOW_TOKEN: ${CQRSFLOW_TOKEN:-a token for this machine only}
+  # The token and the keys in this file are public. Without this list, any website could use them through the browser of
+  # somebody on this machine (DNS rebinding). IP addresses and localhost are always accepted.
+  CQRSFLOW_HTTP_HOSTS: ${CQRSFLOW_HTTP_HOSTS:-gateway,api,identity,command,project,react}
   # Signs the sender of a command, so that policies can be enforced: 32 bytes in base64.
   CQRSFLOW_PRINCIPAL_KEYS: ${CQRSFLOW_PRINCIPAL_KEYS:-local:Zm9yIHRoaXMgbWFjaGluZSBvbmx5LCBubyBzZWNyZXQ=}
   # The operations port, for 'cqrsflow ready' in the container.

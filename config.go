@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 )
 
@@ -104,6 +103,9 @@ type Config struct {
 
 	// Origins are the sites whose pages may use the HTTP API (CORS), such as "https://shop.example".
 	Origins []string `key:"http.origins"`
+	// Hosts are the names under which the ports of the process may be requested, such as "shop.example". IP addresses
+	// and "localhost" are always accepted. The default is all names, but no other names on embedded servers.
+	Hosts []string `key:"http.hosts"`
 	// TrustedProxies are the addresses or networks of proxies that report the client's address in X-Forwarded-For.
 	TrustedProxies []string `key:"http.trusted_proxies"`
 	// MaxBody is the maximum size of a request body, in bytes. The default is 1 MiB.
@@ -117,12 +119,6 @@ type Config struct {
 	// StartWait is how long [App.Run] waits for servers that are unavailable and for topics that do not exist. By
 	// default, Run fails immediately.
 	StartWait time.Duration `key:"start_wait"`
-	// ReactFrom is where reactors begin if their committed offsets are lost: reactor.Start or reactor.End. By default,
-	// such reactors fail to start.
-	ReactFrom reactor.From `key:"react.from"`
-	// OutboundFrom is like ReactFrom, for outbound topics. With reactor.Start, they publish all events again. By
-	// default, such topics publish nothing, and the rest of the application runs.
-	OutboundFrom reactor.From `key:"outbound.from"`
 	// Processor tunes the "command" role.
 	Processor ProcessorConfig
 }

@@ -111,14 +111,15 @@ func Search(fields ...string) AggregateOption {
 }
 
 // Deadline sends a command to a stream when the time in a field of its state is reached, for example to let an unpaid
-// booking expire. The field must be a google.protobuf.Timestamp, and one of the fields of the [List]. If the field is
-// not set, no command is due, so an event handler should clear the field when the deadline no longer applies. Streams
-// that decider.View hides have no deadlines.
+// booking expire. The field must be a google.protobuf.Timestamp, and the aggregate needs a [List]. If the field is not
+// set, no command is due, so an event handler should clear the field when the deadline no longer applies. A deadline
+// also applies if decider.View omits the field or hides the stream.
 //
 // The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
-// behind. The command's handler is therefore called only if the deadline is still due in the stream's current state. If
-// the command neither changes nor clears the field, the command is sent again within a minute. The "api" role sends the
-// command, with the principal "service:react".
+// behind. The command's handler is therefore called only if the deadline is still due in the stream's current state.
+// The command's events must clear or change the field. Otherwise an error is logged, and each running process sends the
+// command at most once for that time. A command that appends no events is sent again within a minute. The "api" role
+// sends the command, with the principal "service:react".
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})
@@ -159,6 +160,15 @@ func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 // tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics already
 // exist. See docs/guides/tenants.md for details.
 func Tenants() Part { return newPart(program.Part{Tenants: true}) }
+
+// Removed declares that the aggregate types, reactors, subscribers, outbound topics or schedules with these names are
+// missing on purpose, and were not renamed. Their data is neither deleted nor read. Keep the declaration in later
+// releases, like a reserved field of a protobuf message.
+//
+// Streams and progress are stored under names, so a renamed part would start without its data. An application therefore
+// fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new
+// part of the same kind. A rollback needs no declaration. See docs/guides/schema-evolution.md for how to rename a part.
+func Removed(names ...string) Part { return newPart(program.Part{Removed: names}) }
 
 // Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because
 // generated Go code does not provide the comments at run time. The application fails to start if a .proto file no

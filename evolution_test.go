@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -92,6 +93,13 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 	stop()
 	require.NoError(t, <-ended)
 
+	t.Run("a renamed aggregate type does not start", func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := commandRole(t, data, cqrsflow.Aggregate(order.Aggregate)).Run(ctx)
+		require.ErrorIs(t, err, event.ErrConfig)
+		require.ErrorContains(t, err, "the aggregate type timer has events")
+	})
 	t.Run("a changed view without a new version does not start", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -25,7 +25,9 @@ func list(t *testing.T, args ...string) []string {
 
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
-	const features = `cqrsflow/cqrsflow/(accounts|oidc|gateway|console|experiments|compare|otlp|inbound|outbound|schedule|personaldata|embedded|cli|consumers/elasticsearch|examples)\b|kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
+	const features = `cqrsflow/cqrsflow/(auth|web|variants|otlp|personaldata|embedded|cli|examples|` +
+		`consumers/(elasticsearch|inbound|outbound|schedule))\b|` +
+		`kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
 	for pkg, limit := range map[string]struct {
 		modules   int
 		forbidden string
@@ -58,7 +60,7 @@ func TestLinkedModules(t *testing.T) {
 
 	const format = `{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}` +
 		`{{if eq .ImportPath "time/tzdata"}}{{.ImportPath}}{{end}}`
-	got := list(t, "-deps", "-f", format, ".", "./cli", "./cqrsflowtest", "./gateway", "./console")
+	got := list(t, "-deps", "-f", format, ".", "./cli", "./cqrsflowtest", "./web/gateway", "./web/console")
 	if diff := cmp.Diff(strings.Fields(string(known)), got); diff != "" {
 		t.Errorf("the linked modules differ from testdata/linked-modules.txt (-want +got):\n%s", diff)
 	}
@@ -75,8 +77,8 @@ func TestImportablePackages(t *testing.T) {
 	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`,
 		"./..."),
 		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
-	if len(importable) > 39 {
-		t.Errorf("%d packages can be imported, more than 39: %v", len(importable), importable)
+	if len(importable) > 33 {
+		t.Errorf("%d packages can be imported, more than 33: %v", len(importable), importable)
 	}
 
 	for _, pkg := range importable {

@@ -12,17 +12,18 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/accounts"
-	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 // The App has a gateway. Its reactor writes the channel of each booking into a note of the stream "ledger".
@@ -44,8 +45,8 @@ func TestMetadata(t *testing.T) {
 	}
 	cfg := cqrsflow.Config{Data: t.TempDir(), Origins: []string{"https://shop.example"}}
 	app := runWith(t, cfg, append(freight.Parts(quote),
-		cqrsflow.Reactor(reactor.Spec{Name: "ledger", First: reactor.Start, On: []reactor.Handler{noteChannel}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "mail", FromStart: true, On: []subscribe.Handler{forward}}),
+		cqrsflow.Reactor(reactor.Spec{Name: "ledger", First: consumers.Start, On: []reactor.Handler{noteChannel}}),
+		cqrsflow.Subscriber(subscribe.Spec{Name: "mail", First: consumers.Start, On: []subscribe.Handler{forward}}),
 		cqrsflow.Policies(depotPolicy), accounts.Part(), gateway.Part(), console.Part())...)
 	require.NoError(t, app.Ready(t.Context()))
 

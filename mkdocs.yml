@@ -131,6 +131,7 @@ nav:
           - runbook/not-ready.md
           - runbook/poison-command.md
           - runbook/projection-behind.md
+          - runbook/replay.md
           - runbook/restores-slow.md
           - runbook/schedule-fails.md
           - runbook/topic-expires.md
@@ -139,11 +140,13 @@ nav:
   - Concepts:
       - concepts/why-kafka.md
       - concepts/architecture.md
+      - concepts/consumers.md
       - concepts/guarantees.md
       - concepts/ordering.md
       - concepts/failover.md
       - concepts/authentication.md
       - concepts/personal-data.md
+      - concepts/randomized-test.md
       - adr/README.md
   - Reference:
       - reference/cli.md
@@ -168,10 +171,11 @@ nav:
           - format/README.md
           - format/assignment.md
           - format/backup.md
+          - format/consumers.md
           - format/identity.md
           - format/inbound.md
           - format/outbound.md
-          - format/parked.md
+          - format/dead-letters.md
           - format/personal-data.md
           - format/principal.md
           - format/records.md

@@ -19,14 +19,14 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
@@ -35,6 +35,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/web/console"
 )
 
 // depot is a running App of package freight.
@@ -53,7 +54,7 @@ const depotPolicy = `@id("all") permit (principal, action, resource) unless { pr
 var bookings = inbound.Spec{
 	Name:  "bookings",
 	Topic: "partner.bookings",
-	First: inbound.Start,
+	First: consumers.Start,
 	On: inbound.Raw(func(_ context.Context, r *kgo.Record) (inbound.Command[*freightv1.Book], error) {
 		book := &freightv1.Book{}
 		metadata := event.Metadata{"key": string(r.Key)}
@@ -458,7 +459,7 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 		"has the prepared field feeCents":           {cqrsflow.Aggregate(withPricedExample)},
 		"feeCents is set by the server":             withPricedDeadline,
 		"a reactor cannot do I/O": complete(
-			cqrsflow.Reactor(reactor.Spec{Name: "books", First: reactor.Start, On: []reactor.Handler{bookOnNote}})),
+			cqrsflow.Reactor(reactor.Spec{Name: "books", First: consumers.Start, On: []reactor.Handler{bookOnNote}})),
 	} {
 		t.Run(want, func(t *testing.T) {
 			_, err := cqrsflow.New(cqrsflow.Config{}, append(parts, embedded.Servers())...)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -69,8 +70,8 @@ func TestTypedReads(t *testing.T) {
 	t.Parallel()
 	seen := make(chan string, 1)
 	app := run(t, append(shop.Parts(), cqrsflow.Subscriber(subscribe.Spec{
-		Name:      "receipts",
-		FromStart: true,
+		Name:  "receipts",
+		First: consumers.Start,
 		On: []subscribe.Handler{
 			subscribe.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderPaid) error {
 				row, err := cqrsflow.Read(cqrsflow.FromContext(ctx), order.Aggregate).State(ctx, e.Stream,

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -28,7 +29,7 @@ func TestReadyAfterARestartWithFailingConsumers(t *testing.T) {
 		place(t, runWith(t, cfg, shop...), "o-1", "ada")
 	})
 
-	unreachable := subscribe.Spec{Name: "mails", FromStart: true, On: []subscribe.Handler{
+	unreachable := subscribe.Spec{Name: "mails", First: consumers.Start, On: []subscribe.Handler{
 		subscribe.On(func(context.Context, *event.Recorded, *orderv1.OrderPlaced) error {
 			return errors.New("the mail server is down")
 		}),

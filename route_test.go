@@ -16,18 +16,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/accounts"
-	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 func noContent(w http.ResponseWriter, _ *http.Request, _ *cqrsflow.App) error {
@@ -413,7 +413,7 @@ func TestRoutes(t *testing.T) {
 
 			requests.Wait()
 			status, _ := ask(backend, "/hang", "")
-			return status == http.StatusServiceUnavailable
+			return status == http.StatusTooManyRequests
 		})
 		routeCases["read of a user"].check(t, backend)
 	})

@@ -73,7 +73,7 @@ func TestWorkers(t *testing.T) {
 
 	t.Run("a worker is restarted after an error and a panic", func(t *testing.T) {
 		logtest.Until(t, "the third call", func() bool { return flakyCalls.Load() == 3 })
-		for _, want := range []string{"the tariffs are gone", "panic: no tariffs", "worker_test.go"} {
+		for _, want := range []string{"the tariffs are gone", "panicked: no tariffs", "worker_test.go"} {
 			if !strings.Contains(logged.String(), want) {
 				t.Errorf("got the log %s, want %q in it", logged, want)
 			}

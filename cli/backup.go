@@ -124,12 +124,13 @@ func backupSystem(
 
 // restoreFlags are the flags that the restore and dev subcommands share.
 type restoreFlags struct {
-	Increment        int      `placeholder:"N" help:"Restore up to this increment, instead of the latest. 'backup --verify' lists them."`
-	Tenant           string   `help:"Tenant to assign to restored streams that have no tenant but need one in this program."`
-	WithoutTenant    []string `placeholder:"TENANT" help:"Exclude the streams of this tenant, and anonymize its events in shared streams."`
-	WithoutAggregate []string `placeholder:"TYPE" help:"Exclude the streams of this aggregate type, for example because it was removed from this program."`
-	KeyFile          string   `type:"path" placeholder:"FILE" help:"The latest key file of the backup, with the keys of personal data."`
-	AcceptLostKeys   bool     `help:"Restore events whose keys are missing. Their personal fields read as empty."`
+	Increment        int               `placeholder:"N" help:"Restore up to this increment, instead of the latest. 'backup --verify' lists them."`
+	Tenant           string            `help:"Tenant to assign to restored streams that have no tenant but need one in this program."`
+	WithoutTenant    []string          `placeholder:"TENANT" help:"Exclude the streams of this tenant, and anonymize its events in shared streams."`
+	WithoutAggregate []string          `placeholder:"TYPE" help:"Exclude the streams of this aggregate type, for example because it was removed from this program."`
+	RenameAggregate  map[string]string `placeholder:"OLD=NEW" mapsep:"," help:"Restore the streams of an aggregate type under the name that it has in this program."`
+	KeyFile          string            `type:"path" placeholder:"FILE" help:"The latest key file of the backup, with the keys of personal data."`
+	AcceptLostKeys   bool              `help:"Restore events whose keys are missing. Their personal fields read as empty."`
 }
 
 func (f restoreFlags) keyOptions() backup.KeyOptions {
@@ -150,6 +151,7 @@ func (f restoreFlags) options(path string) (backup.Options, error) {
 		Tenant:            f.Tenant,
 		WithoutTenants:    f.WithoutTenant,
 		WithoutAggregates: f.WithoutAggregate,
+		RenamedAggregates: f.RenameAggregate,
 	}, nil
 }
 

@@ -27,8 +27,9 @@ type cli struct {
 	Import  importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
 	Stream  streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 
-	Projection  projectionCmd  `cmd:"" group:"Projections" help:"List, verify, rebuild and roll back projections."`
-	DeadLetters deadLettersCmd `cmd:"" group:"Projections" help:"Show, retry or drop events and records that a projection, subscriber, reactor, outbound topic or inbound topic could not handle."`
+	Consumer    consumerCmd    `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
+	Projection  projectionCmd  `cmd:"" group:"Consumers" help:"List, verify, rebuild and roll back projections."`
+	DeadLetters deadLettersCmd `cmd:"" group:"Consumers" help:"Show, retry or drop events and records that a consumer could not handle."`
 
 	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`
@@ -50,6 +51,7 @@ func newCLI(program *app.Program) *cli {
 		Dev:         newDevCmd(program),
 		Serve:       newServeCmd(program),
 		Import:      newImportCmd(),
+		Consumer:    newConsumerCmd(),
 		DeadLetters: newDeadLettersCmd(program),
 		Publish:     subcommand.NewPublish(program),
 		Projection:  newProjectionCmd(program),

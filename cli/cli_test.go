@@ -272,9 +272,9 @@ func TestTopology(t *testing.T) {
 
 	var plan topology.Plan
 	code, out, _ = runCLI(t, "", kafka, on("plan", "--json", "--prefix", "other")...)
-	// and the schemas topic
+	// and the topics for schemas and consumers
 	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil ||
-		len(plan.Changes) != 6*len(shop().Names())+1 {
+		len(plan.Changes) != 6*len(shop().Names())+2 {
 		t.Errorf("plan --json: %d, %v\n%s", code, err, out)
 	}
 
@@ -293,7 +293,7 @@ func TestTopology(t *testing.T) {
 	for _, want := range []string{
 		"recovered: cqrsflow.order.events/1 has lost records",
 		"cqrsflow projection rebuild NAME",
-		"--from start",
+		"The reactor purchases waits for `consumer seek purchases",
 	} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("recover --lost: %d, without %q\n%s", code, want, out)

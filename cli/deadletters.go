@@ -30,6 +30,7 @@ type deadLettersCmd struct {
 	List  deadLettersListCmd  `cmd:"" help:"List the events and foreign records that consumers have dead-lettered."`
 	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events, or the copy of a foreign record."`
 	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
+	Apply deadLettersApplyCmd `cmd:"" help:"Retry dead letters of an inbound topic, and send each command in addition to a different one that was accepted for its record."`
 	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, or discard a foreign record."`
 }
 
@@ -38,6 +39,7 @@ func newDeadLettersCmd(program *app.Program) deadLettersCmd {
 		List:  deadLettersListCmd{OpsFlags: newOpsFlags()},
 		Show:  deadLettersShowCmd{OpsFlags: newEventReaderFlags(program)},
 		Retry: deadLettersRetryCmd{OpsFlags: newOpsFlags()},
+		Apply: deadLettersApplyCmd{OpsFlags: newOpsFlags()},
 		Drop:  deadLettersDropCmd{OpsFlags: newOpsFlags()},
 	}
 }
@@ -47,7 +49,7 @@ const deadLetterTimeLayout = "2006-01-02T15:04:05Z"
 
 type deadLettersListCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" optional:"" name:"consumer" help:"List only the dead letters of this projection, subscriber, reactor, outbound topic or inbound topic."`
+	Consumer string `arg:"" optional:"" name:"consumer" help:"List only the dead letters of this consumer."`
 }
 
 func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
@@ -56,8 +58,8 @@ func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	letters, err := fetchDeadLetters(env, api, c.Projection, func(letter consumeradmin.DeadLetter) bool {
-		return c.Projection == "" || c.Projection == letter.Projection
+	letters, err := fetchDeadLetters(env, api, c.Consumer, func(letter consumeradmin.DeadLetter) bool {
+		return c.Consumer == "" || c.Consumer == letter.Consumer
 	})
 	if err != nil {
 		return err
@@ -79,7 +81,7 @@ func (c *deadLettersListCmd) Run(env *subcommand.Env) error {
 			reason = strings.ReplaceAll(reason, "\n", " ")
 			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
 			fmt.Fprintf(w, "%s\t%s\t%d@%d\t%d\t%s\t%s\n",
-				letter.Projection, subjectOf(letter), letter.Partition, letter.Offset, letter.Attempts, since, reason)
+				letter.Consumer, subjectOf(letter), letter.Partition, letter.Offset, letter.Attempts, since, reason)
 		}
 	})
 }
@@ -131,12 +133,12 @@ type deadLetterEvent struct {
 
 type deadLettersShowCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" name:"consumer" help:"Name of the projection, subscriber, reactor, outbound topic or inbound topic."`
-	Stream     string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record."`
+	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
+	Stream   string `arg:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record."`
 }
 
 func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
-	if selectsRecords(env, c.Projection, c.Stream) {
+	if selectsRecords(env, c.Consumer, c.Stream) {
 		return c.showRecord(env)
 	}
 
@@ -151,14 +153,14 @@ func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
 	}
 
 	api := subcommand.Ops(settings)
-	letters, err := fetchDeadLetters(env, api, c.Projection, func(letter consumeradmin.DeadLetter) bool {
-		return letter.Projection == c.Projection && letter.Stream.In(letter.Aggregate) == address
+	letters, err := fetchDeadLetters(env, api, c.Consumer, func(letter consumeradmin.DeadLetter) bool {
+		return letter.Consumer == c.Consumer && letter.Stream.In(letter.Aggregate) == address
 	})
 	if err != nil {
 		return err
 	}
 	if len(letters) == 0 {
-		return fmt.Errorf("%w: stream %s has no dead letters in %s", event.ErrNotFound, c.Stream, c.Projection)
+		return fmt.Errorf("%w: stream %s has no dead letters in %s", event.ErrNotFound, c.Stream, c.Consumer)
 	}
 
 	events, err := readDeadLetterEvents(env, settings, aggregate.Log(), letters)
@@ -287,17 +289,17 @@ func decodeDeadLetterEvent(
 
 type deadLettersRetryCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" name:"consumer" help:"Name of the projection, subscriber, reactor, outbound topic or inbound topic."`
-	Stream     string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound topic, the number of a record. Defaults to all."`
+	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
+	Stream   string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound topic, the number of a record. Defaults to all."`
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
-	if selectsRecords(env, c.Projection, c.Stream) {
+	if selectsRecords(env, c.Consumer, c.Stream) {
 		selector := cmp.Or(c.Stream, "all")
-		return changeRecords(c.OpsFlags, env, "retry", c.Projection, selector, "will be retried")
+		return changeRecords(c.OpsFlags, env, "retry", c.Consumer, selector, "will be retried")
 	}
 
-	request := consumeradmin.DeadLetterRequest{Projection: c.Projection}
+	request := consumeradmin.DeadLetterRequest{Consumer: c.Consumer}
 	if c.Stream != "" {
 		aggregate, address, err := env.Target(c.Stream)
 		if err != nil {
@@ -318,13 +320,13 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 
 type deadLettersDropCmd struct {
 	subcommand.OpsFlags
-	Projection string `arg:"" name:"consumer" help:"Name of the projection, subscriber, reactor, outbound topic or inbound topic."`
-	Stream     string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record, or 'all' for all dead letters."`
+	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
+	Stream   string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record, or 'all' for all dead letters."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
-	if selectsRecords(env, c.Projection, c.Stream) {
-		return changeRecords(c.OpsFlags, env, "drop", c.Projection, c.Stream, "dropped")
+	if selectsRecords(env, c.Consumer, c.Stream) {
+		return changeRecords(c.OpsFlags, env, "drop", c.Consumer, c.Stream, "dropped")
 	}
 
 	aggregate, address, err := env.Target(c.Stream)
@@ -338,9 +340,9 @@ func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 	}
 
 	request := consumeradmin.DeadLetterRequest{
-		Projection: c.Projection,
-		Aggregate:  aggregate.Log(),
-		Stream:     address.Key(),
+		Consumer:  c.Consumer,
+		Aggregate: aggregate.Log(),
+		Stream:    address.Key(),
 	}
 	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "dropped")
 }

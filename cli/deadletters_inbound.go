@@ -24,7 +24,7 @@ func selectsRecords(env *subcommand.Env, consumer, selector string) bool {
 
 // recordRequest returns the request for the record with a number, or for all dead letters if selector is "all".
 func recordRequest(consumer, selector string) (consumeradmin.DeadLetterRequest, error) {
-	request := consumeradmin.DeadLetterRequest{Projection: consumer}
+	request := consumeradmin.DeadLetterRequest{Consumer: consumer}
 	if selector == "all" {
 		request.AllRecords = true
 		return request, nil
@@ -56,9 +56,19 @@ func changeRecords(flags subcommand.OpsFlags, env *subcommand.Env, action, consu
 	return postDeadLetterRequest(flags, env, api, "/dead-letters/"+action, request, effect)
 }
 
+type deadLettersApplyCmd struct {
+	subcommand.OpsFlags
+	Consumer string `arg:"" help:"Name of the inbound topic."`
+	Record   string `arg:"" name:"number-or-all" help:"The number of a record, or 'all' for all records whose command differs from an accepted one."`
+}
+
+func (c *deadLettersApplyCmd) Run(env *subcommand.Env) error {
+	return changeRecords(c.OpsFlags, env, "apply", c.Consumer, c.Record, "will be applied")
+}
+
 // showRecord prints the copy of a record of an inbound topic.
 func (c *deadLettersShowCmd) showRecord(env *subcommand.Env) error {
-	request, err := recordRequest(c.Projection, c.Stream)
+	request, err := recordRequest(c.Consumer, c.Stream)
 	if err != nil {
 		return err
 	}

@@ -66,10 +66,12 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	hasRestoreFlags := c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0
+	hasRestoreFlags := c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0 ||
+		len(c.RenameAggregate) > 0
 	if hasRestoreFlags && c.Restore == "" {
 		return subcommand.UsageError{
-			Err: errors.New("--increment, --tenant, --without-tenant and --without-aggregate need --restore"),
+			Err: errors.New("--increment, --tenant, --rename-aggregate, --without-tenant and --without-aggregate " +
+				"need --restore"),
 		}
 	}
 

@@ -294,6 +294,8 @@ func TestRunningDev(t *testing.T) {
 	}{
 		{"policies", enforcesPolicies},
 		{"users", administersUsers},
+		{"foreign hosts", rejectsForeignHosts},
+		{"Git", keepsItsSecretsOutOfGit},
 		{"traces", c.followsACommand},
 		{"metrics", c.countsCommands},
 	} {
@@ -595,9 +597,12 @@ func TestDevRecovers(t *testing.T) {
 		t.Errorf("recover: %s", out)
 	}
 
-	d = startDev(t, dir, "--from", "end")
+	d = startDev(t, dir)
 	until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
 	until(t, "the processor serves", func() bool { return strings.HasSuffix(readyz("command"), " partitions") })
+	d.client(0, "consumer", "pause", "purchases")
+	d.client(0, "consumer", "seek", "purchases", "--to", "end", "--yes")
+	d.client(0, "consumer", "resume", "purchases")
 	if out := d.client(0, "publish", "order/o-1", "place", body); !strings.Contains(out, "version   1") {
 		t.Errorf("publish: %s", out)
 	}
@@ -779,7 +784,7 @@ func pipelineShows(t *testing.T, d *running) {
 
 		return done
 	})
-	if kinds["orders"] != "rows" || kinds["purchases"] != "reactor" {
+	if kinds["orders"] != "projection" || kinds["purchases"] != "reactor" {
 		t.Errorf("consumers: %v", kinds)
 	}
 }

@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // consumerGroups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the
@@ -24,7 +24,7 @@ func consumerGroups(
 	admin *kadm.Client,
 ) func(context.Context) ([]string, error) {
 	prefix := settings.General.Prefix
-	names := program.ConsumerNames(settings)
+	names := program.StoredNames(settings)
 	return func(ctx context.Context) ([]string, error) {
 		existing, err := admin.ListGroups(ctx)
 		if err != nil {
@@ -33,7 +33,7 @@ func consumerGroups(
 
 		groups := []string{deployment.CommandGroup(settings)}
 		for _, r := range program.Reactors {
-			groups = append(groups, runner.GroupID(prefix, r.Name, consumeradmin.ReactorVersion))
+			groups = append(groups, runner.GroupID(prefix, r.Name, consumeradmin.EffectVersion))
 		}
 
 		for _, id := range existing.Groups() {

@@ -24,12 +24,12 @@ func TestHelpGroupsCommands(t *testing.T) {
 		require.Zero(t, code)
 
 		for group, command := range map[string]string{
-			"Run":         "serve",
-			"Streams":     "publish",
-			"Projections": "dead-letters",
-			"Operations":  "doctor",
-			"Backups":     "restore",
-			"Security":    "user", // A feature adds this command.
+			"Run":        "serve",
+			"Streams":    "publish",
+			"Consumers":  "dead-letters",
+			"Operations": "doctor",
+			"Backups":    "restore",
+			"Security":   "user", // A feature adds this command.
 		} {
 			assert.Regexp(t, `(?m)^`+group+`\n(  .*\n)*  `+command+` `, help)
 		}

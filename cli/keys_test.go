@@ -2,10 +2,14 @@ package cli
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
@@ -58,4 +62,28 @@ func TestMakeKeys(t *testing.T) {
 			t.Errorf("%s has changed: %v", path, err)
 		}
 	}
+}
+
+func TestGitIgnoresKeysInAnyFolder(t *testing.T) {
+	for _, folder := range []string{"deploy/production", "."} {
+		t.Run(folder, func(t *testing.T) {
+			project := t.TempDir()
+			require.NoError(t, os.WriteFile(filepath.Join(project, "main.go"), nil, 0o600))
+			_, err := shop().MakeKeys(filepath.Join(project, folder), time.Now())
+			require.NoError(t, err)
+
+			want := []string{"main.go", filepath.Join(folder, ".gitignore")}
+			require.ElementsMatch(t, want, untrackedFiles(t, project))
+		})
+	}
+}
+
+// untrackedFiles turns dir into a Git repository, and returns the files that "git add ." would add.
+func untrackedFiles(t *testing.T, dir string) []string {
+	t.Helper()
+	require.NoError(t, exec.CommandContext(t.Context(), "git", "init", dir).Run())
+	list := exec.CommandContext(t.Context(), "git", "-C", dir, "ls-files", "--others", "--exclude-standard")
+	out, err := list.Output()
+	require.NoError(t, err)
+	return strings.Fields(string(out))
 }

@@ -19,7 +19,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/compare"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -32,8 +33,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/outbound"
 	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/variants/compare"
 )
 
 // hotelDev is a dev with personal data, and with a consumer of each kind for the name in a booking.
@@ -77,7 +78,7 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	})
 	greet := subscribe.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {
 		if e.PriceCents < 0 {
-			return subscribe.DeadLetter(event.ErrInvalid)
+			return consumers.DeadLetter(event.ErrInvalid)
 		}
 
 		d.greeted.Store(string(recorded.Stream), e.GetContact().GetName())
@@ -91,10 +92,10 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	d.program, err = app.NewProgram(
 		cqrsflow.Aggregate(guests, cqrsflow.List()),
 		cqrsflow.Aggregate(bookings, cqrsflow.List()),
-		cqrsflow.Reactor(reactor.Spec{Name: "register", First: reactor.Start, On: []reactor.Handler{register}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "greet", FromStart: true, On: []subscribe.Handler{greet}}),
+		cqrsflow.Reactor(reactor.Spec{Name: "register", First: consumers.Start, On: []reactor.Handler{register}}),
+		cqrsflow.Subscriber(subscribe.Spec{Name: "greet", First: consumers.Start, On: []subscribe.Handler{greet}}),
 		outbound.Part(outbound.Spec{
-			Name: "arrivals", Topic: "public.arrivals", First: outbound.Start, On: []outbound.Handler{publish},
+			Name: "arrivals", Topic: "public.arrivals", First: consumers.Start, On: []outbound.Handler{publish},
 		}),
 		personaldata.Part(), alteringPart(), compare.Part(), embedded.Servers())
 	require.NoError(d.t, err)
@@ -353,8 +354,10 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		d.expect(t, 1, "stream verify booking/cid", "missing-keys.md")
 		d.requireNoConsumerHas(t, "cid")
 
+		// The key is withheld a second time if the process has tried to recover it from its copy in Kafka.
 		d.sql(t, `DROP TRIGGER withhold ON keys; UPDATE withheld SET wrapping_key = 'other';
-			INSERT INTO wrapping_keys (id, fingerprint) VALUES ('other', 'x'); INSERT INTO keys SELECT * FROM withheld`)
+			INSERT INTO wrapping_keys (id, fingerprint) VALUES ('other', 'x');
+			INSERT INTO keys SELECT * FROM withheld ON CONFLICT DO NOTHING`)
 		requireUnavailable(t, "cid")
 		d.expect(t, 1, "personal-data status", `lacks the key "other"`)
 		d.requireNoConsumerHas(t, "cid")
@@ -418,7 +421,6 @@ func TestLostKeys(t *testing.T) {
 	}
 	_, out := d.run("doctor --roles command", environ...)
 	require.Contains(t, out, "keys of personal data: ok")
-	require.Contains(t, out, "no synchronous standby")
 	d.expect(t, 1, "doctor --roles command", "the role command needs postgres.url", environ[0])
 
 	backups := t.TempDir()

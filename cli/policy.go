@@ -245,6 +245,8 @@ func (c *policyExplainCmd) explainCommand(
 	request := &policy.Request{
 		Principal:  caller,
 		Command:    commandType.Type,
+		Tenant:     stream.Tenant,
+		Aggregate:  stream.Aggregate,
 		Stream:     stream.Stream,
 		Exists:     !c.New,
 		Attributes: aggregate.Attributes(aggregate.Initial()),

@@ -65,7 +65,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 	start := func() *server {
 		s := &server{
 			running: spawnCommand(t, os.Args[0], dir, "serve", "--policy-mode", "off", "--roles",
-				"command,react,project", "--from", "start",
+				"command,react,project",
 				"--kafka-brokers", kafka, "--postgres-url", db.URL(), "--data", dir, "--processor-session-timeout",
 				"6s", "--log-format", "json"),
 		}

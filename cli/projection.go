@@ -9,16 +9,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 type projectionCmd struct {
@@ -27,7 +27,7 @@ type projectionCmd struct {
 	Rebuild  rebuildCmd          `cmd:"" help:"Rebuild read models from the log without downtime, and wait until the new versions are live."`
 	Rollback rollbackCmd         `cmd:"" help:"Switch back to the version that the last rebuild replaced, without downtime."`
 	Cancel   projectionCancelCmd `cmd:"" help:"Cancel a running rebuild."`
-	Drop     projectionDropCmd   `cmd:"" help:"Delete a retired version, or the read model of a projection that was removed from the program."`
+	Drop     projectionDropCmd   `cmd:"" help:"Delete a retired version."`
 }
 
 func newProjectionCmd(program *app.Program) projectionCmd {
@@ -59,11 +59,6 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, versions, func(w io.Writer) {
 		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
 		for _, version := range versions {
-			if version.Removed {
-				fmt.Fprintf(w, "%s\t%d\tremoved from the program\t-\t-\t-\t-\t-\n", version.Projection, version.Version)
-				continue
-			}
-
 			state := string(version.State)
 			if version.State == rebuild.Building {
 				state = fmt.Sprintf("%s, %d %%", version.State, percentDone(version))
@@ -108,7 +103,7 @@ func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
 type projectionDropCmd struct {
 	subcommand.OpsFlags
 	Projection string `arg:"" help:"Name of the projection."`
-	Version    int    `help:"The retired version to delete. Omit it to delete all versions of a projection that was removed from the program."`
+	Version    int    `required:"" help:"The retired version to delete."`
 }
 
 func (c *projectionDropCmd) Run(env *subcommand.Env) error {
@@ -117,13 +112,8 @@ func (c *projectionDropCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	format := "%s: version %d is removed\n"
-	if c.Version == 0 {
-		format = "%[1]s: its tables, views and checkpoints are removed\n"
-	}
-
 	request := consumeradmin.VersionRequest{Projection: c.Projection, Version: c.Version}
-	return postVersionRequest(c.OpsFlags, env, api, "/projections/drop", request, format)
+	return postVersionRequest(c.OpsFlags, env, api, "/projections/drop", request, "%s: version %d is removed\n")
 }
 
 // postVersionRequest sends a request to the operations port, and prints the result. format is a Printf format whose

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 )
 
 type rebuildCmd struct {
@@ -36,7 +36,7 @@ type rebuildResult struct {
 	// State is active, or building if the subcommand did not wait.
 	State rebuild.State `json:"state"`
 	// DeadLetters is the number of events that the version has dead-lettered.
-	DeadLetters int `json:"parked"`
+	DeadLetters int `json:"deadLetters"`
 	// Tables compares the numbers of rows with those of the version that was replaced.
 	Tables []pgstore.Count `json:"tables,omitempty"`
 }
@@ -71,7 +71,7 @@ func (c *rebuildCmd) Run(env *subcommand.Env) error {
 		}
 
 		for _, v := range versions {
-			if !v.Subscriber && !v.Removed && !slices.Contains(names, v.Projection) {
+			if !slices.Contains(names, v.Projection) {
 				names = append(names, v.Projection)
 			}
 		}
@@ -168,7 +168,7 @@ func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildRes
 
 	for _, result := range results {
 		for _, letter := range letters {
-			if result.Projection == letter.Projection && result.Version == letter.Version {
+			if result.Projection == letter.Consumer && result.Version == letter.Version {
 				result.DeadLetters++
 			}
 		}

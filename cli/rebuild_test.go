@@ -9,9 +9,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
 // operations implements the parts of the operations port that a rebuild uses.
@@ -46,8 +46,8 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(o.counts)
 	case "/dead-letters":
 		_ = json.NewEncoder(w).Encode([]consumeradmin.DeadLetter{
-			{Projection: "orders", Version: 1},
-			{Projection: "orders", Version: 2},
+			{Consumer: "orders", Version: 1},
+			{Consumer: "orders", Version: 2},
 		})
 	default:
 		http.NotFound(w, r)

@@ -35,11 +35,20 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 
 	logger := newLogger(settings, env.Stderr, progress.IsTerminal(env.Stderr))
 	if embedded := env.Program.Feature("embedded"); embedded != nil {
+		isDev := !settings.Has("kafka.brokers")
 		stop, startErr := embedded.Offline(env.Ctx, settings, logger)
 		if startErr != nil {
 			return startErr
 		}
 		defer func() { err = errors.Join(err, stop()) }()
+
+		if isDev && settings.Has("kafka.brokers") && recovery.NeedsPostgres(env.Program) {
+			stopPostgres, startErr := embedded.OfflinePostgres(env.Ctx, settings, logger)
+			if startErr != nil {
+				return startErr
+			}
+			defer func() { err = errors.Join(err, stopPostgres()) }()
+		}
 	}
 
 	if err := settings.RequireKeys("recover", "kafka.brokers"); err != nil {
@@ -105,6 +114,10 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 		} else {
 			fmt.Fprint(w, nextStepsAfterLoss)
 		}
+
+		for _, note := range result.Notes {
+			fmt.Fprintln(w, note)
+		}
 	})
 }
 
@@ -114,14 +127,10 @@ const (
 Now start the roles. Command processors stop using the old local stores of these partitions and continue with the remaining log.
 Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them:
   cqrsflow projection rebuild NAME
-Reactors that read these partitions start only with serve --from start or --from end.
-Outbound topics need --outbound-from: start publishes these partitions again, and end skips their unpublished events.
 Commands that were published since the loss and have no outcome must be published again, with the same IDs.
 `
 	nextStepsAfterCopy = `
 Now start the roles. Command processors rebuild their stores, and projections rebuild their rows, from the events.
-Start reactors with serve --from end, since the results of their earlier work have been copied, too.
-Outbound topics need --outbound-from: start publishes all events again, and end skips the unpublished events.
 Publish commands that have no outcome again, with the same IDs.
 `
 )

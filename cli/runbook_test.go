@@ -13,14 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/outbound"
 	"github.com/cqrsflow/cqrsflow/personaldata"
-	"github.com/cqrsflow/cqrsflow/schedule"
 )
 
 // Operators copy commands from the runbook, so each must be valid. Every page with commands must show how to run them
@@ -52,16 +53,16 @@ func TestRunbookCommands(t *testing.T) {
 // documentedProgram is the shop, with the features that have subcommands only if a program uses them.
 var documentedProgram = sync.OnceValue(func() *app.Program {
 	handle := func(context.Context, *kgo.Record) (inbound.Command[*orderv1.PayOrder], error) {
-		return inbound.Command[*orderv1.PayOrder]{}, inbound.ErrSkip
+		return inbound.Command[*orderv1.PayOrder]{}, consumers.ErrSkip
 	}
 	run := func(context.Context, *cqrsflow.App, time.Time) error { return nil }
 	tombstone := outbound.Tombstone(func(*event.Recorded, *orderv1.OrderPaid) string { return "key" })
 	program, err := app.NewProgram(append(allParts(),
 		personaldata.Part(),
 		outbound.Part(outbound.Spec{
-			Name: "paid", Topic: "paid", First: outbound.End, On: []outbound.Handler{tombstone},
+			Name: "paid", Topic: "paid", First: consumers.End, On: []outbound.Handler{tombstone},
 		}),
-		inbound.Part(inbound.Spec{Name: "payments", Topic: "payments", First: inbound.End, On: inbound.Raw(handle)}),
+		inbound.Part(inbound.Spec{Name: "payments", Topic: "payments", First: consumers.End, On: inbound.Raw(handle)}),
 		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
 	)...)
 	if err != nil {
@@ -87,7 +88,11 @@ func parses(t *testing.T, page, args string) {
 
 // People copy commands from every page. Their flags and variables exist.
 func TestDocumentedFlags(t *testing.T) {
-	settings := map[string]bool{"CQRSFLOW_EVENTS": true, "CQRSFLOW_FULL": true} // variables of the tests
+	settings := map[string]bool{}
+	for _, ofTests := range []string{"EVENTS", "FULL", "SEED", "PLAN", "SHRINK"} {
+		settings["CQRSFLOW_"+ofTests] = true
+	}
+
 	for _, d := range documentedProgram().Schema.Settings {
 		settings[d.Env], settings[d.FileEnv()] = true, true
 	}

@@ -122,7 +122,7 @@ func (c *spans) trace(id string) map[string]string {
 	name := func(s *tracepb.Span) string {
 		for _, a := range s.Attributes {
 			switch a.Key {
-			case "cqrsflow.projection":
+			case "cqrsflow.consumer":
 				return s.Name + " for " + a.Value.GetStringValue()
 			case "cqrsflow.service":
 				return s.Name + " at " + a.Value.GetStringValue()

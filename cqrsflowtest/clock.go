@@ -16,14 +16,16 @@ type clock struct {
 	process *app.Process
 }
 
-func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.offset.Load())) }
+func (c *clock) now() time.Time { return c.shift(time.Now()) }
+
+func (c *clock) shift(t time.Time) time.Time { return t.Add(time.Duration(c.offset.Load())) }
 
 // part returns a part that makes the system use the clock.
 func (c *clock) part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name: "cqrsflowtest",
 		Start: func(p *app.Process) error {
-			p.Now = c.now
+			p.Clock.Shift = c.shift
 			c.process = p
 			return nil
 		},

@@ -26,7 +26,7 @@ func AwaitDeadLetter(t testing.TB, inbound, key string) (reason string) {
 		}
 
 		for _, letter := range letters {
-			if letter.Projection == inbound && `"`+letter.Key+`"` == strconv.Quote(key) {
+			if letter.Consumer == inbound && `"`+letter.Key+`"` == strconv.Quote(key) {
 				return letter.Reason
 			}
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -402,7 +401,7 @@ func (d *definition) newDispatcher(name string, handlers []handler) aggregates.V
 		byName[nameOf(h.message)] = &h
 	}
 
-	isPersonal := d.typ.Personal
+	guard := d.newErasureGuard()
 	dispatcher := aggregates.Variant{
 		Name:     name,
 		Transact: func(tx *aggregates.Tx, body any) error { return byName[nameOf(body)].transact(tx, body) },
@@ -421,21 +420,18 @@ func (d *definition) newDispatcher(name string, handlers []handler) aggregates.V
 		}
 
 		events, err := h.decide(Command(aggregates.HandlerCommandOf(&c)), state, body)
-		if isPersonal && err == nil {
-			if err := checkSubjects(events); err != nil {
+		recorded := make([]any, len(events))
+		for i, e := range events {
+			recorded[i] = asRecorded(c.Stream, e)
+		}
+
+		if err == nil {
+			if err := guard.check(c.Stream, state, recorded); err != nil {
 				return nil, err
 			}
 		}
 
-		erased := make([]any, len(events))
-		for i, e := range events {
-			erased[i] = e
-			if forgotten, ok := e.(*Forgotten); ok && forgotten != nil {
-				erased[i] = personal.ForStream(forgotten, c.Stream)
-			}
-		}
-
-		return erased, err
+		return recorded, err
 	}
 	return dispatcher
 }

@@ -83,7 +83,7 @@ func (a *Aggregate[S]) Err() error {
 
 // Decide calls the default variant's handler for a command, and returns the handler's result. Unlike the command
 // processor, Decide does not check the validation rules of the command's schema. Like the processor, it rejects a
-// command whose events have a personal field without a valid subject.
+// command whose events have personal data that an erasure would miss, and removes unknown fields from the events.
 //
 // If the command or one of the resulting events has no handler, the error wraps [event.ErrUnknownType].
 func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events, error) {

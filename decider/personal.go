@@ -72,21 +72,6 @@ func (d *definition) addErasure() {
 	}
 }
 
-// checkSubjects rejects the events of a command if they have personal data that an erasure could not find.
-func checkSubjects(events Events) error {
-	for _, e := range events {
-		if e == nil {
-			continue // the caller of Decide reports this bug
-		}
-
-		if err := personal.CheckSubjects(e); err != nil {
-			return err
-		}
-	}
-
-	return nil
-}
-
 // decideForget is the handler of cqrsflow.v1.Forget. It does not create a stream.
 func decideForget(c Command, _, command any) (Events, error) {
 	if c.Version == 0 {

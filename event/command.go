@@ -44,15 +44,19 @@ type Command struct {
 	// Reactions is the length of the chain of reactors that led to the command. It is 0 for a client's command, 1 for a
 	// reaction to the events of that command, and so on.
 	Reactions int
-	// Origin is set only in commands of reactors. It identifies the event that began the chain of reactions, as
-	// "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, a client cannot choose it: the signature
-	// covers Origin, and the processor ignores it unless a reactor signed the command.
+	// Origin is set only in commands of reactors and subscribers. It identifies the event that began the chain of
+	// reactions, as "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, a client cannot choose it:
+	// the signature covers Origin, and the processor ignores it unless [ReactorService] or [AppService] has signed.
 	Origin string
 	// Cause is set only in commands of reactors. It allows a failed command to be dead-lettered and sent again.
 	Cause Cause
 	// After is set only in commands of reactors. It is the recorded time of the event that caused the command. The
 	// command's events get a later recorded time.
 	After time.Time
+	// SourceTime is set by cqrsflow in the commands of inbound topics, subscribers and schedules. It is the time of the
+	// record, event or occurrence from which the command is derived. After a restore, it shows whether the command's
+	// personal data is older than an erasure.
+	SourceTime time.Time
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
 	// Metadata is copied to the command's events. The signature covers it. It is ignored when a repetition is compared
@@ -93,6 +97,10 @@ func (c *Command) SendTo(a Address) {
 // ReactorService is the name of the service that signs the commands of reactors. Its principal is "service:react".
 const ReactorService = "react"
 
+// AppService is the name of the service that sends the application's commands and queries if their context has no
+// principal, such as those of subscribers. Its principal is "service:app".
+const AppService = "app"
+
 // Cause identifies the reactor that sent a command, and the event that triggered the reactor. The zero value means that
 // the command did not come from a reactor.
 type Cause struct {
@@ -102,6 +110,9 @@ type Cause struct {
 	Event Position
 	// Failures is the number of times that the command has been dead-lettered.
 	Failures int
+	// Count is the number of commands of this type that the event has caused. The ID of a command depends on its place
+	// among them, so the command can be derived again only while that number is the same.
+	Count int
 }
 
 // CheckCommandID returns an error that wraps ErrInvalid if id is not a valid command ID.

@@ -112,6 +112,9 @@ func AppendEventID(b []byte, s StreamID, v Version) []byte {
 type Recorded struct {
 	Envelope
 	Body any
+	// Erased is true if personal fields of Body are empty because their key has been erased or lost. Reactors,
+	// subscribers and outbound topics get such an event only if their Spec sets AcceptErased.
+	Erased bool
 }
 
 // Ref returns the reference to the event that appears in [Outcome.Events].

@@ -52,7 +52,7 @@ func TestUndecodableEvent(t *testing.T) {
 					t.Fatalf("unexpected dead letter: %+v", p)
 				}
 
-				who = append(who, p.Projection)
+				who = append(who, p.Consumer)
 			}
 
 			slices.Sort(who)
@@ -67,7 +67,7 @@ func TestUndecodableEvent(t *testing.T) {
 			Version int
 		}
 		if a := f.get("/v1/orders/bad-1", &o); o.Status != "paid" || o.Version != 2 ||
-			a.Header.Get("Cqrs-Stale") != "parked" {
+			a.Header.Get("Cqrs-Stale") != "dead-letters" {
 			t.Errorf("the dead-lettered order: %s", a)
 		}
 
@@ -87,7 +87,7 @@ func TestUndecodableEvent(t *testing.T) {
 		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
 		harness.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
 			for _, p := range f.deadLetters() {
-				if p.Projection == "orders" && p.Attempts > 1 && !p.Retry {
+				if p.Consumer == "orders" && p.Attempts > 1 && !p.Retry {
 					return nil
 				}
 			}
@@ -123,7 +123,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 
 		mine := func() (list []deadLetter) {
 			for _, p := range f.deadLetters() {
-				if p.Projection == "purchases" {
+				if p.Consumer == "purchases" {
 					list = append(list, p)
 				}
 			}
@@ -194,7 +194,7 @@ func TestReactorKilled(t *testing.T) {
 	harness.Eventually(t, harness.Timeout, "all invalid events are dead-lettered", func() error {
 		var got []string
 		for _, p := range f.deadLetters() {
-			if p.Projection == "purchases" {
+			if p.Consumer == "purchases" {
 				got = append(got, p.Stream)
 			}
 		}
@@ -232,11 +232,11 @@ func TestReactorKilled(t *testing.T) {
 }
 
 type deadLetter struct {
-	Projection string
-	Stream     string
-	Reason     string
-	Attempts   int
-	Retry      bool
+	Consumer string
+	Stream   string
+	Reason   string
+	Attempts int
+	Retry    bool
 }
 
 func (f *flow) deadLetters() (list []deadLetter) {

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,7 +13,15 @@ import (
 func TestStartWithoutElasticsearch(t *testing.T) {
 	t.Parallel()
 	s := harness.OnContainers(t, "CQRSFLOW_ELASTICSEARCH_URL=http://"+harness.FreeAddr(t))
-	s.Serve(t, "command,project").AwaitReady(t)
+	worker := s.Serve(t, "command,project")
+	harness.Eventually(t, harness.Timeout, "the process is ready, and names the problem of its index", func() error {
+		resp, err := harness.Request(t.Context(), http.MethodGet, worker.Ops+"/readyz", "")
+		if err == nil && (resp.Status != http.StatusOK || !strings.Contains(string(resp.Body), "cannot be reached")) {
+			return errors.New(resp.String())
+		}
+
+		return err
+	})
 	s.Serve(t, "api").AwaitReady(t)
 	placed := s.Do(t, http.MethodPost, "/v1/orders/o-1/place", placeByAda, "Cqrs-Wait-For: sql, search")
 	if placed.Status != 200 || strings.Contains(string(placed.Body), `"behind"`) {

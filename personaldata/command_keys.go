@@ -73,8 +73,14 @@ func (c *statusCmd) Run(env *subcommand.Env) error {
 }
 
 func printStatus(w io.Writer, status keystore.Status) {
-	fmt.Fprintf(w, "Data keys: %s live, %s erased, %s lost\n\n",
+	fmt.Fprintf(w, "Data keys: %s live, %s erased, %s lost\n",
 		progress.Count(status.Live), progress.Count(status.Erased), progress.Count(status.Lost))
+	if status.Retained > 0 {
+		fmt.Fprintf(w, "Erased keys that are retained for reactors, subscribers and outbound topics: %s\n",
+			progress.Count(status.Retained))
+	}
+
+	fmt.Fprintln(w)
 	fmt.Fprintln(w, "WRAPPING KEY\tDATA KEYS\tSTATE")
 	for _, key := range status.WrappingKeys {
 		state := "not current"

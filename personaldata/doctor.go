@@ -62,11 +62,6 @@ func durabilityHints(server keystore.Server) (hints []string) {
 			"personal data")
 	}
 
-	if !server.SynchronousStandby {
-		hints = append(hints, "PostgreSQL has no synchronous standby (synchronous_standby_names), so a failover can "+
-			"lose the newest keys, unless your provider replicates its storage synchronously")
-	}
-
 	return hints
 }
 

@@ -21,10 +21,11 @@ import (
 // undone. Without a tenant, it erases in the streams that belong to no tenant. Data that is recorded later is not
 // affected.
 //
-// Erase appends a decider.Forgotten event to each stream, and waits until the keys are destroyed and the read models
-// have applied the events. It waits until shortly before the deadline of ctx, or for 30 s if there is none. An erasure
-// that is unfinished by then is not an error, so check [Receipt].Status. After an error, a crash or a pending receipt,
-// call Erase again. A call after a complete erasure appends nothing, and returns the receipt again.
+// Erase first waits until the reactors have handled the events of the subject's streams. It then appends a
+// decider.Forgotten event to each stream, and waits until the keys are destroyed and the read models have applied the
+// events. It waits until shortly before the deadline of ctx, or for 30 s if there is none. An erasure that is
+// unfinished by then is not an error, so check [Receipt].Status. After an error, a crash or a pending receipt, call
+// Erase again. A call after a complete erasure appends nothing, and returns the receipt again.
 //
 // The principal in ctx needs the permission "personal_data.erase". Without a principal, the application itself is the
 // caller. The process needs the role "api", or the role "project" and the keys that sign commands.
@@ -47,7 +48,8 @@ func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, err
 }
 
 // EraseStream is like [Erase], but erases the personal data of all subjects in one stream, and in no other stream.
-// aggregate is the name of an aggregate type with personal fields, such as "booking".
+// aggregate is the name of an aggregate type with personal fields, such as "booking". Unlike Erase, each call appends a
+// decider.Forgotten event if the stream exists, so that it also clears personal fields of the state that have no key.
 func EraseStream(ctx context.Context, app *cqrsflow.App, aggregate string, id event.StreamID) (Receipt, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {
@@ -72,7 +74,11 @@ func (s service) erase(ctx context.Context, target erasure.Target, wait time.Dur
 	log := s.auditLog(ctx, target)
 	log.Info("erasing personal data")
 
-	receipt, err := s.newAttempt(target).run(ctx, wait)
+	var receipt Receipt
+	err := onOneDatabase(ctx, s.store().Identify, func() (err error) {
+		receipt, err = s.newAttempt(target).run(ctx, wait)
+		return err
+	})
 	if err != nil {
 		log.Warn("an erasure has failed or was interrupted, and must be repeated", "error", err)
 		return Receipt{}, err
@@ -129,11 +135,11 @@ func (s service) eraseAccount(ctx context.Context, subject string) error {
 	waitCtx, cancel := context.WithTimeout(ctx, min(waitFor(ctx), defaultWait))
 	defer cancel()
 	run := s.newAttempt(erasure.Target{Subject: subject})
-	if err := run.forget(ctx, waitCtx); err != nil {
+	if err := onOneDatabase(ctx, s.store().Identify, func() error { return run.forget(ctx, waitCtx) }); err != nil {
 		return err
 	}
 
-	if pending := run.unfinished(); len(pending) > 0 {
+	if pending := append(run.unfinished(), run.pendingDeliveries()...); len(pending) > 0 {
 		return fmt.Errorf("%w: the erasure is pending: %s", event.ErrUnavailable, pending[0].Description)
 	}
 
@@ -157,6 +163,12 @@ type attempt struct {
 	indexed bool
 	// behind contains the read models that had not applied the Forgotten events at the last check.
 	behind []Pending
+	// copying contains the names of the reactors that may still use the data, or copy it into commands.
+	copying []string
+	// delivering contains the names of the subscribers and outbound topics for which erased keys are retained.
+	delivering []string
+	// unneededKeys contains the retained keys whose events all subscribers and outbound topics have handled.
+	unneededKeys []encryption.KeyID
 }
 
 // streamName identifies a stream of the target's tenant.
@@ -178,7 +190,7 @@ type sentForget struct {
 	outcome event.Outcome
 	// failure explains why the command was not accepted. It is empty if the command was accepted.
 	failure string
-	// applied is true once the read model has applied the event, and the keys are destroyed.
+	// applied is true once the read model has applied the event, and the keys are erased.
 	applied bool
 }
 
@@ -201,8 +213,59 @@ func (a *attempt) run(ctx context.Context, wait time.Duration) (Receipt, error) 
 	return a.receipt(ctx)
 }
 
-// forget appends a Forgotten event to each stream that needs one, and waits until its keys are destroyed.
+// forget erases the target in all streams. It first waits for the reactors, because a saga that is under way may still
+// need the data in a state. Reactors and subscribers can also copy the data into further streams, so forget repeats its
+// work until it finds no more copies.
 func (a *attempt) forget(ctx, waitCtx context.Context) error {
+	for round := 0; ; round++ {
+		if err := a.awaitReactors(ctx, waitCtx); err != nil || len(a.copying) > 0 {
+			return err
+		}
+
+		if round > 0 {
+			found, err := a.findCopies(ctx)
+			if err != nil {
+				return err
+			}
+			if !found {
+				return a.destroyUnneededKeys(ctx)
+			}
+		}
+
+		if err := a.forgetListed(ctx, waitCtx); err != nil {
+			return err
+		}
+
+		if err := a.awaitDeliveries(ctx, waitCtx); err != nil {
+			return err
+		}
+	}
+}
+
+// findCopies lists the streams again, and reports whether any has data that is newer than this attempt's commands. In a
+// program without consumers that could copy data, such data is not part of the erasure.
+func (a *attempt) findCopies(ctx context.Context) (found bool, err error) {
+	if !slices.ContainsFunc(slices.Concat(a.copyingConsumers(), a.deliveringConsumers()), a.readsPersonalData) {
+		return false, nil
+	}
+
+	if err := a.listStreams(ctx); err != nil {
+		return false, err
+	}
+
+	for _, stream := range a.streams {
+		forget := a.sent[nameOf(stream)]
+		if stream.NeedsForget() && (forget == nil || forget.applied) {
+			delete(a.sent, nameOf(stream))
+			found = true
+		}
+	}
+
+	return found, nil
+}
+
+// forgetListed appends a Forgotten event to each stream that needs one, and waits until its keys are erased.
+func (a *attempt) forgetListed(ctx, waitCtx context.Context) error {
 	// The first commands do not wait for the read model, so that states are cleared even while projections are stopped.
 	if err := a.sendForgets(ctx, waitCtx); err != nil {
 		return err
@@ -220,7 +283,7 @@ func (a *attempt) forget(ctx, waitCtx context.Context) error {
 		}
 	}
 
-	if _, err := poll(waitCtx, func() (bool, error) { return a.destroyListedKeys(ctx) }); err != nil {
+	if _, err := poll(waitCtx, func() (bool, error) { return a.eraseListedKeys(ctx) }); err != nil {
 		return err
 	}
 
@@ -229,7 +292,17 @@ func (a *attempt) forget(ctx, waitCtx context.Context) error {
 
 func (a *attempt) listStreams(ctx context.Context) (err error) {
 	a.streams, err = a.store().Streams(ctx, a.target)
-	return err
+	if err != nil || a.target.Subject != "" || len(a.streams) > 0 {
+		return err
+	}
+
+	// The target is a stream without keys. Only the outcome of Forget tells whether the stream exists.
+	stream := erasure.Stream{Aggregate: a.target.Aggregate, ID: a.target.Stream}
+	if forget := a.sent[nameOf(stream)]; forget == nil || forget.failure != "" || forget.outcome.Version > 0 {
+		a.streams = []erasure.Stream{stream}
+	}
+
+	return nil
 }
 
 // sendForgets lists the streams, and sends Forget to those that need it and have not received it in this attempt. It
@@ -252,7 +325,8 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 	var outcomes sync.WaitGroup
 	defer outcomes.Wait()
 	for _, stream := range a.streams {
-		if !stream.NeedsForget() || a.sent[nameOf(stream)] != nil {
+		needsForget := stream.NeedsForget() || a.target.Subject == "" // see EraseStream
+		if !needsForget || a.sent[nameOf(stream)] != nil {
 			continue
 		}
 
@@ -260,7 +334,8 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 		a.sent[nameOf(stream)] = forget
 		typ, known := a.Program.Lookup(stream.Aggregate)
 		if !known || !typ.Personal {
-			forget.failure = "its aggregate type has no personal fields in this release; mark them again"
+			forget.failure = "this release lacks its aggregate type, or all marks of that type; erase with a release " +
+				"that has them, or migrate the log without the type (docs/guides/more-partitions.md)"
 			continue
 		}
 
@@ -286,21 +361,22 @@ func (f *sentForget) finish(outcome event.Outcome, err error) {
 	case err != nil:
 		f.failure = "the command had no outcome in time; check Kafka and the role command"
 	case outcome.Kind == event.Denied:
-		f.failure = fmt.Sprintf("the command was denied (%s); the service %s needs a signing key, and a policy that "+
-			"permits %s", outcome.Code, personal.Service, personal.ForgetType)
+		f.failure = fmt.Sprintf("the command was denied (%s); unless a legal hold applies, the service %s needs a "+
+			"signing key, and a policy that permits %s; the log of the role command names the policy",
+			outcome.Code, personal.Service, personal.ForgetType)
 	case outcome.Kind != event.Accepted:
 		f.failure = fmt.Sprintf("the command was not accepted (%s)", outcome.Code)
 	}
 }
 
-// destroyListedKeys completes the accepted commands whose events the read model has applied, and reports whether that
+// eraseListedKeys completes the accepted commands whose events the read model has applied, and reports whether that
 // is true of all of them.
 //
-// The read model has normally destroyed the keys. It misses the keys of aborted transactions if their stream does not
+// The read model has normally erased the keys. It misses the keys of aborted transactions if their stream does not
 // exist, or if their process had a wrong clock. A key that was listed before the command was sent cannot belong to a
-// later event, so it is safe to destroy. That happens only after the read model has the event, because a repeated
+// later event, so it is safe to erase. That happens only after the read model has the event, because a repeated
 // erasure would otherwise have no sign that it must wait.
-func (a *attempt) destroyListedKeys(ctx context.Context) (allApplied bool, err error) {
+func (a *attempt) eraseListedKeys(ctx context.Context) (allApplied bool, err error) {
 	if err := a.listStreams(ctx); err != nil {
 		return false, err
 	}
@@ -318,7 +394,7 @@ func (a *attempt) destroyListedKeys(ctx context.Context) (allApplied bool, err e
 		}
 
 		if len(stream.Keys) > 0 {
-			if err := a.store().Destroy(ctx, forget.keys, forget.outcome.RecordedTime); err != nil {
+			if err := a.store().Erase(ctx, forget.keys, forget.outcome.RecordedTime); err != nil {
 				return false, err
 			}
 		}
@@ -333,7 +409,7 @@ func (a *attempt) destroyListedKeys(ctx context.Context) (allApplied bool, err e
 var indexIsBehind = Pending{
 	Kind:     PendingReadModel,
 	Consumer: erasure.Name,
-	Description: "The read model " + erasure.Name + ", which destroys keys and finds unencrypted events, is behind " +
+	Description: "The read model " + erasure.Name + ", which erases keys and finds unencrypted events, is behind " +
 		"or is being rebuilt. Other read models may be behind, too. Check the role project.",
 }
 
@@ -353,8 +429,19 @@ func (a *attempt) unfinished() (pending []Pending) {
 		forget := a.sent[nameOf(stream)]
 		return forget != nil && forget.failure == "" && !forget.applied
 	}
-	if !a.indexed || slices.ContainsFunc(a.streams, awaitsReadModel) {
+	isPostponed := len(a.copying) > 0 && len(a.sent) == 0
+	if !isPostponed && (!a.indexed || slices.ContainsFunc(a.streams, awaitsReadModel)) {
 		pending = append(pending, indexIsBehind)
+	}
+
+	for _, name := range a.copying {
+		pending = append(pending, Pending{
+			Kind:     PendingReactor,
+			Consumer: name,
+			Description: fmt.Sprintf("The reactor %s has not finished the events of a stream with the data. It may "+
+				"still need the data or copy it, so the erasure waits. Check the roles react and command, and "+
+				"`cqrsflow dead-letters list`.", name),
+		})
 	}
 
 	return pending

@@ -20,21 +20,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/gateway"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 // erasureSystem is a system for one test, which can be restarted with other parts and roles.
@@ -135,7 +137,7 @@ func TestEraseAcrossRestarts(t *testing.T) {
 		DELETE FROM cqrsflow_personal_data.keys WHERE id IN (SELECT id FROM public.old_keys);
 		INSERT INTO cqrsflow_personal_data.keys TABLE public.old_keys;
 		DELETE FROM cqrsflow_views.all_personal_data_forgotten;
-		DELETE FROM cqrsflow_meta.checkpoints WHERE projection = 'personal_data'`)
+		DELETE FROM cqrsflow_meta.checkpoints WHERE consumer = 'personal_data'`)
 	require.Equal(t, 2, liveKeysOf(t, s.App, "restored"))
 
 	s.restart(t, nil, hotel.Parts()...)
@@ -160,12 +162,13 @@ func TestEraseWithMissingKey(t *testing.T) {
 	s.restart(t, nil, bookings)
 	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("g-1", "Ada"))
 
-	// The keys and the read model return to a time before the booking.
+	// The keys and the read model return to a time before the booking, which was long ago.
 	s.restart(t, []string{"api"}, bookings)
+	expireKeyCopies(t, s.App)
 	mustExec(t, s.App, `
 		CREATE TABLE public.saved_keys AS TABLE cqrsflow_personal_data.keys;
 		DELETE FROM cqrsflow_personal_data.keys;
-		DELETE FROM cqrsflow_meta.checkpoints WHERE projection = 'personal_data'`)
+		DELETE FROM cqrsflow_meta.checkpoints WHERE consumer = 'personal_data'`)
 	s.restart(t, []string{"api", "project"}, bookings)
 
 	_, err := personaldata.Export(ctx, s.App, "g-1")
@@ -246,7 +249,7 @@ const erasurePolicies = `
 @id("officer") permit (principal in Role::"officer", action == Action::"personal_data.export", resource);
 @id("clerk") permit (principal in Role::"clerk", action in [Action::"commands", Action::"queries"], resource);
 @id("owners") permit (principal, action, resource) when { resource has owner && resource.owner == principal };
-@id("hold") forbid (principal, action == Action::"cqrsflow.v1.Forget", resource == PersonalData::"held");`
+@id("hold") forbid (principal, action, resource == PersonalData::"acme/stay/held");`
 
 // namesProjection dead-letters the erasure of the subject "poisoned", and fails for the subject "stuck" until the table
 // public.unstuck exists.
@@ -258,10 +261,10 @@ var namesProjection = postgres.Spec{
 	},
 	Aggregates: []string{"stay"},
 	Apply: func(ctx context.Context, tx pgx.Tx, batch *postgres.Batch) error {
-		for i, e := range batch.Events {
+		for _, e := range batch.Events {
 			forgotten, _ := e.Body.(*decider.Forgotten)
 			if forgotten.GetSubject() == "poisoned" {
-				return postgres.DeadLetter(&batch.Events[i], assert.AnError)
+				return consumers.DeadLetter(assert.AnError)
 			}
 
 			var isStuck bool
@@ -283,7 +286,9 @@ func TestEraseInApplication(t *testing.T) {
 		cqrsflow.Aggregate(tenantStays, cqrsflow.List()),
 		cqrsflow.Policies(erasurePolicies),
 		cqrsflow.Projection(namesProjection),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "mails", On: []subscribe.Handler{subscribe.On(ignore)}}),
+		cqrsflow.Subscriber(subscribe.Spec{
+			Name: "mails", First: consumers.End, On: []subscribe.Handler{subscribe.On(ignore)},
+		}),
 		accounts.Config{SamplePassword: "a long password for samples"}.Part(),
 		gateway.Part(),
 	}
@@ -421,8 +426,37 @@ func TestEraseInApplication(t *testing.T) {
 		assert.Equal(t, 1, liveKeysOf(t, s.App, "held"))
 	})
 
+	t.Run("a hold covers neither other tenants nor other aggregates", func(t *testing.T) {
+		globex := principal.WithTenant(t.Context(), "globex")
+		mustSend(globex, t, s.App, tenantStays, "held", bookingOf("held", name))
+		mustErase(globex, t, s.App, "held", personaldata.StatusComplete)
+
+		mustSend(t.Context(), t, s.App, sharedMembers, "held", &hotelv1.Register{Name: name})
+		mustErase(t.Context(), t, s.App, "held", personaldata.StatusComplete)
+	})
+
 	t.Run("a dead-lettered stream is pending", func(t *testing.T) {
 		stay(t, "poisoned")
+		receipt := mustErase(acme, t, s.App, "poisoned", personaldata.StatusPending)
+		assert.Equal(t, []string{"dead_letter names stay/poisoned"}, pendingOf(receipt))
+	})
+
+	t.Run("a dropped erasure stays pending after further events", func(t *testing.T) {
+		pool, err := s.Pool(t.Context())
+		require.NoError(t, err)
+		poisoned := event.Address{Tenant: "acme", Stream: "poisoned"}
+		selection := pgstore.Selection{Consumer: "names", Stream: poisoned.Key()}
+		dropped, err := processOf(t, s.App).Store.Drop(t.Context(), selection)
+		require.NoError(t, err)
+		require.Equal(t, 1, dropped)
+
+		mustSend(acme, t, s.App, tenantStays, "poisoned", bookingOf("another guest", name))
+		require.Eventually(t, func() bool {
+			var waiting int
+			const sql = `SELECT count(*) FROM cqrsflow_meta.dropped WHERE NOT passed`
+			return pool.QueryRow(t.Context(), sql).Scan(&waiting) == nil && waiting == 0
+		}, erasureTimeout, erasureTick, "the projection has not applied the next event")
+
 		receipt := mustErase(acme, t, s.App, "poisoned", personaldata.StatusPending)
 		assert.Equal(t, []string{"dead_letter names stay/poisoned"}, pendingOf(receipt))
 	})

@@ -98,11 +98,11 @@ func mustExec(t *testing.T, app *cqrsflow.App, sql string, args ...any) {
 	require.NoError(t, err)
 }
 
-// liveKeysOf counts the keys of a subject that have not been destroyed, in all tenants.
+// liveKeysOf counts the keys of a subject that are not erased, in all tenants.
 func liveKeysOf(t *testing.T, app *cqrsflow.App, subject string) (count int) {
 	pool, err := app.Pool(t.Context())
 	if assert.NoError(t, err) {
-		const sql = `SELECT count(wrapped) FROM cqrsflow_personal_data.keys WHERE subject = $1`
+		const sql = `SELECT count(wrapped) FROM cqrsflow_personal_data.keys WHERE subject = $1 AND erased_at IS NULL`
 		assert.NoError(t, pool.QueryRow(t.Context(), sql, subject).Scan(&count))
 	}
 

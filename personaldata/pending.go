@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
 
@@ -35,24 +37,18 @@ func (s service) addressOf(tenant string, stream erasure.Stream) (event.Address,
 	return typ.At(tenant, stream.ID), true
 }
 
-// awaitReadModels waits until all read models and search indexes have passed the Forgotten events, and sets a.behind.
+// awaitReadModels waits until all read models, search indexes and subscribers with personal data have passed the
+// Forgotten events, and sets a.behind.
 func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
-	lastOffsets := map[logPartition]int64{}
-	for _, stream := range a.streams {
-		if address, known := a.addressOf(a.target.Tenant, stream); known && stream.Version > 0 {
-			partition := logPartition{log: address.Log(), number: stream.Partition}
-			lastOffsets[partition] = max(lastOffsets[partition], stream.Offset)
-		}
-	}
-
+	lastOffsets := a.erasedEvents().ends
 	if len(lastOffsets) == 0 {
 		return nil
 	}
 
 	_, err := poll(waitCtx, func() (bool, error) {
 		a.behind = nil
-		for _, projection := range a.Consumers().Projections {
-			if projection.Kind == consumeradmin.Subscriber || projection.Runner.Name == erasure.Name {
+		for _, projection := range a.Consumers().Stored() {
+			if projection.Kind() == consumeradmin.Subscriber || projection.Runner.Name == erasure.Name {
 				continue
 			}
 
@@ -65,7 +61,9 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 			}
 		}
 
-		return len(a.behind) == 0, nil
+		subscribers, err := a.subscribersBehind(ctx)
+		a.behind = append(a.behind, subscribers...)
+		return len(a.behind) == 0, err
 	})
 	if err != nil {
 		return err
@@ -74,9 +72,60 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 	return ctx.Err()
 }
 
+// subscribersBehind returns the subscribers that store personal data, and have not handled a Forgotten event yet.
+func (a *attempt) subscribersBehind(ctx context.Context) (behind []Pending, err error) {
+	// A subscriber that erases cannot wait for itself. It gets the Forgotten event after its current call.
+	handling, _ := personal.HandlingOf(ctx)
+	for _, stored := range a.Consumers().Stored() {
+		if !a.storesPersonalData(stored.Name()) || stored.Name() == handling.Subscriber {
+			continue
+		}
+
+		work, err := a.subscriberWork(ctx, stored)
+		if err != nil {
+			return nil, fmt.Errorf("read the progress of %s: %w", stored.Name(), err)
+		}
+
+		isUnhandled := func(s erasure.Stream) bool { return a.isUnhandled(stored.Runner, work, s) }
+		if slices.ContainsFunc(a.streams, isUnhandled) {
+			behind = append(behind, Pending{
+				Kind:     PendingSubscriber,
+				Consumer: stored.Name(),
+				Description: fmt.Sprintf("The subscriber %s has not removed the data from its store yet; `cqrsflow "+
+					"consumer list %[1]s` shows its state.", stored.Name()),
+			})
+		}
+	}
+
+	return behind, nil
+}
+
+// storesPersonalData reports whether the program has a subscriber with a name and with StoresPersonalData.
+func (s service) storesPersonalData(name string) bool {
+	return slices.ContainsFunc(s.Program.Subscribers, func(subscriber program.Subscriber) bool {
+		return subscriber.Name == name && subscriber.StoresPersonalData
+	})
+}
+
+// isUnhandled reports whether the Forgotten event of a stream is among the unfinished work of a subscriber.
+func (a *attempt) isUnhandled(subscriber runner.Config, work runner.Pending, stream erasure.Stream) bool {
+	address, known := a.addressOf(a.target.Tenant, stream)
+	if !known || stream.Version == 0 || !slices.Contains(subscriber.Wants[address.Log()], personal.ForgottenType) {
+		return false
+	}
+
+	forgotten := event.Position{Aggregate: address.Log(), Partition: stream.Partition, Offset: stream.Offset}
+	isAfter := func(next event.Position) bool {
+		return next.Aggregate == forgotten.Aggregate && next.Partition == forgotten.Partition &&
+			next.Offset > stream.Offset
+	}
+	isForgotten := func(unfinished runner.PendingEvent) bool { return unfinished.Event == forgotten }
+	return !slices.ContainsFunc(work.Offsets, isAfter) || slices.ContainsFunc(work.Events, isForgotten)
+}
+
 // whyBehind explains why a read model may still contain erased data. It returns "" if the active version, and a version
 // that is being built, have passed the given offsets.
-func whyBehind(ctx context.Context, projection consumeradmin.Projection, lastOffsets map[logPartition]int64) string {
+func whyBehind(ctx context.Context, projection *consumeradmin.Stored, lastOffsets map[logPartition]int64) string {
 	const unknown = "cannot be checked, because its store is unavailable"
 	versions, err := projection.Store.Versions(ctx)
 	if err != nil {
@@ -97,7 +146,7 @@ func whyBehind(ctx context.Context, projection consumeradmin.Projection, lastOff
 		case version.State == rebuild.Building:
 			return "is being rebuilt, and its new version has not reached the erasure"
 		default:
-			return "has not reached the erasure; `cqrsflow projection list` shows its lag"
+			return "has not reached the erasure; `cqrsflow consumer list` shows its state"
 		}
 	}
 
@@ -152,7 +201,7 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 		stream, isErased := streams[logStream{log: letter.Aggregate, key: letter.Stream}]
 		isLater := stream.Version > 0 && letter.Source == runner.Events && letter.Offset > stream.Offset
 		if isErased && !isLater {
-			add(letter.Projection, stream, "The consumer %s has dead-lettered the stream %s, and may still have its "+
+			add(letter.Consumer, stream, "The consumer %s has dead-lettered the stream %s, and may still have its "+
 				"data. Remove the cause, and run `cqrsflow dead-letters retry`. If an earlier event can never be "+
 				"applied, `cqrsflow dead-letters drop` skips that event.")
 		}
@@ -165,9 +214,14 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 
 	for _, skipped := range dropped {
 		stream := streams[logStream{log: skipped.Log, key: skipped.Stream}]
-		if stream.Version > 0 && skipped.Offset == stream.Offset && a.isReadModel(skipped.Projection) {
+		isForgotten := stream.Version > 0 && skipped.Offset == stream.Offset
+		if isForgotten && a.isReadModel(skipped.Projection) {
 			add(skipped.Projection, stream, "The read model %s has not applied the erasure of %s, because that dead "+
 				"letter was dropped. Rebuild the read model.")
+		}
+		if isForgotten && a.storesPersonalData(skipped.Projection) {
+			add(skipped.Projection, stream, "The subscriber %s has not handled the erasure of %s, because that dead "+
+				"letter was dropped. Let it handle the event again with `cqrsflow consumer seek`.")
 		}
 	}
 
@@ -176,14 +230,14 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 
 // isReadModel reports whether the program has a read model or a search index with a name.
 func (s service) isReadModel(name string) bool {
-	projection, err := s.Consumers().Projection(name)
-	return err == nil && projection.Kind != consumeradmin.Subscriber
+	_, err := s.Consumers().ReadModel(name)
+	return err == nil
 }
 
 // currentDeadLetters returns the dead letters of all consumers, except those of retired versions, which nobody can
 // retry.
 func (s service) currentDeadLetters(ctx context.Context) ([]consumeradmin.DeadLetter, error) {
-	letters, err := s.Consumers().DeadLetters(ctx)
+	letters, err := consumeradmin.DeadLettersOf(ctx, s.Consumers().Consumers...)
 	if err != nil || len(letters) == 0 {
 		return nil, err
 	}
@@ -199,14 +253,14 @@ func (s service) currentDeadLetters(ctx context.Context) ([]consumeradmin.DeadLe
 	}
 	current := map[version]bool{}
 	for _, p := range progress {
-		current[version{consumer: p.Projection, number: p.Version}] = slices.Contains(s.Consumers().Names, p.Projection)
+		current[version{consumer: p.Consumer, number: p.Version}] = true
 	}
 
-	for _, reactor := range s.Consumers().Reactors {
-		current[version{consumer: reactor.Name(), number: consumeradmin.ReactorVersion}] = true
+	for _, reactor := range s.Program.Reactors {
+		current[version{consumer: reactor.Name, number: consumeradmin.EffectVersion}] = true
 	}
 
 	return slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool {
-		return !current[version{consumer: letter.Projection, number: letter.Version}]
+		return !current[version{consumer: letter.Consumer, number: letter.Version}]
 	}), nil
 }

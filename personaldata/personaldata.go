@@ -9,9 +9,8 @@
 //	}
 //
 // Marked fields are encrypted in the events topic, in the history and in backups. Handlers, lists, search and
-// projections get clear text. The keys are in PostgreSQL, and cannot be rebuilt from the log, so they need backups and
-// a synchronous standby. docs/guides/personal-data.md is the guide, and docs/concepts/personal-data.md lists the data
-// that cannot be erased.
+// projections get clear text. The keys are in PostgreSQL, and cannot be rebuilt from the log, so they need backups.
+// docs/guides/personal-data.md is the guide, and docs/concepts/personal-data.md lists the data that cannot be erased.
 package personaldata
 
 import (
@@ -68,6 +67,7 @@ func (c Config) Part() cqrsflow.Part {
 
 		Doctor:    doctor,
 		KeyBackup: &app.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
+		Recovered: keybackup.Recovered,
 		RequiredKeys: map[string][]string{
 			config.RoleCommand: {"postgres.url"},
 			config.RoleReact:   {"postgres.url"},
@@ -128,26 +128,52 @@ func start(p *app.Process) error {
 	p.At(app.Configure, func(context.Context) error {
 		return p.Secret(&config.Of[Config](p.Settings).Keys, keysFile, "dev:")
 	})
-	p.At(app.Connect, func(ctx context.Context) error { return connect(ctx, p) })
+
+	var store *keystore.Store
+	p.At(app.Connect, func(ctx context.Context) (err error) {
+		store, err = connect(ctx, p)
+		return err
+	})
+	if p.Program.HasPersonalFields() && p.Has(config.RoleCommand) {
+		p.At(app.Connect, func(context.Context) error { return startCopyingKeys(p, store) })
+	}
+	if p.Program.HasPersonalFields() && p.Has(config.RoleProject) {
+		p.At(app.Serve, func(context.Context) error {
+			startDestroyingKeys(p, store)
+			return startRecoveringKeys(p, store)
+		})
+	}
+
 	service{p}.register()
 	return nil
 }
 
+// createTables also records the wrapping keys, and checks them against the recorded keys.
+func createTables(ctx context.Context, p *app.Process, store *keystore.Store) error {
+	if err := keystore.Migrate(ctx, deployment.Database(p.Settings), namesOf(p.Settings)); err != nil {
+		return err
+	}
+
+	return store.RegisterWrappingKeys(ctx)
+}
+
 // connect creates the tables, checks the wrapping keys, and sets the cipher of a process.
-func connect(ctx context.Context, p *app.Process) error {
+func connect(ctx context.Context, p *app.Process) (*keystore.Store, error) {
 	store, err := openStore(p.Settings)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	if err := keystore.Migrate(ctx, deployment.Database(p.Settings), namesOf(p.Settings)); err != nil {
+	if err := createTables(ctx, p, store); err != nil {
 		store.Close()
-		return err
+		return nil, err
 	}
 
-	if err := store.RegisterWrappingKeys(ctx); err != nil {
-		store.Close()
-		return err
+	if p.Has(config.RoleCommand) {
+		if p.LostErasures, err = store.LostErasures(ctx, namesOf(p.Settings)); err != nil {
+			store.Close()
+			return nil, err
+		}
 	}
 
 	p.Cipher = store
@@ -162,5 +188,5 @@ func connect(ctx context.Context, p *app.Process) error {
 		p.Ops.RegisterDependent("personal-data", store.Health().Ready, onlyWaitsForServer)
 	}
 
-	return p.Register(store.Health().Errors)
+	return store, p.Register(store.Health().Errors)
 }

@@ -49,9 +49,13 @@ const (
 type ErasedStream struct {
 	Aggregate string         `json:"aggregate"`
 	ID        event.StreamID `json:"id"`
-	// DestroyedKeys counts the keys that are gone. RemainingKeys counts the others. In a complete erasure, these belong
-	// to data that was recorded while the erasure ran.
+	// DestroyedKeys counts the keys that are gone.
 	DestroyedKeys int `json:"destroyedKeys"`
+	// RetainedKeys counts the erased keys that are kept for reactors, subscribers and outbound topics that are behind.
+	// No query uses them. [Receipt].Remains has the date of their destruction.
+	RetainedKeys int `json:"retainedKeys"`
+	// RemainingKeys counts the keys that are not erased. In a complete erasure, they belong to data that was recorded
+	// while the erasure ran.
 	RemainingKeys int `json:"remainingKeys"`
 	// UnencryptedEvents counts the events from before a field was marked, which are clear text in the log.
 	UnencryptedEvents int `json:"unencryptedEvents"`
@@ -77,10 +81,18 @@ const (
 	PendingStream PendingKind = "stream"
 	// PendingReadModel means that a read model or a search index has not applied the erasure yet.
 	PendingReadModel PendingKind = "read_model"
+	// PendingReactor means that a reactor has not finished the events of a stream with the data, so the erasure waits.
+	PendingReactor PendingKind = "reactor"
+	// PendingDelivery means that a subscriber or an outbound topic still needs erased keys for earlier events.
+	PendingDelivery PendingKind = "delivery"
+	// PendingSubscriber means that a subscriber that stores personal data has not handled the erasure yet.
+	PendingSubscriber PendingKind = "subscriber"
 	// PendingDeadLetter means that a consumer has dead-lettered an erased stream. An operator must act.
 	PendingDeadLetter PendingKind = "dead_letter"
 	// PendingUnencrypted means that events are clear text in the log until an operator migrates it.
 	PendingUnencrypted PendingKind = "unencrypted_events"
+	// PendingMarks means that a rollback has removed the marks of personal fields. Deploy a release that has them.
+	PendingMarks PendingKind = "missing_marks"
 )
 
 // newReceipt returns a receipt that lists the streams of a target. It has no status yet.
@@ -100,7 +112,8 @@ func newReceipt(target erasure.Target, streams []erasure.Stream) Receipt {
 		receipt.Streams = append(receipt.Streams, ErasedStream{
 			Aggregate:         stream.Aggregate,
 			ID:                stream.ID,
-			DestroyedKeys:     stream.ErasedKeys,
+			DestroyedKeys:     stream.ErasedKeys - len(stream.RetainedKeys),
+			RetainedKeys:      len(stream.RetainedKeys),
 			RemainingKeys:     len(stream.Keys),
 			UnencryptedEvents: stream.Unencrypted,
 		})
@@ -122,9 +135,16 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 			return Receipt{}, err
 		}
 
-		receipt.Pending = append(receipt.Pending, slices.Concat(a.behind, deadLetters, unencryptedEvents(a.streams))...)
+		further := slices.Concat(a.behind, a.pendingDeliveries(), deadLetters, unencryptedEvents(a.streams))
+		receipt.Pending = append(receipt.Pending, further...)
 	}
 
+	lostMarks, err := a.findLostMarks(ctx)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	receipt.Pending = append(receipt.Pending, lostMarks...)
 	remains, err := a.remains(ctx, receipt.ErasedAt)
 	if err != nil {
 		return Receipt{}, err
@@ -143,6 +163,20 @@ func (a *attempt) receipt(ctx context.Context) (Receipt, error) {
 	return receipt, nil
 }
 
+// findLostMarks returns the step that is pending if this release lacks marks that another release has.
+func (s service) findLostMarks(ctx context.Context) ([]Pending, error) {
+	fields, err := s.store().LostMarks(ctx)
+	if err != nil || len(fields) == 0 {
+		return nil, err
+	}
+
+	return []Pending{{
+		Kind: PendingMarks,
+		Description: fmt.Sprintf("Another release has marked fields as personal that this release neither encrypts "+
+			"nor clears: %s. Deploy a release with these marks.", strings.Join(fields, ", ")),
+	}}, nil
+}
+
 // unencryptedEvents returns the step that is pending if streams have events from before a field was marked.
 func unencryptedEvents(streams []erasure.Stream) []Pending {
 	events := 0
@@ -157,8 +191,8 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 	return []Pending{{
 		Kind: PendingUnencrypted,
 		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the "+
-			"log, the history and backups, until the log is migrated (docs/guides/personal-data.md). "+
-			"Number of events: %d.", events),
+			"log, the history and backups, until the log is migrated (docs/guides/personal-data.md). A field inside "+
+			"a google.protobuf.Any also needs a mark around that Any. Number of events: %d.", events),
 	}}
 }
 
@@ -181,7 +215,7 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 	}
 
 	copies, err := findRemainders(ctx, a.Process, logs, erasedAt)
-	return slices.Concat(copies, keyRemainders, a.consumerRemainders(logs)), err
+	return slices.Concat(copies, retainedRemainders(a.streams), keyRemainders, a.consumerRemainders(logs)), err
 }
 
 // keyRemainders are the places that can still have destroyed keys.
@@ -223,7 +257,7 @@ func (s service) consumerRemainders(logs []string) (remains []Remainder) {
 	}
 
 	for _, subscriber := range s.Program.Subscribers {
-		if readsLogs(subscriber.Projection.Wants) {
+		if readsLogs(subscriber.Projection.Wants) && !subscriber.StoresPersonalData {
 			subscribers = append(subscribers, subscriber.Name)
 		}
 	}
@@ -280,8 +314,13 @@ func (r Receipt) String() string {
 	}
 
 	for _, stream := range r.Streams[:min(len(r.Streams), maxListed)] {
-		fmt.Fprintf(&text, "  %s/%s: keys destroyed %d, keys remaining %d, unencrypted events %d\n",
+		fmt.Fprintf(&text, "  %s/%s: keys destroyed %d, keys remaining %d, unencrypted events %d",
 			stream.Aggregate, stream.ID, stream.DestroyedKeys, stream.RemainingKeys, stream.UnencryptedEvents)
+		if stream.RetainedKeys > 0 {
+			fmt.Fprintf(&text, ", keys erased but retained %d", stream.RetainedKeys)
+		}
+
+		text.WriteString("\n")
 	}
 
 	writeOmitted(&text, len(r.Streams)-maxListed)

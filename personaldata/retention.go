@@ -17,6 +17,7 @@ const (
 	placeCommands       = "commands"
 	placeOutcomes       = "outcomes"
 	placeSnapshots      = "snapshots"
+	placeKeyCopies      = "key-copies"
 	placeLocalStores    = "local-stores"
 	placeDigests        = "command-digests"
 	placeVersion        = "projection-version"
@@ -100,13 +101,14 @@ func inboundRemainders(p *app.Process) []Remainder {
 	return []Remainder{{
 		Place: placeInboundRecords,
 		Description: "Records of inbound topics that wait or are dead letters are stored unchanged until " +
-			"they are processed or dropped. `cqrsflow dead-letters list` shows them. " +
+			"they are processed or dropped. `cqrsflow dead-letters list` shows them. After a retry, erase again. " +
 			"Backups that were taken in the meantime keep them.",
 	}}
 }
 
-// findTopicRemainders returns one remainder each for commands and outcomes, and one for the snapshots of the logs, if
-// there are any logs. The first two also cover all other logs with personal data, which may have rejected commands.
+// findTopicRemainders returns one remainder each for commands and outcomes, and, if there are any logs, one each for
+// their snapshots and the copies of their keys. The first two also cover all other logs with personal data, which may
+// have rejected commands.
 func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt time.Time) ([]Remainder, error) {
 	lifetimes, err := p.Program.Topology(p.Client, p.Settings).Lifetimes(ctx)
 	if err != nil {
@@ -138,6 +140,12 @@ func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, era
 	if len(snapshots) > 0 {
 		const statement = "Old states stay in Kafka's snapshots topics"
 		remainders = append(remainders, topicRemainder(placeSnapshots, statement, snapshots, erasedAt))
+	}
+
+	if copies, exists := lifetimes[topology.KeysTopic(p.Settings.General.Prefix)]; exists && len(logs) > 0 {
+		const statement = "Wrapped copies of recent keys stay in Kafka"
+		remainder := topicRemainder(placeKeyCopies, statement, []topology.Lifetime{copies}, erasedAt)
+		remainders = append(remainders, remainder)
 	}
 
 	return remainders, nil

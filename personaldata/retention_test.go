@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -152,9 +153,9 @@ func TestVersionRemainder(t *testing.T) {
 	now := time.Now()
 	projection := history.Projection() // any read model, under another name
 	current := projection.Model.SchemaVersion()
-	rows := &app.Consumer{Projection: projection, Kind: app.Rows}
-	index := &app.Consumer{Projection: projection, Kind: app.Index}
-	off := &app.Consumer{Projection: projection, Kind: app.Index, Off: true}
+	rows := &app.Consumer{Projection: projection, Kind: consumeradmin.Projection}
+	index := &app.Consumer{Projection: projection, Kind: consumeradmin.Index}
+	off := &app.Consumer{Projection: projection, Kind: consumeradmin.Index, Off: true}
 	active := pgstore.Copy{State: rebuild.Active, SchemaVersion: current}
 	cases := map[string]struct {
 		version   pgstore.Copy

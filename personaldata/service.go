@@ -41,7 +41,7 @@ func consumers(served []*aggregates.Type, _ []*listing.List, settings *config.Se
 	projection := erasure.Projection(namesOf(settings), served)
 	return []app.Consumer{{
 		Projection:   projection,
-		Kind:         app.Rows,
+		Kind:         consumeradmin.Projection,
 		Unverifiable: true,
 		Off:          len(projection.Aggregates) == 0,
 	}}
@@ -229,7 +229,7 @@ func (s service) awaitIndex(ctx context.Context) (bool, error) {
 // awaitProjection waits until a projection has applied the events that the log contains now. If ctx ends first, it
 // returns false and no error.
 func (s service) awaitProjection(ctx context.Context, name string) (bool, error) {
-	projection, err := s.Consumers().Projection(name)
+	projection, err := s.Consumers().ReadModel(name)
 	if err != nil {
 		return false, err
 	}

@@ -7,13 +7,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 )
 
 // A version of a read model that nothing updates receives no Forgotten events. Retired versions, and the versions of
@@ -86,7 +87,14 @@ func findVersionRemainders(ctx context.Context, p *app.Process, logs []string) (
 		}}, nil
 	}
 
-	versions, err := p.Store.CopiesOf(ctx, logs)
+	// A log that the program lacks may be one of the logs under a former name.
+	former, err := p.Store.Logs(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	former = slices.DeleteFunc(former, func(log string) bool { return slices.Contains(p.Program.Names(), log) })
+	versions, err := p.Store.CopiesOf(ctx, slices.Concat(logs, former))
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +131,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 	case consumer == nil:
 		return describe("is no longer in the program. Run `cqrsflow projection drop %s`, and delete its indexes in "+
 			"Elasticsearch if it has any.", name)
-	case consumer.Kind == app.Subscriber:
+	case consumer.Kind == consumeradmin.Subscriber:
 		return Remainder{}, false // a subscriber has no rows
 	case consumer.Off:
 		return describe("is turned off, and keeps the data until it is turned on again or its index is deleted.")
@@ -141,7 +149,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 			"until it is replaced and dropped.")
 	case version.State == rebuild.Building:
 		return describe("is being built, and can have the data until it has caught up with the log.")
-	case consumer.Kind == app.Index:
+	case consumer.Kind == consumeradmin.Index:
 		return Remainder{
 			Place: placeSearchFiles,
 			Description: fmt.Sprintf("The search index %s loses the data when it has caught up (`cqrsflow projection "+

@@ -8,10 +8,12 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -76,7 +78,8 @@ type Result[S any] struct {
 type CommandOption func(*event.Command)
 
 // WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
-// within a day, it is not executed again. Without WithID, each call generates a new ID.
+// within a day, it is not executed again. Without WithID, each call generates a new ID, except in a subscriber (see
+// [Client.Do]).
 func WithID(id string) CommandOption { return func(c *event.Command) { c.ID = id } }
 
 // WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
@@ -124,6 +127,17 @@ func WithMetadata(m event.Metadata) CommandOption {
 //
 // Other errors are the same as for [Publisher.Do]. After [event.ErrOutcomeUnknown], retry with the same ID, which is in
 // the Result's CommandID.
+//
+// If ctx is the context of a subscriber's handler, the command is a consequence of the handler's event, like the
+// command of a reactor: it continues the event's correlation ID, metadata and trace, and a caller who awaits an event
+// finds the command's events. Unless an option sets the ID, the ID is derived from the event and the stream:
+//
+//   - If an earlier call for the same event has sent a command to the stream, and that command was accepted, it
+//     remains the only one. Do returns no error, and Result.Replayed is true. If the two commands differ, the Result
+//     has no state and no events.
+//   - If an operator has made the subscriber handle the event again, a different command is an error instead, because
+//     it may be a correction. If the handler returns that error, the event becomes a dead letter.
+//   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -238,8 +252,9 @@ func (c *Client[S]) send(
 	wrap := func(err error) error {
 		return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, event.OneCategory(err))
 	}
+	randomID := NewCommandID()
 	cmd := event.Command{
-		ID:          NewCommandID(),
+		ID:          randomID,
 		Type:        typ,
 		Boundary:    c.typ.Boundary,
 		Aggregate:   c.typ.Name,
@@ -251,12 +266,32 @@ func (c *Client[S]) send(
 		cmd.Tenant = principal.Tenant(ctx)
 	}
 
+	caused := cause.FromContext(ctx)
+	if caused != nil {
+		caused.Link(&cmd)
+	}
+	if events != nil {
+		cmd.Origin = "" // Await follows the chain that begins with this command.
+	}
+
 	for _, option := range options {
 		option(&cmd)
 	}
 
 	if cmd.ID == emptyKeyID {
 		return result, last, wrap(fmt.Errorf("%w: the idempotency key is empty", event.ErrInvalid))
+	}
+
+	data, err := schemas.Marshal(body)
+	if err != nil {
+		return result, last, wrap(err)
+	}
+
+	hasDerivedID := cmd.ID == randomID && caused != nil
+	if hasDerivedID {
+		if cmd.ID, err = caused.Claim(&cmd, data); err != nil {
+			return result, last, wrap(consumers.DeadLetter(err))
+		}
 	}
 
 	result.Outcome = event.Outcome{
@@ -266,11 +301,6 @@ func (c *Client[S]) send(
 		Stream:    stream,
 		CommandID: cmd.ID,
 	}
-	data, err := schemas.Marshal(body)
-	if err != nil {
-		return result, last, wrap(err)
-	}
-
 	var outcome event.Outcome
 	if events == nil {
 		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data)
@@ -281,6 +311,23 @@ func (c *Client[S]) send(
 
 	if outcome.Kind == 0 { // no outcome was received
 		return result, last, wrap(err)
+	}
+
+	isReused := outcome.Code == CodeCommandIDReused
+	if hasDerivedID && (isReused || outcome.Kind == event.Accepted) {
+		caused.Accepted(cmd.Address())
+	}
+
+	switch {
+	case !hasDerivedID || !isReused:
+	case caused.IsReplay:
+		return result, last, wrap(errDifferentReplay)
+	case events != nil:
+		return result, last, wrap(errDifferentAwait)
+	default:
+		result.Kind = event.Accepted
+		result.Replayed = true
+		return result, last, nil
 	}
 
 	result.Outcome = outcome
@@ -296,6 +343,17 @@ func (c *Client[S]) send(
 
 	return result, last, nil
 }
+
+// errDifferentReplay is the error for a subscriber's command that would be discarded after a seek.
+var errDifferentReplay = consumers.DeadLetter(fmt.Errorf("%w: after the seek, the command differs from the one that "+
+	"was accepted for this event; to keep that one, drop the dead letter; to send this one in addition, let the "+
+	"handler pass producer.WithIdempotencyKey, and retry it", event.ErrInvalid))
+
+// errDifferentAwait is the error for a subscriber that awaits the events of a command that it cannot repeat.
+var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs from the one that an earlier call "+
+	"for this event has sent, so the events of that command cannot be awaited; derive the command from the event "+
+	"alone",
+	event.ErrInvalid))
 
 // rejectionOf converts an unsuccessful outcome to an error.
 func rejectionOf(o event.Outcome) *event.Rejection {

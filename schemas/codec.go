@@ -27,14 +27,24 @@ const (
 //
 // Errors wrap [event.ErrMalformed]. They describe the problem and its location in terms that a client understands.
 func Unmarshal(contentType string, data []byte, m proto.Message) error {
-	if err := unmarshal(contentType, data, m); err != nil {
-		return fmt.Errorf("%w: %s: %w", event.ErrMalformed, m.ProtoReflect().Descriptor().FullName(), err)
-	}
-
-	return nil
+	return describeMalformed(m, unmarshal(proto.UnmarshalOptions{}, contentType, data, m))
 }
 
-func unmarshal(contentType string, data []byte, m proto.Message) error {
+// UnmarshalKnown is like [Unmarshal], but discards the unknown fields of protobuf.
+func UnmarshalKnown(contentType string, data []byte, m proto.Message) error {
+	return describeMalformed(m, unmarshal(proto.UnmarshalOptions{DiscardUnknown: true}, contentType, data, m))
+}
+
+// describeMalformed adds the category and the name of m to an error of unmarshal. It returns nil for nil.
+func describeMalformed(m proto.Message, err error) error {
+	if err == nil {
+		return nil
+	}
+
+	return fmt.Errorf("%w: %s: %w", event.ErrMalformed, m.ProtoReflect().Descriptor().FullName(), err)
+}
+
+func unmarshal(binary proto.UnmarshalOptions, contentType string, data []byte, m proto.Message) error {
 	json, err := isJSON(contentType)
 	if err != nil {
 		return err
@@ -47,7 +57,7 @@ func unmarshal(contentType string, data []byte, m proto.Message) error {
 	case json:
 		err = unmarshalJSON(data, m)
 	default:
-		err = proto.Unmarshal(data, m)
+		err = binary.Unmarshal(data, m)
 	}
 
 	if err != nil {

@@ -15,11 +15,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
-	"github.com/cqrsflow/cqrsflow/experiments"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 

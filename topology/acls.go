@@ -77,6 +77,18 @@ func (t *Topology) MissingACLs(ctx context.Context, userName string, usage Usage
 		writtenTopics = append(writtenTopics, SchemasTopic(t.cfg.Prefix))
 	}
 
+	allTopics = append(allTopics, ConsumersTopic(t.cfg.Prefix))
+	if usage.Reacts || usage.Projects || usage.Publishes {
+		writtenTopics = append(writtenTopics, ConsumersTopic(t.cfg.Prefix))
+	}
+
+	if len(t.cfg.Personal) > 0 {
+		allTopics = append(allTopics, KeysTopic(t.cfg.Prefix))
+		if usage.Decides {
+			writtenTopics = append(writtenTopics, KeysTopic(t.cfg.Prefix))
+		}
+	}
+
 	allowed, broker, err := t.allowedOperations(ctx, allTopics)
 	if err != nil {
 		return nil, t.wrapError("query the allowed operations", err)
@@ -205,7 +217,7 @@ func (t *Topology) probeGroupAndTransactions(
 	broker *kgo.Broker,
 	usage Usage,
 ) (groupOperation string, transactionsDenied bool, err error) {
-	name := t.cfg.Prefix + ".processor"
+	name := ProcessorGroup(t.cfg.Prefix)
 	if usage.Decides || usage.Reacts || usage.Projects {
 		req := &kmsg.HeartbeatRequest{Group: name, MemberID: "doctor", Generation: -1}
 		resp, err := req.RequestWith(ctx, broker)

@@ -18,7 +18,7 @@ type Topics struct {
 	// Snapshots holds the states of streams, and checkpoint markers. It is compacted.
 	Snapshots string
 	// DeadLetters holds the dead letters of reactors: references to events, and commands that failed. It also holds the
-	// requests of operators to retry or drop them. It is compacted, and its name ends in ".parked".
+	// requests of operators to retry or drop them. It is compacted.
 	DeadLetters string
 }
 
@@ -34,7 +34,7 @@ func TopicsOf(prefix, aggregate string) Topics {
 		Events:      base + "events",
 		Outcomes:    base + "outcomes",
 		Snapshots:   base + "snapshots",
-		DeadLetters: base + "parked",
+		DeadLetters: base + "dead-letters",
 	}
 }
 
@@ -84,3 +84,6 @@ func murmur2(data []byte) uint32 {
 	hash ^= hash >> 15
 	return hash
 }
+
+// ProcessorGroup returns the name of the consumer group of the command processors.
+func ProcessorGroup(prefix string) string { return prefix + ".processor" }

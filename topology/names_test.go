@@ -50,7 +50,7 @@ func TestTopicsOf(t *testing.T) {
 		Events:      "cqrsflow.order.events",
 		Outcomes:    "cqrsflow.order.outcomes",
 		Snapshots:   "cqrsflow.order.snapshots",
-		DeadLetters: "cqrsflow.order.parked",
+		DeadLetters: "cqrsflow.order.dead-letters",
 	}
 	if diff := cmp.Diff(want, TopicsOf("", "order")); diff != "" {
 		t.Error(diff)

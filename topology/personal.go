@@ -3,6 +3,7 @@ package topology
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -98,19 +99,30 @@ type Lifetime struct {
 	Problem string
 }
 
-// Lifetimes returns the lifetimes of all commands, outcomes and snapshots topics by name, according to their actual
-// settings. It returns the same errors as Check.
+// Lifetimes returns the lifetimes of the keys topic and of all commands, outcomes and snapshots topics by name,
+// according to their actual settings. It returns the same errors as Check.
 func (t *Topology) Lifetimes(ctx context.Context) (map[string]Lifetime, error) {
 	topics, err := t.describeAggregateTopics(ctx)
 	if err != nil {
 		return nil, t.wrapError("list topics", err)
 	}
 
+	keysTopic := KeysTopic(t.cfg.Prefix)
+	keys, err := t.describe(ctx, []string{keysTopic})
+	if err != nil {
+		return nil, t.wrapError("look for the topic "+keysTopic, err)
+	}
+
+	maps.Copy(topics, keys)
 	if err := t.loadSettingsIfAllowed(ctx, topics); err != nil {
 		return nil, err
 	}
 
 	lifetimes := map[string]Lifetime{}
+	if len(keys) > 0 {
+		lifetimes[keysTopic] = lifetimeOf(keysTopic, commandsKind, topics[keysTopic].settings)
+	}
+
 	for _, aggregate := range t.aggregates {
 		for kind, name := range TopicsOf(t.cfg.Prefix, aggregate).All() {
 			if len(lifetimeSettings(topicKind(kind))) > 0 {

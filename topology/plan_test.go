@@ -81,7 +81,7 @@ func TestPlanEmptyCluster(t *testing.T) {
 				", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
 			"create topic cqrsflow.%.snapshots: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
 				", unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.parked: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
+			"create topic cqrsflow.%.dead-letters: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
 				", unclean.leader.election.enable=false",
 			"record partition count and topic IDs of % in cqrsflow.%.snapshots",
 		} {
@@ -242,23 +242,28 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 			findings: []string{"problem: the partition count of order has never been recorded"},
 		},
 		"recorded by a version without the dead-letter topic": {
-			breakIt:  func(o *observed) { delete(o.recorded["order"].Topics, topic+"parked") },
+			breakIt:  func(o *observed) { delete(o.recorded["order"].Topics, topic+"dead-letters") },
 			changes:  []string{"record partition count and topic IDs of order in cqrsflow.order.snapshots"},
 			findings: []string{"problem: topics of order that are new in this version have never been recorded"},
 		},
 		"dead letters are deleted by age": {
-			breakIt:  func(o *observed) { o.change(topic+"parked", set("cleanup.policy", "delete")) },
-			changes:  []string{"change topic cqrsflow.order.parked: cleanup.policy=compact (now delete)"},
-			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.parked is delete; it must be compact"},
+			breakIt: func(o *observed) { o.change(topic+"dead-letters", set("cleanup.policy", "delete")) },
+			changes: []string{"change topic cqrsflow.order.dead-letters: cleanup.policy=compact (now delete)"},
+			findings: []string{"problem: cleanup.policy of topic cqrsflow.order.dead-letters is delete; it must be " +
+				"compact"},
 		},
 		"the dead-letter topic was recreated": {
-			breakIt: func(o *observed) { o.change(topic+"parked", func(f *observedTopic) { f.id = [16]byte{9} }) },
+			breakIt: func(o *observed) {
+				o.change(topic+"dead-letters", func(f *observedTopic) {
+					f.id = [16]byte{9}
+				})
+			},
 			problems: []string{
-				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and " +
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.dead-letters was deleted and " +
 					"recreated",
 			},
 			findings: []string{
-				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.parked was deleted and " +
+				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.dead-letters was deleted and " +
 					"recreated",
 			},
 		},

@@ -218,8 +218,8 @@ func (o *observed) recoveries(
 }
 
 // correctGroupOffsets makes the groups' offsets in the lost partitions consistent with the log. The processors' offset
-// is set to the next command to decide. The offsets of other groups are deleted, because it is unknown which of the
-// remaining records these groups have read.
+// is set to the next command to decide. A subscriber's offset is lowered to the end of the intact records. The offsets
+// of other groups are deleted, because it is unknown which of the remaining records these groups have read.
 func (t *Topology) correctGroupOffsets(
 	ctx context.Context,
 	topics Topics,
@@ -233,14 +233,21 @@ func (t *Topology) correctGroupOffsets(
 		toDelete := kadm.TopicsSet{}
 		offsets.Each(func(offset kadm.Offset) {
 			affectsOffset := func(l Loss) bool { return l.Topic == offset.Topic && l.affects(offset.Partition) }
-			if !slices.ContainsFunc(losses, affectsOffset) {
+			lossIndex := slices.IndexFunc(losses, affectsOffset)
+			if lossIndex < 0 {
 				return
 			}
 
-			if offset.Topic == topics.Commands {
+			_, isSubscriber := ParseSubscriberState(offset.Metadata)
+			isRecreated := losses[lossIndex].Recorded != ""
+			switch {
+			case offset.Topic == topics.Commands:
 				recovery := recoveries.Of(losses[0].Aggregate, offset.Partition)
 				toCommit.AddOffset(offset.Topic, offset.Partition, recovery.Commands.Next, -1)
-			} else {
+			case isSubscriber && !isRecreated:
+				offset.At = min(offset.At, committed.intactEnd(offset.Topic, offset.Partition))
+				toCommit.Add(offset)
+			default:
 				toDelete.Add(offset.Topic, offset.Partition)
 			}
 		})

@@ -239,7 +239,7 @@ func TestGrownInPlace(t *testing.T) {
 	checkFails(t, top, event.ErrConfig, "different partition counts", "cqrsflow.order.events has 6",
 		"cqrsflow.order.commands has 4")
 	if _, err := adm.UpdatePartitions(testContext(t), 6, "cqrsflow.order.commands", "cqrsflow.order.outcomes",
-		"cqrsflow.order.snapshots", "cqrsflow.order.parked"); err != nil {
+		"cqrsflow.order.snapshots", "cqrsflow.order.dead-letters"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -349,7 +349,7 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	}
 
 	deleteTopic(t, client, topics.DeadLetters)
-	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.parked", "topology apply")
+	checkFails(t, top, event.ErrConfig, "missing topics: cqrsflow.order.dead-letters", "topology apply")
 	if p := apply(t, top); len(p.Changes) != 2 {
 		t.Errorf("plan: got %+v, want two changes", p)
 	}
@@ -363,7 +363,7 @@ func TestATopicThatIsNewInThisVersion(t *testing.T) {
 	}
 
 	deleteTopic(t, client, topics.DeadLetters)
-	checkFails(t, top, event.ErrCorrupt, "topic cqrsflow.order.parked was deleted")
+	checkFails(t, top, event.ErrCorrupt, "topic cqrsflow.order.dead-letters was deleted")
 }
 
 func deleteTopic(t *testing.T, client *kgo.Client, name string) {

@@ -8,14 +8,14 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ matrix.part == 'soak' && 75 || 45 }}
+    timeout-minutes: ${{ (matrix.part == 'soak' || matrix.part == 'random') && 75 || 45 }}
     strategy:
       fail-fast: false
       matrix:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
           [release, race, recovery, robustness, takeover, acl, kafka3, three-brokers, broker-faults, late-requests,
-          erasure, topics, commit, platforms, clients, browser, long-log, soak]
+          erasure, topics, webhooks, commit, platforms, clients, browser, long-log, soak, random]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6

@@ -5,20 +5,20 @@ package main
 import (
 	"github.com/alecthomas/kong"
 
-	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench/search"
-	"github.com/cqrsflow/cqrsflow/console"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
-	"github.com/cqrsflow/cqrsflow/experiments"
-	"github.com/cqrsflow/cqrsflow/gateway"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
-	"github.com/cqrsflow/cqrsflow/oidc"
 	"github.com/cqrsflow/cqrsflow/otlp"
 	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 func main() {

@@ -5,19 +5,19 @@
 package main
 
 import (
-	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
-	"github.com/cqrsflow/cqrsflow/compare"
-	"github.com/cqrsflow/cqrsflow/console"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/experiments"
-	"github.com/cqrsflow/cqrsflow/gateway"
-	"github.com/cqrsflow/cqrsflow/oidc"
 	"github.com/cqrsflow/cqrsflow/otlp"
+	"github.com/cqrsflow/cqrsflow/variants/compare"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 func main() {

@@ -11,13 +11,14 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -117,7 +118,7 @@ func indexes(_ []*aggregates.Type, lists []*listing.List, settings *config.Setti
 
 		consumers = append(consumers, app.Consumer{
 			Projection: mirror.Index{List: list}.Projection(),
-			Kind:       app.Index,
+			Kind:       consumeradmin.Index,
 			Off:        !settings.Has("elasticsearch.url"),
 			Sink: func(process *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
 				return mirror.NewVersions(process.Store, recorded, mirror.Index{

@@ -1,8 +1,8 @@
 package postgres
 
 import (
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // Batch is the input of one call of [Spec].Apply. It can contain events of several partitions and aggregate types.
@@ -24,8 +24,3 @@ func (b *Batch) Follows(e *event.Recorded, stored event.Version) (bool, error) {
 	batch := runner.Batch{Gaps: b.Gaps}
 	return batch.Follows(e, stored)
 }
-
-// DeadLetter creates an error for [Spec].Apply to return. The error sends the event e to the dead-letter queue,
-// together with the later events of the same stream. The transaction is rolled back, and the batch is applied again
-// without these events.
-func DeadLetter(e *event.Recorded, reason error) error { return runner.Reject(e, reason) }

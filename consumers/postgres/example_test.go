@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -60,7 +61,7 @@ func ExampleSpec_apply() {
 					continue
 				}
 				if placed.GetCustomer() == "" {
-					return postgres.DeadLetter(e, errors.New("the order has no customer"))
+					return consumers.DeadLetter(errors.New("the order has no customer"))
 				}
 
 				customer := postgres.Text(placed.GetCustomer())

@@ -40,10 +40,10 @@ type Spec struct {
 	// Apply applies a batch of events in Go. Use it instead of On if the projection must read its tables. Apply must
 	// use tx, and must neither commit it nor roll it back.
 	//
-	// If an event can never be applied, Apply should call [DeadLetter] and return the result. It may return
-	// PostgreSQL's errors unchanged. If the data of an event causes such an error, or if Apply panics, cqrsflow finds
-	// the event and dead-letters it. To do so, it calls Apply again with parts of the batch, possibly several times in
-	// one transaction.
+	// If an event can never be applied, Apply should return the result of consumers.DeadLetter. It may return
+	// PostgreSQL's errors unchanged. After consumers.DeadLetter, an error that the data of an event causes, or a panic,
+	// cqrsflow finds the event and dead-letters it. To do so, it calls Apply again with parts of the batch, possibly
+	// several times in one transaction.
 	//
 	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
 	// after 30 s the process reports that it is not ready.

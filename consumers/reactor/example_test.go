@@ -3,6 +3,7 @@ package reactor_test
 import (
 	"fmt"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -12,7 +13,7 @@ import (
 // Each paid order is recorded with its customer. Causes tests that without a server; cqrsflow.Reactor adds the reactor
 // to an application.
 func ExampleOn() {
-	purchases := reactor.Spec{Name: "purchases", First: reactor.Start, On: []reactor.Handler{
+	purchases := reactor.Spec{Name: "purchases", First: consumers.Start, On: []reactor.Handler{
 		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 			return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream)}
 		}),

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -14,16 +15,22 @@ type Spec struct {
 	// Name identifies the reactor, such as "purchases". It must never change, because the IDs of its commands and the
 	// name of its consumer group depend on it.
 	Name string
-	// First is where the reactor starts in a system in which it has never run, unless the setting react.from is set.
-	// With [Start], it reacts to all past events. With [End], it reacts only to new events. If First is empty, the
-	// reactor fails to start until react.from is set.
+	// First is where the reactor begins in a system in which it has never run: consumers.Start or consumers.End.
+	// Required.
 	//
 	// First applies separately to each aggregate type or boundary, so it also applies when a later release reacts to
 	// another one. It does not apply after a recovery of the log.
-	First From
+	First consumers.From
 	// MaxReactions limits the length of a chain of reactions that starts with one command, which stops endless loops.
 	// The default is 1,000. An event beyond the limit is dead-lettered.
 	MaxReactions int
+	// AcceptErased passes events whose personal fields have been erased to the handlers, with event.Recorded.Erased
+	// set. By default, such an event is dead-lettered. This concerns only events that are handled late or again: see
+	// docs/guides/personal-data.md.
+	//
+	// An event that is read again must cause the same commands in the same order, or they are not recognized as
+	// repetitions. So set AcceptErased only if the erased fields do not determine which commands are sent.
+	AcceptErased bool
 	// On contains the handlers. If several handlers have the same event type, an event causes the commands of all of
 	// them, in this order. The IDs of the commands depend on the order, so add new handlers at the end.
 	On []Handler
@@ -41,7 +48,8 @@ type Handler struct {
 //
 // The function react returns a stream ID and the command to send to that stream. If the stream ID is empty, nothing is
 // sent. The command's type determines the aggregate type. The function must be pure, because it may be called more than
-// once for the same event. If the function panics, the event and the later events of its stream are dead-lettered.
+// once for the same event. If the function panics or takes more than 5 s, the event and the later events of its stream
+// are dead-lettered.
 //
 // The command may be a transaction. It is sent in the event's tenant, and has the event's Time. The reactor does not
 // wait for the outcome. If the sender must learn that a command was declined, the receiving aggregate should record
@@ -112,16 +120,6 @@ func (s Spec) React(e *event.Recorded) (out []Caused) {
 
 	return out
 }
-
-// From is the starting point of a reactor that has never run.
-type From string
-
-// The values of From.
-const (
-	Unspecified From = ""      // the default: the reactor fails to start
-	Start       From = "start" // the reactor reacts to all past events
-	End         From = "end"   // the reactor reacts only to new events
-)
 
 // HasFunc reports whether the handler was created by [On] or [OnEach] with a non-nil function. An application fails to
 // start if one of its handlers has no function.

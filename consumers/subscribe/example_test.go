@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -14,7 +15,7 @@ import (
 func ExampleOn() {
 	send := func(_ context.Context, id, text string) error { fmt.Println(id, text); return nil }
 
-	_ = subscribe.Spec{Name: "shipping_mails", On: []subscribe.Handler{
+	_ = subscribe.Spec{Name: "shipping_mails", First: consumers.End, On: []subscribe.Handler{
 		subscribe.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
 			key := e.Address().Origin(e.Version)
 			return send(ctx, key, "Your order "+string(e.Stream)+" is on its way.")

@@ -2,8 +2,7 @@
 // webhooks and external APIs. Pass a [Spec] to cqrsflow.Subscriber.
 //
 // A subscriber receives every event at least once. The events of one stream arrive in order, and different streams are
-// handled concurrently. Subscribers run on the same engine as projections, so their progress, dead letters and metrics
-// appear in the same places. If events should cause commands, use a reactor, which sends each command exactly once.
+// handled concurrently. If a command follows from an event alone, use a reactor instead.
 package subscribe
 
 import (
@@ -12,22 +11,50 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // Spec specifies a subscriber.
 type Spec struct {
-	// Name identifies the subscriber: lower case letters, digits and underscores. If you change the name, the
-	// subscriber starts as if it had never run.
+	// Name identifies the subscriber: lower case letters, digits and underscores. The progress is stored under this
+	// name, so it must not change (see cqrsflow.Removed).
 	Name string
-	// FromStart makes a subscriber that has never run start with the first event of the log. By default, it receives
-	// only new events.
-	FromStart bool
-	// Timeout limits each call of a handler. The default is 30 s. After the timeout, the call's context ends and the
-	// call counts as failed. If the handler does not return within a few more seconds, the call is abandoned and its
-	// stream is dead-lettered.
+	// First is where the subscriber begins in a system in which it has never run: consumers.Start or consumers.End.
+	// Required.
+	First consumers.From
+	// Timeout limits the time for the handlers of one event. The default is 30 s. After the timeout, their context
+	// ends. If a handler still does not return, its event is dead-lettered or, with RetryFor, waits until it has
+	// returned.
 	Timeout time.Duration
+
+	// RetryFor makes a failing event wait for at most this time, while the events of other keys continue. Set it if the
+	// handlers call another system. The pause between two attempts doubles from a second to five minutes. If the last
+	// attempt fails, too, the event's stream is dead-lettered.
+	//
+	// If RetryFor is 0, a failing event is retried until it succeeds, and the other events of its partition wait. That
+	// needs fewer writes to PostgreSQL.
+	RetryFor time.Duration
+	// Key names what the handlers depend on for an event, such as the customer whose webhook they call. While an event
+	// fails, the other events of its key wait without a call, and an endpoint that hangs gets only a few calls. Events
+	// with the same key are not ordered, unless they have the same stream.
+	//
+	// Key needs RetryFor, and must be a pure function. Operators see the first 200 bytes of the result, which must not
+	// be personal data. Each tenant has separate keys. If Key is nil or returns "", the key is the event's stream.
+	Key func(*event.Recorded) string
+	// MaxWaiting is the number of waiting events in one partition at which the subscriber stops reading that partition,
+	// so that a general outage does not copy the log to PostgreSQL. It needs RetryFor. The default is 100,000.
+	MaxWaiting int
+
+	// StoresPersonalData declares that the handlers keep personal data in another store. On must then have a handler
+	// for decider.Forgotten that removes the data, and the receipt of an erasure is not complete until that handler has
+	// succeeded.
+	StoresPersonalData bool
+	// AcceptErased passes events whose personal fields have been erased to the handlers, with event.Recorded.Erased
+	// set. By default, such an event is dead-lettered. This concerns only events that are handled late or again: see
+	// docs/guides/personal-data.md.
+	AcceptErased bool
 	// On contains the handlers for event types. Events of other types are ignored.
 	On []Handler
 }
@@ -43,14 +70,15 @@ type Handler struct {
 // On returns a Handler that calls f for every event with a body of type E. E must be the current type of the event,
 // because old types are upcast.
 //
-// If f fails, it is called again after a pause, until it succeeds. Meanwhile, the other events of the partition wait.
-// If an event can never be handled, f must call [DeadLetter] and return the result.
+// If f fails, it is called again after a pause (see [Spec].RetryFor). If an event can never be handled, f must return
+// the result of consumers.DeadLetter. Package consumers describes the other errors.
 //
 // f can be called more than once for an event, for example after the process was killed. Give the receiving system an
 // idempotency key, such as e.Address().Origin(e.Version), which is unique across aggregate types and tenants.
 //
 // ctx ends after [Spec].Timeout, and when the process stops. To read states and lists or to run queries, get the App
-// from cqrsflow.FromContext. Calls with ctx run in the event's tenant.
+// from cqrsflow.FromContext. Calls with ctx run in the event's tenant, and continue its trace. A command that is sent
+// with ctx is a consequence of the event, and has its effect once (see producer.Client.Do).
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
 	if f == nil {
 		return Handler{Event: schemas.NameOf[E]()} // reported when the application starts
@@ -61,16 +89,3 @@ func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) 
 		Call:  func(ctx context.Context, e *event.Recorded) error { return f(ctx, e, e.Body.(E)) },
 	}
 }
-
-// DeadLetter returns an error that sends the event and the later events of its stream to the dead-letter queue, so that
-// other streams need not wait for them. `cqrsflow dead-letters` lists, retries and drops dead letters.
-func DeadLetter(err error) error { return &DeadLetterError{err} }
-
-// DeadLetterError is the error that [DeadLetter] returns. Err is the reason.
-type DeadLetterError struct{ Err error }
-
-// Error returns the text of the reason.
-func (e *DeadLetterError) Error() string { return e.Err.Error() }
-
-// Unwrap returns the reason.
-func (e *DeadLetterError) Unwrap() error { return e.Err }

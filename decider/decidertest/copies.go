@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -27,6 +28,14 @@ type streamChange struct {
 	id     event.StreamID
 	before proto.Message
 	events []proto.Message
+}
+
+// forgets reports whether one of the new events erases exactly this subject.
+func (c streamChange) forgets(subject string) bool {
+	return slices.ContainsFunc(c.events, func(e proto.Message) bool {
+		forgotten, isForgotten := e.(*decider.Forgotten)
+		return isForgotten && forgotten.GetSubject() == subject
+	})
 }
 
 // copySearch searches the results of one command for personal values.
@@ -84,7 +93,7 @@ func (s copySearch) checkChange(change streamChange) {
 
 	for _, written := range personal.Leaves(change.id, change.events...) {
 		if written.Marked {
-			s.checkPersonalField(written)
+			s.checkPersonalField(written, change)
 			continue
 		}
 
@@ -96,8 +105,8 @@ func (s copySearch) checkChange(change streamChange) {
 	}
 }
 
-// checkPersonalField searches a personal field of a new event for the values of other subjects.
-func (s copySearch) checkPersonalField(written personal.Leaf) {
+// checkPersonalField searches a personal field of a change's new event for the values of other subjects.
+func (s copySearch) checkPersonalField(written personal.Leaf, change streamChange) {
 	s.t.Helper()
 
 	// Two people can have the same name. If the command contains the text, it was not copied from another person.
@@ -105,11 +114,13 @@ func (s copySearch) checkPersonalField(written personal.Leaf) {
 		return
 	}
 
-	hasSameSubject := func(l personal.Leaf) bool { return l.Subject == written.Subject }
-	others := slices.DeleteFunc(slices.Clone(s.personal), hasSameSubject)
+	// A decision that copies a subject's data and forgets that subject merges two subjects.
+	mayBeCopied := func(l personal.Leaf) bool { return l.Subject == written.Subject || change.forgets(l.Subject) }
+	others := slices.DeleteFunc(slices.Clone(s.personal), mayBeCopied)
 	if source, found := s.find(written.Text(), others); found {
 		reportLeak(s.t, written.Place(), "%s copies %q from %s of the subject %q into %s of the subject %q, where "+
-			"the erasure of %[4]q does not find it. Give the field the subject %[4]q, or store only that ID.",
+			"the erasure of %[4]q does not find it. Give the field the subject %[4]q, or store only that ID. "+
+			"If both IDs are the same person, also return decider.Forget(%[4]q).",
 			s.handler, source.Text(), source.Place(), source.Subject, written.Place(), written.Subject)
 	}
 }

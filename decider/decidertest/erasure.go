@@ -57,6 +57,9 @@ func checkErasure(t TB, typ *aggregates.Type, stream event.StreamID, events []pr
 			}
 		}
 	}
+
+	current, _ := fold(typ, events) // check has reported any error
+	checkPermissionsAfterErasures(t, typ, stream, current)
 }
 
 // emptyFieldsHint explains how to correct code that fails after an erasure.
@@ -193,18 +196,11 @@ func describe(forgotten *decider.Forgotten) string {
 }
 
 // cleared returns a copy of a message without the personal fields that an erasure covers.
+// A nil erasure covers none.
 func cleared(message proto.Message, forgotten *decider.Forgotten) proto.Message {
 	copied := proto.Clone(message)
 	personal.Clear(copied, forgotten)
 	return copied
-}
-
-// checkCommandAfterErasure fails the test if decide, which calls a handler with erased states, panics.
-func checkCommandAfterErasure(t TB, command proto.Message, decide func()) {
-	t.Helper()
-	if err := catchPanic(decide); err != nil {
-		t.Fatalf("the handler of %s fails after an erasure: %v; %s", schemas.Name(command), err, emptyFieldsHint)
-	}
 }
 
 // catchPanic calls f, and returns a panic as an error.

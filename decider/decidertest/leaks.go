@@ -14,23 +14,29 @@ import (
 //
 //	decidertest.Given(decidertest.IgnoreLeaks(t, "hotel.v1.Guest.age_group"), hotel.Guests)
 func IgnoreLeaks(t TB, places ...string) TB {
-	if earlier, ok := t.(ignoringTB); ok {
-		return ignoringTB{TB: earlier.TB, places: slices.Concat(earlier.places, places)}
-	}
-
-	return ignoringTB{TB: t, places: places}
+	extended := exceptionsOf(t)
+	extended.leaks = slices.Concat(extended.leaks, places)
+	return extended
 }
 
-// ignoringTB is the result of IgnoreLeaks.
-type ignoringTB struct {
+// exceptions is a TB with the arguments of IgnoreLeaks and AllowErasureEffects.
+type exceptions struct {
 	TB
-	places []string
+	leaks, effects []string
+}
+
+func exceptionsOf(t TB) exceptions {
+	if earlier, ok := t.(exceptions); ok {
+		return earlier
+	}
+
+	return exceptions{TB: t}
 }
 
 // reportLeak fails the test, unless the place is ignored.
 func reportLeak(t TB, place, format string, args ...any) {
 	t.Helper()
-	if ignoring, ok := t.(ignoringTB); ok && slices.Contains(ignoring.places, place) {
+	if slices.Contains(exceptionsOf(t).leaks, place) {
 		return
 	}
 

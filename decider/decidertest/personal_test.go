@@ -2,6 +2,7 @@ package decidertest
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -401,5 +402,97 @@ func TestInvalidSubjectIsRejected(t *testing.T) {
 				return nil
 			}))
 		NewStreams(t, bookings).When(bookings, "b", &hotelv1.Note{}).ThenRejected(code)
+	})
+}
+
+// blockLists rejects or ignores a Note with a text that the guest's personal notes contain.
+func blockLists(ifBlocked error) *decider.Aggregate[guest] {
+	return hotel.Guests.With(decider.Handle(func(_ decider.Command, s guest, cmd *hotelv1.Note) (
+		decider.Events, error,
+	) {
+		if slices.Contains(s.Notes, cmd.Text) {
+			return nil, ifBlocked
+		}
+
+		return decider.Events{&hotelv1.Noted{Text: cmd.Text}}, nil
+	}))
+}
+
+func TestErasureChangesNoDecision(t *testing.T) {
+	blocked := &hotelv1.Noted{Text: "eve@example.org"}
+	note := &hotelv1.Note{Text: blocked.Text}
+	rejecting := blockLists(event.Reject("blocked", "the address is blocked"))
+	wantNote := []string{"changes the decision about hotel.v1.Note", `AllowErasureEffects(t, "hotel.v1.Note")`}
+	whenBooked := func(decide func(booking) proto.Message) func(TB) {
+		bookings := hotel.Bookings.With(
+			decider.Handle(func(_ decider.Command, s booking, _ *hotelv1.Note) (decider.Events, error) {
+				return decider.Events{decide(s)}, nil
+			}))
+		return func(t TB) { Given(t, bookings, booked).When(note) }
+	}
+	runLeakTests(t, map[string]leakTest{
+		"a rejection ends":      {func(t TB) { Given(t, rejecting, blocked).When(note) }, wantNote},
+		"a silent refusal ends": {func(t TB) { Given(t, blockLists(nil), blocked).When(note) }, wantNote},
+		"in Laws": {
+			func(t TB) { Laws(t, rejecting, Command{Body: note}, Command{Body: note}) }, wantNote,
+		},
+		"in another stream of a transaction": {
+			func(t TB) {
+				guests := hotel.Guests.With(decider.Transaction(func(tx *decider.Tx, _ *hotelv1.Anonymize) error {
+					if list, _ := hotel.Guests.Read(tx, "list"); len(list.Notes) > 0 {
+						return event.Reject("blocked", "the address is blocked")
+					}
+
+					return nil
+				}))
+				NewStreams(t, guests).Given(guests, "list", blocked).When(guests, "g-1", &hotelv1.Anonymize{})
+			},
+			[]string{"changes the decision about hotel.v1.Anonymize"},
+		},
+		"an amount changes only if one of two subjects is erased": {
+			whenBooked(func(s booking) proto.Message {
+				if (s.Contact == nil) != (s.Companions[0].Name == "") {
+					return &hotelv1.Booked{PriceCents: 1}
+				}
+
+				return &hotelv1.Booked{PriceCents: 2}
+			}),
+			wantNote,
+		},
+		"an attribute changes": {
+			givenGuest(decider.Attributes(func(s guest) map[string]any {
+				return map[string]any{"blocked": len(s.Notes) > 0}
+			}), blocked),
+			[]string{`AllowErasureEffects(t, "blocked")`},
+		},
+		"a relation changes": {
+			givenGuest(decider.Relation("contact", func(s guest) string { return s.Name }), registered),
+			[]string{`AllowErasureEffects(t, "contact")`},
+		},
+		"only personal fields change": {scenario: whenBooked(func(s booking) proto.Message {
+			return &hotelv1.Booked{GuestId: s.GuestId, Contact: s.Contact}
+		})},
+		"allowed": {scenario: func(t TB) {
+			Given(IgnoreLeaks(AllowErasureEffects(t, "hotel.v1.Note"), "other"), rejecting, blocked).When(note)
+		}},
+	})
+}
+
+func TestMergeOfTwoSubjects(t *testing.T) {
+	merge := func(more ...proto.Message) func(TB) {
+		bookings := hotel.Bookings.With(
+			decider.Handle(func(_ decider.Command, s booking, _ *hotelv1.Note) (decider.Events, error) {
+				return append(decider.Events{&hotelv1.Linked{GuestId: "user-1", Contact: s.Contact}}, more...), nil
+			}),
+			decider.Apply(func(s booking, e *hotelv1.Linked) {
+				s.GuestId = e.GuestId
+				s.Contact = e.Contact
+			}))
+		link := Command{Command: defaultCommand, Body: &hotelv1.Note{}}
+		return func(t TB) { Laws(t, bookings, Command{Command: defaultCommand, Body: book}, link) }
+	}
+	runLeakTests(t, map[string]leakTest{
+		"the former subject is forgotten": {scenario: merge(decider.Forget("g-1"))},
+		"the former subject remains":      {merge(), []string{`also return decider.Forget("g-1")`}},
 	})
 }

@@ -23,7 +23,10 @@
 //   - A command handler must not copy a personal text into an unmarked field, a field of another subject, an ID or a
 //     rejection.
 //
-// [IgnoreLeaks] makes exceptions. docs/reference/personal-data.md describes the limits of these checks.
+// They also verify that an erasure changes no decision apart from its personal fields, and no attribute or relation.
+//
+// [IgnoreLeaks] and [AllowErasureEffects] make exceptions. docs/reference/personal-data.md describes the limits of
+// these checks.
 package decidertest
 
 import (
@@ -134,8 +137,11 @@ func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	if typ.Personal {
 		change := streamChange{typ: typ, id: command.Stream, before: s.State(), events: events}
 		checkCopies(s.t, command.Body, []streamChange{change}, err)
-		erased := s.aggregate.Evolve(s.State(), decider.ForgetAll())
-		checkCommandAfterErasure(s.t, command.Body, func() { _, _ = Decide(s.aggregate, command, erased) })
+		erasures := erasuresOf(command.Stream, []proto.Message{s.State()})
+		checkDecisionAfterErasures(s.t, command.Body, erasures, func(forgotten *decider.Forgotten) businessResult {
+			decided, err := Decide(s.aggregate, command, cleared(s.State(), forgotten).(S))
+			return businessResultOf([]streamChange{{typ: typ, id: command.Stream, events: decided}}, err)
+		})
 	}
 
 	return events, err

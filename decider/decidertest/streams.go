@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -179,15 +180,33 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	}
 
 	checkCopies(s.t, c.Body, changesOf(tx), first.err)
-	checkCommandAfterErasure(s.t, c.Body, func() { _, _ = s.erased().run(t, c) })
+	checkDecisionAfterErasures(s.t, c.Body, erasuresIn(tx), func(forgotten *decider.Forgotten) businessResult {
+		erasedTx, err := s.erased(forgotten).run(t, c)
+		return businessResultOf(changesOf(erasedTx), err)
+	})
 	return first
 }
 
-// erased returns the scenario after the erasure of all personal data.
-func (s *Streams) erased() *Streams {
+// erasuresIn returns the erasures that can change the streams that a transaction has used.
+func erasuresIn(tx *aggregates.Tx) (erasures []*decider.Forgotten) {
+	for _, stream := range tx.Streams {
+		if stream.Type.Personal {
+			erasures = append(erasures, erasuresOf(stream.ID, []proto.Message{stream.Before.State.(proto.Message)})...)
+		}
+	}
+
+	return erasures
+}
+
+// erased returns the scenario after an erasure in all streams. A nil erasure changes nothing.
+func (s *Streams) erased(forgotten *decider.Forgotten) *Streams {
+	if forgotten == nil {
+		return s
+	}
+
 	next := &Streams{t: s.t, types: s.types, states: map[event.Address]aggregates.Snapshot{}}
 	for address, snapshot := range s.states {
-		snapshot.State = cleared(snapshot.State.(proto.Message), decider.ForgetAll())
+		snapshot.State = cleared(snapshot.State.(proto.Message), personal.ForStream(forgotten, address.Stream))
 		next.states[address] = snapshot
 	}
 

@@ -27,6 +27,10 @@ func checkUpcasters(t TB, typ *aggregates.Type) {
 				checkUpcast(t, typ, sample)
 			}
 		}
+
+		if err := typ.CheckUpcaster(name); err != nil {
+			t.Fatalf("%v", err)
+		}
 	}
 }
 

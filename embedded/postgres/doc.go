@@ -25,7 +25,7 @@
 // The read models are a cache of the log, and each one commits together with its checkpoint. So synchronous_commit is
 // off: if the machine or the server process crashes, the transactions of the last half second can be lost, and the
 // projections repeat them. Users' accounts are not in the log, so the connections for accounts turn synchronous_commit
-// on (accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed.
+// on (auth/accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed.
 //
 // # Stopping
 //

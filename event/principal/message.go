@@ -26,7 +26,7 @@ type Message struct {
 	ExpectedVersion *event.Version
 	// Variant is the assignment to a variant of an experiment, or empty.
 	Variant string
-	// Origin is event.Command.Origin. It is empty unless a reactor sends the command.
+	// Origin is event.Command.Origin. It is empty unless a reactor or a subscriber sends the command.
 	Origin string
 	// Deadline is event.Command.Deadline. It is set only in scheduled commands (see cqrsflow.Deadline).
 	Deadline string

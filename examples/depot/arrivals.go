@@ -1,16 +1,17 @@
 package depot
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
-	"github.com/cqrsflow/cqrsflow/outbound"
 )
 
 // Arrivals tells other teams where each parcel is.
 var Arrivals = outbound.Spec{
 	Name:  "arrivals",        // never change it: the position in the log is stored under this name
 	Topic: "public.arrivals", // the topic in Kafka
-	First: outbound.Start,    // also publish all past events; outbound.End publishes only new events
+	First: consumers.Start,   // also publish all past events; consumers.End publishes only new events
 	On: []outbound.Handler{
 		outbound.On(func(e *event.Recorded, scanned *depotv1.Scanned) (string, *depotv1.Arrival) {
 			if scanned.Depot == "workshop" {
@@ -24,7 +25,7 @@ var Arrivals = outbound.Spec{
 
 // Locations fills a compacted topic with the depot of each parcel, as plain text.
 var Locations = outbound.Spec{
-	Name: "locations", Topic: "public.locations", First: outbound.Start,
+	Name: "locations", Topic: "public.locations", First: consumers.Start,
 	On: []outbound.Handler{
 		outbound.Raw(func(e *event.Recorded, scanned *depotv1.Scanned) ([]outbound.Record, error) {
 			return []outbound.Record{{Key: []byte(e.Stream), Value: []byte(scanned.Depot)}}, nil

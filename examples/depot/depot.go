@@ -4,8 +4,8 @@ package depot
 
 import (
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/inbound"
-	"github.com/cqrsflow/cqrsflow/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 )
 
 // Config contains the secrets of the service and its connections to other systems.

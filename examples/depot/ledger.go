@@ -1,6 +1,7 @@
 package depot
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -67,7 +68,7 @@ func closed(s *depotv1.Ledger, _ *depotv1.Closed) {
 }
 
 // CarryOver is the reactor that moves a closing balance to the next month.
-var CarryOver = reactor.Spec{Name: "carry_over", First: reactor.Start, On: []reactor.Handler{
+var CarryOver = reactor.Spec{Name: "carry_over", First: consumers.Start, On: []reactor.Handler{
 	reactor.On(func(_ *event.Recorded, e *depotv1.Closed) (event.StreamID, *depotv1.CarryOver) {
 		return event.StreamID(e.Next), &depotv1.CarryOver{Cents: e.BalanceCents}
 	}),

@@ -6,9 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
-	"github.com/cqrsflow/cqrsflow/inbound"
 )
 
 // ScanRecord is the other team's JSON.
@@ -18,7 +19,7 @@ type ScanRecord struct{ ScanID, Parcel, Depot string }
 var Scans = inbound.Spec{
 	Name:     "scans",                    // never change it: the progress and the command IDs depend on it
 	Topic:    "logistics.scans",          // the topic in Kafka
-	First:    inbound.End,                // only new records; inbound.Start also reads the old ones
+	First:    consumers.End,              // only new records; consumers.Start also reads the old ones
 	RetryOn:  []string{"parcel_unknown"}, // this rejection means that the record has come too early
 	RetryFor: 48 * time.Hour,             // the default is 24 hours
 	On:       inbound.JSON(scanCommand),

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
@@ -15,7 +16,7 @@ import (
 
 // WriteBack returns the subscriber that copies new events to the table of the old event store.
 func WriteBack(old *pgxpool.Pool) cqrsflow.Part {
-	return cqrsflow.Subscriber(subscribe.Spec{Name: "write_back", On: []subscribe.Handler{
+	return cqrsflow.Subscriber(subscribe.Spec{Name: "write_back", First: consumers.End, On: []subscribe.Handler{
 		writeBack[*depotv1.Charged](old),
 		writeBack[*depotv1.ChargeReversed](old),
 		writeBack[*depotv1.Closed](old),

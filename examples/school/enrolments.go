@@ -1,9 +1,10 @@
 package school
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/outbound"
 )
 
 // Enrolments tells other teams, such as the library, who takes which course. If their topic is compacted, it contains
@@ -11,7 +12,7 @@ import (
 var Enrolments = outbound.Spec{
 	Name:        "enrolments",
 	Topic:       "public.enrolments",
-	First:       outbound.Start,
+	First:       consumers.Start,
 	Description: "The courses that students take. The key is `TENANT/STUDENT/COURSE`. A withdrawal is a tombstone.",
 	On: []outbound.Handler{
 		outbound.On(func(e *event.Recorded, joined *schoolv1.CourseJoined) (string, *schoolv1.Enrolment) {

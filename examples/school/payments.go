@@ -7,10 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/inbound"
 )
 
 // Payments credits the bank's payments to the students' wallets. A payment that comes before its wallet has been opened
@@ -18,7 +19,7 @@ import (
 var Payments = inbound.Spec{
 	Name:     "payments",
 	Topic:    "bank.payments",
-	First:    inbound.Start,
+	First:    consumers.Start,
 	On:       inbound.JSON(onBankPayment),
 	RetryOn:  []string{"wallet_unknown"},
 	RetryFor: 72 * time.Hour,
@@ -38,7 +39,7 @@ type receivePaymentCommand = inbound.Command[*schoolv1.ReceivePayment]
 
 func onBankPayment(_ context.Context, _ *kgo.Record, payment BankPayment) (receivePaymentCommand, error) {
 	if payment.Status == "pending" { // the bank sends the payment again when it is booked
-		return receivePaymentCommand{}, inbound.ErrSkip
+		return receivePaymentCommand{}, consumers.ErrSkip
 	}
 	if payment.ID == "" {
 		return receivePaymentCommand{}, errors.New("the payment has no ID, so its duplicates cannot be recognized")

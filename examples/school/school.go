@@ -8,9 +8,9 @@ import (
 	"embed"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/inbound"
-	"github.com/cqrsflow/cqrsflow/outbound"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 

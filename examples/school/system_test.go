@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/accounts"
-	"github.com/cqrsflow/cqrsflow/console"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
@@ -28,6 +28,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/web/console"
 )
 
 // The system has more than the school, so that each kind of part runs with tenants: orders outside the boundary, which
@@ -39,7 +40,7 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Aggregate(customer.Aggregate.With(decider.Shared()), cqrsflow.List()),
-		cqrsflow.Reactor(reactor.Spec{Name: "welcome", First: reactor.Start, On: []reactor.Handler{
+		cqrsflow.Reactor(reactor.Spec{Name: "welcome", First: consumers.Start, On: []reactor.Handler{
 			reactor.On(func(e *event.Recorded, body *schoolv1.StudentRegistered) (event.StreamID, *schoolv1.Enrol) {
 				if !strings.HasPrefix(body.Name, "new") {
 					return "", nil
@@ -49,9 +50,9 @@ func TestMain(m *testing.M) {
 			}),
 		}}),
 		cqrsflow.Subscriber(subscribe.Spec{
-			Name:      "gifts",
-			FromStart: true,
-			On:        []subscribe.Handler{subscribe.On(gift)},
+			Name:  "gifts",
+			First: consumers.Start,
+			On:    []subscribe.Handler{subscribe.On(gift)},
 		}),
 		cqrsflow.Compose(cqrsflow.Composite{
 			Path:    "/v1/overviews/{id}",

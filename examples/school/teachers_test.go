@@ -156,9 +156,14 @@ func TestTeachersWhoLeaveLoseAccess(t *testing.T) {
 
 	t.Run("live queries drop the row or end with their next message", func(t *testing.T) {
 		for _, stream := range []*livetest.Stream{list, search} {
-			if got := stream.Until(t, ""); !strings.Contains(got, `"total":1`) || strings.Contains(got, "Gophers") ||
-				strings.Contains(got, `"value":"111"`) {
+			got := stream.Until(t, "")
+			if strings.Contains(got, "Gophers") {
 				t.Errorf("%s: got %s, want only the other course", stream.Request.URL, got)
+			}
+
+			// The counts are read before the rows, so they can need a further message.
+			for !strings.Contains(got, `"total":1`) || strings.Contains(got, `"value":"111"`) {
+				got = stream.Until(t, "")
 			}
 		}
 

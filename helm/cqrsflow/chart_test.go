@@ -253,7 +253,7 @@ func TestPolicies(t *testing.T) {
 			objects := render(t, c.values)
 			for _, p := range pods(objects) {
 				role := p.labels["app.kubernetes.io/component"]
-				asks := slices.Contains([]string{"command", "api", "gateway", "react"}, role)
+				asks := slices.Contains([]string{"command", "api", "gateway", "react", "project"}, role)
 				i := slices.IndexFunc(p.spec.Volumes, func(v corev1.Volume) bool { return v.Name == "policies" })
 				if (i >= 0) != (asks && c.from != "") || i >= 0 && p.spec.Volumes[i].ConfigMap.Name != c.from {
 					t.Errorf("%s has the volumes %v", p.of, p.spec.Volumes)
@@ -672,7 +672,7 @@ func TestSecrets(t *testing.T) {
 		"shop-cqrsflow-gateway":  {"op/token", "pg/url", "pr/keys"},
 		"shop-cqrsflow-command":  {"ks/password", "op/token", "pr/keys"},
 		"shop-cqrsflow-api":      {"es/api-key", "ks/password", "op/token", "pg/url", "pr/keys"},
-		"shop-cqrsflow-project":  {"es/api-key", "ks/password", "op/token", "pg/url"},
+		"shop-cqrsflow-project":  {"es/api-key", "ks/password", "op/token", "pg/url", "pr/keys"},
 		"shop-cqrsflow-react":    {"ks/password", "op/token", "pr/keys"},
 		"shop-cqrsflow-identity": {"ks/password", "op/token", "pg/url", "pr/keys", "us/identity-keys"},
 		"shop-cqrsflow-topics":   {"ks/password"},
@@ -754,19 +754,6 @@ func TestKafkaUsers(t *testing.T) {
 		}) {
 			t.Errorf("%s lacks the files of %s: %v", p.of, files, p.spec.Volumes)
 		}
-	}
-}
-
-// If reactors have lost their position, the operator must decide each time where they continue. The chart has no
-// default, because a default would also apply to every later loss.
-func TestReactorsWaitToBeTold(t *testing.T) {
-	if got := settings(t, render(t), "shop-cqrsflow-react")["react"]; got != nil {
-		t.Errorf("the role react has the settings %v", got)
-	}
-
-	if got := settings(t, render(t, "roles: {react: {config: {react: {from: end}}}}"),
-		"shop-cqrsflow-react")["react"]; !reflect.DeepEqual(got, map[string]any{"from": "end"}) {
-		t.Errorf("with react.from set to end, the settings are %v", got)
 	}
 }
 
@@ -1018,6 +1005,24 @@ func TestSelectors(t *testing.T) {
 
 		if want := strings.TrimSuffix(o.name, "-ops"); !slices.Equal(found, []string{want}) {
 			t.Errorf("%s selects %v", o, found)
+		}
+	}
+}
+
+// With another deduplication window than the processors', a backup would omit the digests of commands.
+func TestBackupHasTheSettingsOfTheProcessors(t *testing.T) {
+	objects := render(t, "backup: {schedule: '17 * * * *', existingClaim: saved}",
+		"config: {processor: {event_bytes: 2MiB}}", "roles: {command: {config: {processor: {dedup_age: 72h}}}}")
+	var settings string
+	for _, o := range objects {
+		if o.kind == "ConfigMap" && o.name == "shop-cqrsflow-backup" {
+			settings = o.typed.(*corev1.ConfigMap).Data["config.yaml"]
+		}
+	}
+
+	for _, want := range []string{"event_bytes: 2MiB", "dedup_age: 72h"} {
+		if !strings.Contains(settings, want) {
+			t.Errorf("the settings of the backup lack %q:\n%s", want, settings)
 		}
 	}
 }

@@ -40,11 +40,12 @@ func TestCompose(t *testing.T) {
 
 	var file struct {
 		Services map[string]struct {
-			Image    string   `json:"image"`
-			Command  []string `json:"command"`
-			ReadOnly bool     `json:"read_only"`
-			CapDrop  []string `json:"cap_drop"`
-			Health   struct {
+			Image       string            `json:"image"`
+			Environment map[string]string `json:"environment"`
+			Command     []string          `json:"command"`
+			ReadOnly    bool              `json:"read_only"`
+			CapDrop     []string          `json:"cap_drop"`
+			Health      struct {
 				Test []string `json:"test"`
 			} `json:"healthcheck"`
 		} `json:"services"`
@@ -58,10 +59,12 @@ func TestCompose(t *testing.T) {
 		if len(s.Command) < 3 || !slices.Equal(s.Command[:2], []string{"serve", "--roles"}) ||
 			!slices.Contains(strings.Split(s.Command[2], ","), role) || !s.ReadOnly ||
 			!slices.Equal(s.CapDrop, []string{"ALL"}) ||
-			// see TestReactorsWaitToBeTold
-			!slices.Equal(s.Health.Test, []string{"CMD", "/cqrsflow", "ready"}) ||
-			slices.Contains(s.Command, "--from") {
+			!slices.Equal(s.Health.Test, []string{"CMD", "/cqrsflow", "ready"}) {
 			t.Errorf("%s: unexpected service in compose.yaml: %+v", role, s)
+		}
+
+		if hosts := s.Environment["CQRSFLOW_HTTP_HOSTS"]; !strings.Contains(hosts, role) {
+			t.Errorf("%s: got the hosts %q, want a list with the service's name", role, hosts)
 		}
 	}
 

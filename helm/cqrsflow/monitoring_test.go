@@ -20,12 +20,12 @@ func metrics(t *testing.T) map[string]bool {
 	t.Helper()
 	out := map[string]bool{}
 	for _, file := range []string{
-		"internal/telemetry/metrics/metrics.go",
-		"internal/telemetry/metrics/consumers.go",
-		"gateway/gateway.go",
+		"internal/app/metrics/metrics.go",
+		"internal/app/metrics/consumers.go",
+		"web/gateway/gateway.go",
 		"internal/app/workers.go",
-		"inbound/internal/engine/metrics.go",
-		"schedule/internal/scheduler/metrics.go",
+		"consumers/inbound/internal/engine/metrics.go",
+		"consumers/schedule/internal/scheduler/metrics.go",
 		"personaldata/internal/keystore/health.go",
 		"internal/http/ops/health.go",
 	} {

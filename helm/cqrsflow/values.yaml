@@ -338,8 +338,8 @@ roles:
     enabled: true
     # Stateless.
     kind: Deployment
-    # As for command.
-    needs: [kafka, postgres, elasticsearch]
+    # As for command. Subscribers run in this role, and need principals to send commands and to read under the policies.
+    needs: [kafka, postgres, elasticsearch, principals]
     autoscaling:
       # none or keda.
       type: none
@@ -396,8 +396,7 @@ roles:
     kind: Deployment
     # As for command.
     needs: [kafka, principals]
-    # Settings of this role. react.from (start or end) is where reactors begin if they have lost their position. It
-    # applies at every start, so remove it afterwards (docs/runbook/log-lost.md).
+    # Settings of this role.
     config: {}
   identity:
     # Run this role, with which users register and log in. It needs the values under identity above.

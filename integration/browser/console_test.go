@@ -156,7 +156,9 @@ func TestPages(t *testing.T) {
 		{"register", "/account/register"},
 		{"forgot", "/account/forgot"},
 		{"home", "/console/"},
+		{"consumers", "/console/consumers"},
 		{"consumer", "/console/pipeline/orders"},
+		{"seek", "/console/pipeline/purchases/seek"},
 		{"flow", "/console/pipeline/order/commands"},
 		{"list", "/console/lists/order"},
 		{"filtered", "/console/lists/order?status=paid"},
@@ -300,4 +302,31 @@ func TestDailyWork(t *testing.T) {
 	b.until(`document.querySelector("#lane-order ~ .stage b").innerText !== "0/s"`)
 	s.stop()
 	b.until(`document.getElementById("age").innerText.includes("does not respond")`)
+}
+
+// An operator pauses a reactor, reads the plan of a seek, executes the plan, and resumes the reactor.
+func TestReplay(t *testing.T) {
+	if os.Getenv("CQRSFLOW_BROWSER") == "" {
+		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
+	}
+
+	s := start(t)
+	s.send("orders/o-1/place", `{"customer":"ada","lines":[`+line+`]}`, 200)
+	b := open(t, s)
+	b.login()
+	b.do(chromedp.Navigate(b.url+"/console/consumers"), chromedp.Click(chromedp.CSS("#consumer-purchases a")),
+		chromedp.WaitVisible(chromedp.CSS("#reason")))
+
+	// A refresh of the page keeps the reason, even if its field does not have the focus.
+	b.do(chromedp.SendKeys(chromedp.CSS("#reason"), "wrong prices"), chromedp.Focus(chromedp.CSS("#pause button")))
+	value[bool](b, `load(location.href).catch(() => false)`)
+	b.do(chromedp.Click(chromedp.CSS("#pause button")), chromedp.WaitVisible(chromedp.CSS("#resume")))
+	b.until(`document.querySelector("h1 .status").innerText === "paused"`)
+	b.until(`document.getElementById("main").innerText.includes("wrong prices")`)
+
+	b.do(chromedp.Click(chromedp.CSS("#resume a")), chromedp.WaitVisible(chromedp.CSS("#to")))
+	b.do(chromedp.SendKeys(chromedp.CSS("#to"), "start\r"), chromedp.WaitVisible(chromedp.CSS("#execute")))
+	b.do(chromedp.Click(chromedp.CSS("#execute button")), chromedp.WaitVisible(chromedp.CSS(".note.good")))
+	b.do(chromedp.Click(chromedp.CSS("#resume button")), chromedp.WaitVisible(chromedp.CSS("#pause")))
+	b.until(`document.querySelector("h1 .status").innerText === "running"`)
 }

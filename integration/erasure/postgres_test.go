@@ -48,7 +48,7 @@ func (v projectionVersion) place() place {
 }
 
 func (s *system) projectionVersions(t *testing.T) []projectionVersion {
-	rows, _ := s.connect(t).Query(t.Context(), `SELECT projection, version, state FROM versions`)
+	rows, _ := s.connect(t).Query(t.Context(), `SELECT consumer, version, state FROM versions`)
 	versions, err := pgx.CollectRows(rows, pgx.RowToStructByPos[projectionVersion])
 	require.NoError(t, err)
 	return versions

@@ -136,9 +136,9 @@ func (s *system) awaitReadModels(t *testing.T) {
 		var pipeline struct {
 			Time      time.Time
 			Consumers []struct {
-				Name        string
-				Running     bool
-				Lag, Parked int
+				Name             string
+				Running          bool
+				Lag, DeadLetters int
 			}
 		}
 		resp := s.Do(t, http.MethodGet, "/v1/pipeline", "")
@@ -148,7 +148,7 @@ func (s *system) awaitReadModels(t *testing.T) {
 		}
 
 		for _, consumer := range pipeline.Consumers {
-			if !consumer.Running || consumer.Lag > 0 || consumer.Parked > 0 {
+			if !consumer.Running || consumer.Lag > 0 || consumer.DeadLetters > 0 {
 				return fmt.Errorf("%+v", consumer)
 			}
 		}

@@ -86,7 +86,7 @@ func TestGuest(t *testing.T) {
 	}
 
 	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(advice))
-	doctor(1, "21 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
+	doctor(1, "22 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
 
 	// The platform team sets only the required topic settings, and keeps its defaults for the rest.
 	creates := allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
@@ -107,8 +107,10 @@ func TestGuest(t *testing.T) {
 	}
 
 	compacted := map[string]*string{"cleanup.policy": new("compact")}
-	if _, err := admin.CreateTopic(t.Context(), 1, 1, compacted, topology.SchemasTopic("shop")); err != nil {
-		t.Fatal(err)
+	for _, topic := range []string{topology.SchemasTopic("shop"), topology.ConsumersTopic("shop")} {
+		if _, err := admin.CreateTopic(t.Context(), 1, 1, compacted, topic); err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	revoke(creates)

@@ -52,15 +52,15 @@ func TestRebuildUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := held.Exec(ctx, `SELECT FROM versions WHERE projection = 'orders' FOR SHARE`); err != nil {
+	if _, err := held.Exec(ctx, `SELECT FROM versions WHERE consumer = 'orders' FOR SHARE`); err != nil {
 		t.Fatal(err)
 	}
 
 	first := harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
-	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND projection = 'orders'`
+	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND consumer = 'orders'`
 	harness.Eventually(t, harness.Timeout, "the new version is being filled", func() error {
-		n := number(`SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c JOIN versions v USING (projection, version)
-			WHERE v.state = 'building' AND projection = 'orders'`)
+		n := number(`SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c JOIN versions v USING (consumer, version)
+			WHERE v.state = 'building' AND consumer = 'orders'`)
 		if n == 0 {
 			return fmt.Errorf("version 2 has applied nothing yet: %s", first.Stderr.String())
 		}

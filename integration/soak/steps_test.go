@@ -117,7 +117,7 @@ func (s *soak) rollingUpdate(t *testing.T) {
 
 	var retired int
 	harness.Eventually(t, harness.Timeout, "the first version of the roster is retired", func() error {
-		const sql = `SELECT version FROM versions WHERE projection = 'roster' AND state = 'retired'`
+		const sql = `SELECT version FROM versions WHERE consumer = 'roster' AND state = 'retired'`
 		return conn.QueryRow(t.Context(), sql).Scan(&retired)
 	})
 

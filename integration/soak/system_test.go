@@ -99,14 +99,14 @@ func (s *system) awaitHealthy(t *testing.T) {
 func (s *system) checkNoDeadLetters(t *testing.T) {
 	var pipeline struct {
 		Consumers []struct {
-			Name   string
-			Parked int
+			Name        string
+			DeadLetters int
 		}
 	}
 	harness.Target{API: s.survivor.API}.Do(t, "GET", "/v1/pipeline", "").Decode(t, &pipeline)
 	require.NotEmpty(t, pipeline.Consumers)
 	for _, consumer := range pipeline.Consumers {
-		assert.Zero(t, consumer.Parked, "dead letters of %s", consumer.Name)
+		assert.Zero(t, consumer.DeadLetters, "dead letters of %s", consumer.Name)
 	}
 }
 

@@ -103,7 +103,7 @@ func TestForeignRecordsUnderFaults(t *testing.T) {
 			return status.Running && status.Inbound.Read >= int64(count*percentage/100)
 		})
 		t.Logf("fault at %d records, with a lag of %d and %d waiting",
-			status.Inbound.Read, status.Lag, status.Inbound.Waiting)
+			status.Inbound.Read, status.Lag, status.Waiting)
 		isOwner := func(p *process) bool { return p.name == status.Inbound.Partitions[0].Owner }
 		return live.processes[slices.IndexFunc(live.processes, isOwner)]
 	}

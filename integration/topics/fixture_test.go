@@ -162,7 +162,8 @@ func (s *system) serve(roles string) *process {
 
 // status returns the status of an inbound, as the first process reports it.
 func (s *system) status(inbound string) (status api.Consumer, err error) {
-	err = harness.Target{API: s.processes[0].ops}.Get(s.t.Context(), "/inbound", func(body []byte) error {
+	path := "/consumers?consumer=" + inbound
+	err = harness.Target{API: s.processes[0].ops}.Get(s.t.Context(), path, func(body []byte) error {
 		var all []api.Consumer
 		if err := json.Unmarshal(body, &all); err != nil {
 			return err
@@ -192,6 +193,6 @@ func (s *system) await(inbound, description string, condition func(api.Consumer)
 func (s *system) awaitRead(inbound string, waiting int) {
 	s.t.Helper()
 	s.await(inbound, fmt.Sprintf("no lag, and %d waiting records", waiting), func(status api.Consumer) bool {
-		return len(status.Inbound.Partitions) > 0 && status.Lag == 0 && status.Inbound.Waiting == waiting
+		return len(status.Inbound.Partitions) > 0 && status.Lag == 0 && status.Waiting == waiting
 	})
 }

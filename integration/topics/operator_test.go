@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -32,13 +34,13 @@ func TestSubcommandsOnDev(t *testing.T) {
 	target := dev.Start(t)
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", "--header", "from=a,b", "garbage\x1b")
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", `{"id": "c-1", "amount": 5}`)
-	awaitOutput(t, target, "purse_unknown: it is not open", "inbound", "status", "credits")
+	awaitOutput(t, target, "purse_unknown: it is not open", "consumer", "list", "credits")
 	awaitOutput(t, target, `credits record 1, key "ada"`, "dead-letters", "list")
 	awaitOutput(t, target, "header \"from\": `a,b` value \"garbage\\x1b\"", "dead-letters", "show", "credits", "1")
 	awaitOutput(t, target, "is not the number of a record", "dead-letters", "drop", "credits", "purse/ada")
 
 	target.Must(t, "inbound", "produce", "openings", "--key", "ada", "{}")
-	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")
+	awaitOutput(t, target, "credits inbound running 0 0 1", "consumer", "list")
 	awaitOutput(t, target, "1 record will be retried", "dead-letters", "retry", "credits")
 	awaitOutput(t, target, "2 attempts", "dead-letters", "show", "credits", "1")
 	awaitOutput(t, target, "1 record dropped", "dead-letters", "drop", "credits", "all")
@@ -47,11 +49,14 @@ func TestSubcommandsOnDev(t *testing.T) {
 	awaitOutput(t, target, `no consumer "credit"`, "dead-letters", "list", "credit")
 	awaitOutput(t, target, "no dead letters", "dead-letters", "list", "credits")
 	awaitOutput(t, target, "write AGGREGATE/ID", "dead-letters", "drop", "history", "all")
-	awaitOutput(t, target, "only a removed inbound", "inbound", "forget", "credits")
+	awaitOutput(t, target, "only a removed consumer", "consumer", "forget", "credits")
 
-	awaitOutput(t, target, "add --all", "inbound", "resume", "credits", "--from", "start")
-	target.Must(t, "inbound", "resume", "credits", "--from", "start", "--all")
-	awaitOutput(t, target, "credits credits 0 0 1 running", "inbound", "status")
+	awaitOutput(t, target, "Nothing has been changed", "consumer", "seek", "credits", "--to", "start")
+	awaitOutput(t, target, "credits is not paused", "consumer", "seek", "credits", "--to", "start", "--yes")
+	target.Must(t, "consumer", "pause", "credits")
+	target.Must(t, "consumer", "seek", "credits", "--to", "start", "--yes")
+	target.Must(t, "consumer", "resume", "credits")
+	awaitOutput(t, target, "credits inbound running 0 0 1", "consumer", "list")
 	events := string(target.Do(t, "GET", "/v1/purses/ada/events", "").Body)
 	if strings.Count(events, "Credited") != 1 || !strings.Contains(events, "service:inbound.credits") {
 		t.Errorf("got %s, want one credit from the service inbound.credits", events)
@@ -60,6 +65,37 @@ func TestSubcommandsOnDev(t *testing.T) {
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", `{"id": "c-1", "amount": 6}`)
 	awaitOutput(t, target, `a different command was accepted for the ID "c-1"`, "dead-letters", "list")
 
+	dev.Stop(t)
+}
+
+func TestLostProgressOnDev(t *testing.T) {
+	dev := harness.NewDev(t)
+	target := dev.Start(t)
+	target.Must(t, "inbound", "produce", "credits", "--key", "ada", "garbage")
+	awaitOutput(t, target, "credits inbound running 0 0 1", "consumer", "list")
+	dev.Stop(t) // The consumer group now has the last progress.
+
+	target = dev.Start(t)
+	conn, err := pgx.Connect(t.Context(), target.Postgres)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	if _, err := conn.Exec(t.Context(), "DROP SCHEMA "+target.Prefix+"_inbound CASCADE"); err != nil {
+		t.Fatal(err)
+	}
+
+	const lost = "0 waiting records and 1 dead letters before these offsets are lost"
+	servers := harness.Target{Settings: []string{
+		"CQRSFLOW_KAFKA_BROKERS=" + target.Brokers,
+		"CQRSFLOW_POSTGRES_URL=" + target.Postgres,
+	}}
+	awaitOutput(t, servers, lost, "doctor", "--roles", "api")
+	awaitOutput(t, target, lost, "consumer", "list", "credits")
+	target.Must(t, "consumer", "pause", "credits")
+	awaitOutput(t, target, lost, "consumer", "seek", "credits", "--to", "committed", "--yes")
+	target.Must(t, "consumer", "resume", "credits")
+	awaitOutput(t, target, "credits inbound running 0 0 0", "consumer", "list")
 	dev.Stop(t)
 }
 

@@ -96,8 +96,7 @@ func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, da
 	}
 
 	data, err = schemas.AppendMarshal(buf, message)
-	// An event can have unknown fields that were copied from a command. Readers would wait for the key of a forged
-	// field.
+	// Readers would mistake such an event for an encrypted one, and wait for its key.
 	if err == nil && personal.IsEncrypted(data[len(buf):]) {
 		return "", "", nil, fmt.Errorf("%w: %s has the field 536870911, which is reserved", event.ErrInvalid, typ)
 	}
@@ -144,8 +143,11 @@ func (c Protobuf) JSON(body any) ([]byte, error) {
 
 // unmarshal decodes data that cqrsflow itself has written. A failure is not caused by a client, so the error wraps
 // event.ErrUndecodable instead of event.ErrMalformed.
+//
+// Unknown fields are discarded, because they may be personal in another release. They would otherwise reach states,
+// rows and new events, where they are neither encrypted nor cleared.
 func unmarshal(contentType string, data []byte, m proto.Message) error {
-	if err := schemas.Unmarshal(contentType, data, m); err != nil {
+	if err := schemas.UnmarshalKnown(contentType, data, m); err != nil {
 		return fmt.Errorf("%w%s", event.ErrUndecodable, strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()))
 	}
 

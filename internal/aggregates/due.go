@@ -1,7 +1,6 @@
 package aggregates
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -10,32 +9,26 @@ import (
 )
 
 // Due reports whether a deadline in a state has been reached. The argument now is the current time, and path is the
-// JSON path of a google.protobuf.Timestamp in the state's view, such as "payment.until".
+// JSON path of a google.protobuf.Timestamp in the state, such as "payment.until".
 //
-// A stream is not due if its view hides it, if the timestamp is not set, or if the view has no such timestamp. The last
-// case occurs during a rolling update that adds or renames the field. The error reports a panic of the view function.
-func (t *Type) Due(state any, path string, now time.Time) (due bool, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("read the deadline %s: the view panicked: %v", path, reason)
-		}
-	}()
-
-	view, ok := t.View(state).(proto.Message)
+// A stream is not due if the timestamp is not set, or if the state has no such timestamp. The last case occurs during a
+// rolling update that adds or renames the field.
+func Due(state any, path string, now time.Time) bool {
+	root, ok := state.(proto.Message)
 	if !ok {
-		return false, nil
+		return false
 	}
 
-	message := view.ProtoReflect()
+	message := root.ProtoReflect()
 	for name := range strings.SplitSeq(path, ".") {
 		field := message.Descriptor().Fields().ByJSONName(name)
 		if field == nil || field.Message() == nil || field.IsList() || field.IsMap() || !message.Has(field) {
-			return false, nil
+			return false
 		}
 
 		message = message.Get(field).Message()
 	}
 
 	deadline, ok := message.Interface().(*timestamppb.Timestamp)
-	return ok && !deadline.AsTime().After(now), nil
+	return ok && !deadline.AsTime().After(now)
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -107,7 +108,7 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 			return message, nil
 		}
 
-		if message, err = entry.upcast.call(message, at); err != nil {
+		if message, err = entry.upcast.callChecked(message, at); err != nil {
 			return nil, event.OneCategory(fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err))
 		}
 		if message == nil || !message.ProtoReflect().IsValid() { // IsValid is false for a typed nil pointer
@@ -118,13 +119,56 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 	return nil, fmt.Errorf("%w: upcast %s: the upcasters form a cycle", event.ErrUndecodable, typ)
 }
 
+// callChecked calls the upcaster, and fails if it has moved personal data to another subject. The check at the start
+// does not find a move that depends on the values, such as an upcaster that replaces certain IDs.
+func (u Upcaster) callChecked(m proto.Message, at time.Time) (proto.Message, error) {
+	if personal.MarksOf(m.ProtoReflect().Descriptor()) == nil {
+		return u.call(m, at)
+	}
+
+	next, err := u.call(proto.Clone(m), at)
+	if err != nil || next == nil {
+		return next, err
+	}
+
+	upcast := personal.Derivation{
+		Inputs: []proto.Message{m},
+		Result: next,
+		Compute: func(inputs []proto.Message) proto.Message {
+			result, _ := u.call(inputs[0], at) // nil after an error
+			return result
+		},
+	}
+	if field := upcast.FindMove(); field != nil {
+		return nil, fmt.Errorf("the personal field %s gets the data of another subject, where an erasure would miss "+
+			"it: copy the ID of the subject unchanged", field.FullName())
+	}
+
+	return next, nil
+}
+
+// CheckUpcaster calls personal.CheckUpcaster for the event type with a wire name, which must be an old type.
+func (t *Type) CheckUpcaster(name string) error {
+	entry := t.Codec.(Protobuf).Events.entries[name]
+	return personal.CheckUpcaster(entry.message, func(old proto.Message) proto.Message {
+		next, _ := entry.upcast.call(proto.Clone(old), time.Unix(0, 0).UTC()) // nil after an error
+		return next
+	})
+}
+
 // call calls the upcaster, and converts a panic to an error.
 func (u Upcaster) call(m proto.Message, at time.Time) (next proto.Message, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			next = nil
-			err = fmt.Errorf("the upcaster panicked: %v", reason)
+			err = fmt.Errorf("the upcaster panicked: %s", redact.Panic(reason))
 		}
 	}()
-	return u(m, at)
+
+	next, err = u(m, at)
+	if err != nil && personal.MarksOf(m.ProtoReflect().Descriptor()) != nil { // every reader logs this error
+		err = redact.Error(err)
+	}
+
+	return next, err
 }

@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -64,6 +65,7 @@ func (p *Process) startAPI(context.Context) error {
 	cfg.Signer = p.signer("")
 	cfg.Preparer = p.preparer
 	cfg.ForeignLogin = p.Login != nil
+	cfg.Proxies = p.Proxies()
 	cfg.MaxBody = int64(p.Settings.Roles.MaxBody)
 	cfg.Live.Streams = p.Streams
 	cfg.MaxBatchBody = max(minBatchBodyLimit, cfg.MaxBody)
@@ -79,7 +81,6 @@ func (p *Process) startAPI(context.Context) error {
 
 	cfg.Reactions = p.reactionIDs
 	cfg.Pipeline = p.monitor
-	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, cfg.Progress) })
 	handler, err := api.New(cfg)
 	if err != nil {
 		return err
@@ -88,6 +89,7 @@ func (p *Process) startAPI(context.Context) error {
 	p.Backends[config.RoleAPI] = handler
 	p.reads = func() (*queryservice.Service, error) { return handler.Queries(), nil }
 	p.startDeadlines(p.Store.Pool())
+	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, cfg.Progress) })
 	return nil
 }
 
@@ -149,23 +151,25 @@ func (p *Process) startDeadlines(pool pgschema.DB) {
 			Deadline: d,
 			States:   readstore.NewStates(pool, d.List),
 			Do:       p.As(reactors.ServiceName).Do,
-			Now:      p.Now,
+			Now:      p.ReachedTime,
 			Logger:   p.Log,
 		}
-		p.Group.Go(lifecycle.Drain, "deadline "+d.Name(), scheduler.Run)
+		consumer := consumeradmin.Due{Scheduler: scheduler}
+		p.AddConsumer(consumer)
+		p.RunConsumer(Running{Consumer: consumer, Stage: lifecycle.Drain, Run: scheduler.Run, Report: consumer.Report})
 	}
 }
 
 // reactionIDs returns the IDs of commands that reactors and deadlines may have sent because of an event. The IDs are
 // derived from the event, so nothing has to be looked up.
 func (p *Process) reactionIDs(e *event.Envelope) (ids []string) {
-	for _, r := range p.consumers.Reactors {
-		if r.Topic() != "" { // An outbound topic sends no commands.
+	for _, r := range p.Program.Reactors {
+		if r.Outbound != nil { // An outbound topic sends no commands.
 			continue
 		}
 
 		for n := range maxTracedCommands {
-			ids = append(ids, reactors.CommandID(r.Name(), e, n))
+			ids = append(ids, reactors.CommandID(r.Name, e, n))
 		}
 	}
 

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
@@ -78,7 +77,6 @@ func newApp(program *Program, settings *config.Settings, options Options) *App {
 		Options:  options,
 		Local:    options.local(settings),
 		Log:      options.Logger,
-		Now:      time.Now,
 		app:      created,
 		Group:    lifecycle.New(lifecycle.Config{Logger: options.Logger}),
 		Backends: map[string]http.Handler{},
@@ -131,6 +129,9 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // AwaitStart waits until the App accepts commands and queries. A component that calls the application's code can
 // otherwise run while later steps of the start sequence still wait for a server.
 func (p *Process) AwaitStart(ctx context.Context) error { return p.app.awaitStart(ctx) }
+
+// AwaitReadiness waits until the process is ready, like App.Ready.
+func (p *Process) AwaitReadiness(ctx context.Context) error { return p.app.Ready(ctx) }
 
 // awaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
 // Run has returned.

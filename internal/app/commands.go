@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -24,10 +25,6 @@ var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lack
 // errSendWhilePreparing is returned to a function of cqrsflow.Prepare that sends a command.
 var errSendWhilePreparing = fmt.Errorf("%w: a function of cqrsflow.Prepare must not send commands, because it runs "+
 	"before the permission is checked, and again for each repetition", event.ErrConfig)
-
-// appService is the service that sends the application's commands and queries if their context has no principal:
-// "service:app".
-const appService = "app"
 
 // Do implements producer.Commands. It waits until the App has started. It sends the command as the principal in ctx,
 // or as "service:app" if ctx has no principal.
@@ -192,6 +189,7 @@ func (a *App) addressCommand(ctx context.Context, command *event.Command, aggreg
 	}
 
 	command.SendTo(aggregateType.At(tenant, command.Stream))
+	command.SourceTime = personal.SourceTime(ctx)
 	a.continueTrace(command)
 	if err := a.awaitStart(ctx); err != nil {
 		return Signing{}, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
@@ -206,7 +204,7 @@ func (a *App) addressCommand(ctx context.Context, command *event.Command, aggreg
 		return a.process.asPrincipal(caller), nil
 	}
 
-	return a.process.As(appService), nil
+	return a.process.As(event.AppService), nil
 }
 
 // Partitions implements producer.Commands.
@@ -231,7 +229,7 @@ func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context
 	}
 
 	if _, known := principal.Lookup(ctx); !known {
-		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: appService})
+		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: event.AppService})
 		ctx = queryservice.WithoutQuota(ctx)
 	}
 

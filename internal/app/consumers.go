@@ -2,34 +2,29 @@ package app
 
 import (
 	"slices"
+	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/history"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
-// Kind is what a consumer does with events.
-type Kind = consumeradmin.Kind
-
-// The kinds of consumers. Package consumeradmin describes them.
-const (
-	Rows       = consumeradmin.Rows
-	Index      = consumeradmin.Index
-	Subscriber = consumeradmin.Subscriber
-)
-
-// Consumer is a consumer group of the "project" role. Its versions, offsets and dead letters are in PostgreSQL, under
-// the name of its Model.
+// Consumer is a projection, a search index or a subscriber. The "project" role runs it. Its versions, offsets and dead
+// letters are in PostgreSQL, under the name of its Model.
 type Consumer struct {
 	pgmodel.Projection
-	Kind Kind
+	Kind consumeradmin.Kind
 	// Unverifiable means that the rows depend on more than the events, so they cannot be compared with the log.
 	Unverifiable bool
+	// StoresPersonalData is subscribe.Spec.StoresPersonalData.
+	StoresPersonalData bool
 	// Off means that the settings disable the consumer. Its name stays reserved.
 	Off bool
 	// Sink returns the store that receives the events. It is nil if the events go only into the tables of the Model.
@@ -46,20 +41,30 @@ func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 		}
 	}
 
-	all = append(all, Consumer{Projection: history.Projection(), Kind: Rows})
+	all = append(all, Consumer{Projection: history.Projection(), Kind: consumeradmin.Projection})
 	for _, projection := range p.ReadModels() {
-		all = append(all, Consumer{Projection: projection, Kind: Rows})
+		all = append(all, Consumer{Projection: projection, Kind: consumeradmin.Projection})
 	}
 
 	for _, subscriber := range p.Subscribers {
 		all = append(all, Consumer{
-			Projection: subscriber.Projection,
-			Kind:       Subscriber,
+			Projection:         subscriber.Projection,
+			Kind:               consumeradmin.Subscriber,
+			StoresPersonalData: subscriber.StoresPersonalData,
 			Sink: func(process *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store {
 				runnerConfig.Once = true
-				runnerConfig.FromEnd = !subscriber.FromStart
+				runnerConfig.Purpose = personal.ForEffects
+				runnerConfig.FromEnd = subscriber.First == consumers.End
+				runnerConfig.CheckPause = process.PauseCheck(subscriber.Name)
 				runnerConfig.BatchRecords = subscribers.BatchRecords
-				return subscribers.NewVersions(versions, subscriber.Spec, process.WithApp)
+				return subscribers.NewVersions(versions, subscribers.Subscriber{
+					Spec:           subscriber.Spec,
+					HandlerContext: process.WithApp,
+					Aggregates:     runnerConfig.Aggregates,
+					Cipher:         runnerConfig.Cipher,
+					TimeAt:         func(t time.Time) time.Time { return process.Clock.At(t) },
+					Log:            process.Log,
+				})
 			},
 		})
 	}
@@ -71,13 +76,13 @@ func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 }
 
 // kindOrder is the order of consumers. A search index comes after the projection whose rows it copies.
-var kindOrder = []Kind{Rows, Subscriber, Index}
+var kindOrder = []consumeradmin.Kind{consumeradmin.Projection, consumeradmin.Subscriber, consumeradmin.Index}
 
 // Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the
 // log.
 func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
 	for _, c := range p.Consumers(s) {
-		if c.Kind == Rows && !c.Unverifiable {
+		if c.Kind == consumeradmin.Projection && !c.Unverifiable {
 			out = append(out, c.Projection)
 		}
 	}
@@ -85,8 +90,8 @@ func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
 	return out
 }
 
-// ConsumerNames returns the names of all consumers that the program can have.
-func (p *Program) ConsumerNames(s *config.Settings) (names []string) {
+// StoredNames returns the names of all consumers of the "project" role that the program can have.
+func (p *Program) StoredNames(s *config.Settings) (names []string) {
 	for _, c := range p.Consumers(s) {
 		names = append(names, c.Model.Name())
 	}
@@ -95,8 +100,8 @@ func (p *Program) ConsumerNames(s *config.Settings) (names []string) {
 }
 
 // ModelsOf returns the read models of consumers.
-func ModelsOf(consumers []Consumer) (out []pgmodel.ReadModel) {
-	for _, c := range consumers {
+func ModelsOf(stored []Consumer) (out []pgmodel.ReadModel) {
+	for _, c := range stored {
 		out = append(out, c.Model)
 	}
 

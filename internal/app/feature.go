@@ -38,6 +38,9 @@ type Feature struct {
 	Consumers func(served []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
 	// Inbounds returns the feature's consumers of foreign topics.
 	Inbounds func(*Program) []Inbound
+	// Names returns the names under which the feature's items (see ItemPart) keep their progress. They are recorded, so
+	// that a rename is detected.
+	Names func(*Program) []string
 	// Policies are added to the built-in policies.
 	Policies []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
@@ -60,6 +63,9 @@ type Feature struct {
 	Backup *Backup
 	// KeyBackup saves and restores the keys of the feature's Cipher.
 	KeyBackup *KeyBackup
+	// Recovered adapts the feature's state in PostgreSQL to a log that `cqrsflow recover` has recovered. No role is
+	// running. It can be called again for the same loss. The notes are sentences for the operator.
+	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
 	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,

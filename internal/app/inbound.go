@@ -1,7 +1,5 @@
 package app
 
-import "github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-
 // Inbound declares a consumer that turns the records of a foreign topic into commands. The core generates its policy,
 // and the subcommand dead-letters accepts its name.
 type Inbound struct {
@@ -22,15 +20,4 @@ func (p *Program) Inbounds() (all []Inbound) {
 	}
 
 	return all
-}
-
-// AddInbound shows a declared consumer to operators, in the status of the pipeline and among the dead letters. Call it
-// in the Serve phase.
-func (p *Process) AddInbound(consumer consumeradmin.Inbound) {
-	p.consumers.Inbounds = append(p.consumers.Inbounds, consumer)
-}
-
-// AddRemovedInbound shows the dead letters of a consumer that is no longer declared. Call it in the Serve phase.
-func (p *Process) AddRemovedInbound(consumer consumeradmin.Inbound) {
-	p.consumers.RemovedInbounds = append(p.consumers.RemovedInbounds, consumer)
 }

@@ -9,7 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -34,7 +36,9 @@ func (p *Process) connectKafka(context.Context) error {
 	})
 	p.Client = client
 	p.admin = kadm.NewClient(client)
+	p.consumers.Client = client
 	p.consumers.Kafka = p.admin
+	p.consumers.States = consumerstate.New(client, p.Kafka, p.Settings.General.Prefix)
 	p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error {
 		return p.members.Run(ctx, client)
 	})
@@ -62,6 +66,10 @@ func (p *Process) checkTopics(ctx context.Context) error {
 		return err
 	}
 
+	if err := check.Topics.CheckKeysTopic(ctx); err != nil {
+		return err
+	}
+
 	p.topicIDs = ids
 	if p.Has(config.RoleCommand) {
 		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error {
@@ -72,8 +80,34 @@ func (p *Process) checkTopics(ctx context.Context) error {
 	return nil
 }
 
-// checkSchemas returns an error if the process would misread recorded events. A process with the "command" role also
-// records the program's schemas, because it is about to append events with these schemas.
+// Described returns the program as the history of schemas records it. decides is true for the "command" role.
+func (p *Program) Described(decides bool) evolution.Program {
+	consumers := map[string][]string{}
+	for _, r := range p.Reactors {
+		kind := "reactor"
+		if r.Outbound != nil {
+			kind = "outbound topic"
+		}
+
+		consumers[kind] = append(consumers[kind], r.Name)
+	}
+
+	for _, s := range p.Subscribers {
+		consumers["subscriber"] = append(consumers["subscriber"], s.Name)
+	}
+
+	for _, feature := range p.Features {
+		if feature.Names != nil {
+			consumers[feature.Name] = feature.Names(p)
+		}
+	}
+
+	return evolution.Program{Types: p.Types, Consumers: consumers, Removed: p.Removed, Decides: decides}
+}
+
+// checkSchemas returns an error if the process would misread recorded events, or would not find the data of a renamed
+// part. A process with the "command" role also records the program's schemas, because it is about to append events with
+// these schemas.
 func (p *Process) checkSchemas(ctx context.Context) error {
 	schemaHistory := deployment.SchemaHistory(p.Client, p.Settings)
 	if p.Local { // No other process can be writing to an embedded Kafka, so skip that check.
@@ -89,8 +123,9 @@ func (p *Process) checkSchemas(ctx context.Context) error {
 		check = schemaHistory.Record
 	}
 
-	warnings, err := check(ctx, p.Program.Types)
-	for _, warning := range warnings {
+	result, err := check(ctx, p.Program.Described(p.Has(config.RoleCommand)))
+	p.newLogs = result.NewLogs
+	for _, warning := range result.Warnings {
 		p.Log.Warn(warning.Summary, "difference", warning.Detail)
 	}
 

@@ -47,6 +47,10 @@ type KeySource struct {
 	Place func(event.Address) (_ event.Address, ok bool)
 	// Events are the restored events, with their new addresses.
 	Events Events
+	// Taken is when the restored increment began. It is zero for the events of another store.
+	Taken time.Time
+	// LaterErasures are the Forgotten events of the increments that follow the restored one, with their new addresses.
+	LaterErasures []*event.Envelope
 }
 
 // KeyRestorer restores the keys of personal data, and encrypts the personal fields that are clear text in the source.
@@ -54,8 +58,9 @@ type KeySource struct {
 type KeyRestorer interface {
 	// Summary returns the number of events whose bodies Prepare replaces, and sentences for the operator.
 	Summary() (encrypted int64, notes []string)
-	// Import merges the key file into PostgreSQL. It runs before any event is written.
-	Import(ctx context.Context) error
+	// Import merges the key file into PostgreSQL. It also records the erasures that are later than the restored
+	// increment. It runs before any event is written, and returns sentences for the operator.
+	Import(ctx context.Context) (notes []string, err error)
 	// Prepare runs before the events of each Kafka transaction are written. It encrypts their bodies where necessary,
 	// stores their keys, and destroys the keys that their Forgotten events cover.
 	Prepare(ctx context.Context, events []*event.Envelope) error

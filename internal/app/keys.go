@@ -1,12 +1,16 @@
 package app
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
 )
 
 // principalFile is the name of the file that contains the value of the setting "principal.keys".
@@ -15,8 +19,24 @@ const principalFile = "principal-keys"
 // MakeKeys creates the keys of the core and of the features in dir, and returns the paths of all keys, including those
 // that already existed. It creates dir with mode 0700 and the files with mode 0600. The ID of a new key is the year and
 // month of the parameter now in UTC, such as "2026-01". Existing keys are never changed, because all data encrypted
-// with them would be lost.
+// with them would be lost. A .gitignore in dir keeps the keys out of Git.
 func (p *Program) MakeKeys(dir string, now time.Time) ([]string, error) {
+	paths, err := p.makeKeys(dir, now)
+	if len(paths) == 0 {
+		return nil, err
+	}
+
+	names := make([]string, len(paths))
+	for i, path := range paths {
+		relative, _ := filepath.Rel(dir, path) // all paths are below dir
+		names[i], _, _ = strings.Cut(relative, string(filepath.Separator))
+	}
+
+	return paths, errors.Join(err, gitignore.Entries(dir, slices.Compact(names)...))
+}
+
+// makeKeys creates the keys. After an error, it returns the paths of the keys up to that point.
+func (p *Program) makeKeys(dir string, now time.Time) ([]string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("folder of keys: %w", err)
 	}

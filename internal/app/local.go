@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 )
 
@@ -73,9 +74,15 @@ func (p *Process) DevFile() devfile.File {
 	}
 }
 
-// writeDevFile writes the DevFile to the data directory. The file is removed after the roles have stopped.
+// writeDevFile writes the DevFile to the data directory. The file is removed after the roles have stopped. It
+// also keeps that file, the secrets and the data of the process out of Git.
 func (p *Process) writeDevFile(context.Context) error {
 	dir := p.Settings.General.Data
+	private := []string{devfile.Name, datadir.Secrets, datadir.Outbox, datadir.Kafka, datadir.Postgres, datadir.Stores}
+	if err := gitignore.Entries(dir, private...); err != nil {
+		return err
+	}
+
 	if err := devfile.Write(dir, p.DevFile()); err != nil {
 		return err
 	}

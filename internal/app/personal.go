@@ -74,8 +74,6 @@ func (c unconfiguredCipher) Encrypt(*event.Envelope, *personal.Marks) ([]byte, [
 
 func (c unconfiguredCipher) StoreKeys(context.Context, []personal.Key) error { return c.err }
 
-func (c unconfiguredCipher) Decrypt(context.Context, []*event.Envelope) error { return c.err }
-
-func (c unconfiguredCipher) DecryptAndFindErased(context.Context, []*event.Envelope) ([]*event.Envelope, error) {
+func (c unconfiguredCipher) Decrypt(context.Context, personal.Purpose, []*event.Envelope) ([]*event.Envelope, error) {
 	return nil, c.err
 }

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -193,6 +193,8 @@ func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor
 	decision := a.Policies.Command(&policy.Request{
 		Principal:  request.Principal,
 		Command:    request.Command,
+		Tenant:     request.Tenant,
+		Aggregate:  request.Aggregate,
 		Stream:     request.Stream,
 		Exists:     request.Exists,
 		Attributes: request.Attributes,

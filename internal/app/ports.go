@@ -86,11 +86,9 @@ func (p *publicPort) start(group *lifecycle.Group) {
 // listenPublic opens the public port, but does not serve it yet. startHTTP does that later in the start sequence.
 func (p *Process) listenPublic() (err error) {
 	settings := &p.Settings.Roles
-	cfg := httpserver.Config{
-		// p.Handler is not set yet, so it is looked up for each request.
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) }),
-		Grace:   drainTimeout,
-	}
+	// p.Handler is not set yet, so it is looked up for each request.
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { p.Handler.ServeHTTP(w, r) })
+	cfg := httpserver.Config{Handler: httpserver.Hosts(settings.Hosts).Protect(handler), Grace: drainTimeout}
 	if settings.TLSCert != "" {
 		p.public.certificate, err = httpserver.OpenCertificate(settings.TLSCert, settings.TLSKey, 0, p.Log)
 		if err != nil {

@@ -10,34 +10,38 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/app/monitor"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/app/supervisor"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/monitor"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -54,9 +58,9 @@ type Process struct {
 	Group *lifecycle.Group
 	// URL is the address of the public port for clients on this machine. It is empty if the application serves the App.
 	URL string
-	// Now returns the application's time, which recorded times, deadlines and schedules use. It is time.Now, unless
-	// package cqrsflowtest has replaced it before the first phase. Timeouts and leases always use the real time.
-	Now func() time.Time
+	// Clock has the application's time, which recorded times, deadlines and schedules use. It is the real time, unless
+	// package cqrsflowtest has shifted it before the first phase. Timeouts and leases always use the real time.
+	Clock clock.Clock
 
 	// The following fields are set before the Configure phase, or during it.
 	//
@@ -76,6 +80,8 @@ type Process struct {
 	// Cipher encrypts and decrypts personal fields. It is set in the Connect phase, and is nil in a program without
 	// personal data.
 	Cipher personal.Cipher
+	// LostErasures is set in the Connect phase, for the "command" role of a program with personal data.
+	LostErasures personal.LostErasures
 	// EraseSubject erases the personal data of a subject in the streams that belong to no tenant. It checks no
 	// permission, and needs the "api" role. After an error, the caller must try again. It is set in the Connect phase,
 	// and is nil in a program without personal fields.
@@ -112,14 +118,22 @@ type Process struct {
 
 	metrics *metrics.Metrics
 	monitor *monitor.Monitor
-	// consumers contains the projections and reactors. The start steps fill it in.
+	// consumers contains the consumers of all kinds. The start steps fill it in.
 	consumers *consumeradmin.Admin
+	// supervisor pauses the consumers that this process runs. It is nil if no role has consumers.
+	supervisor *supervisor.Supervisor
 
 	admin *kadm.Client
 	// members removes dead processes from the consumer groups of this process.
 	members *deadmembers.Watcher
+	// isolated suspends work while this process is cut off from a server that other processes reach.
+	isolated suspend.Switch
+	// readers restarts work that keeps data from PostgreSQL in memory.
+	readers suspend.Switch
 	// topicIDs are the recorded IDs of the topics, by name.
 	topicIDs map[string][16]byte
+	// newLogs are the logs that this release adds to the system.
+	newLogs []string
 
 	// publisher is nil until a role or the application publishes commands. publisherMu guards its creation.
 	publisher   *producer.Publisher
@@ -144,7 +158,7 @@ func (p *Process) Has(roles ...string) bool {
 	return deployment.HasRole(p.Settings, roles...)
 }
 
-// Consumers returns the projections and reactors that the process has opened. It is complete in the Serve phase.
+// Consumers returns the consumers that the process can manage. It is complete in the Serve phase.
 func (p *Process) Consumers() *consumeradmin.Admin { return p.consumers }
 
 // Public reports whether a role of the process is served on the public port.
@@ -175,11 +189,12 @@ func (p *Process) start(ctx context.Context) error {
 		p.steps[Configure],
 		when(deployment.NeedsSetting(p.Settings, "kafka.brokers"), p.connectKafka, p.checkTopics, p.checkSchemas),
 		p.steps[Connect],
+		when(p.Has(config.RoleProject, config.RoleReact, config.RoleAPI), p.superviseConsumers),
 		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore),
+		when(p.watchesServers(), p.watchServers),
 		when(p.Has(config.RoleCommand), p.startProcessor),
 		when(p.Has(config.RoleProject), p.startProjections),
 		when(p.Has(config.RoleReact, config.RoleAPI), p.openReactors),
-		when(p.Has(config.RoleReact), p.startReactors),
 		[]step{p.createMonitor},
 		when(deployment.PublishesCommands(p.Settings), p.startPublisher),
 		[]step{p.openStreams},
@@ -272,6 +287,10 @@ func (p *Process) configure(context.Context) error {
 		return err
 	}
 
+	if p.watchesServers() {
+		settings.Postgres.Connections = new(pgschema.Connections)
+	}
+
 	self := deadmembers.New(settings.General.System, settings.Processor.Instance, p.opsPort.Addr().String())
 	p.members = deadmembers.NewWatcher(self, p.Log)
 	if deployment.NeedsSetting(settings, "kafka.brokers") && !p.Local {
@@ -290,8 +309,21 @@ func (p *Process) configure(context.Context) error {
 		kafkaOptions,
 		[]kgo.Opt{kgo.ClientID(self.ClientID()), kgo.WithHooks(p.members)},
 	))
-	p.Ops = ops.New(ops.Config{Logger: p.Log, Token: settings.Client.Token, Nonce: self.Nonce})
-	p.consumers = &consumeradmin.Admin{Prefix: settings.General.Prefix, Log: p.Log}
+
+	hosts := httpserver.Hosts(settings.Roles.Hosts)
+	if err := hosts.Check(); err != nil {
+		return settings.InvalidValue("http.hosts", err)
+	}
+
+	p.Ops = ops.New(ops.Config{Logger: p.Log, Token: settings.Client.Token, Nonce: self.Nonce, Hosts: hosts})
+	p.consumers = &consumeradmin.Admin{
+		Prefix:  settings.General.Prefix,
+		Logs:    p.Program.Names(),
+		Names:   p.Program.ConsumerNames(settings),
+		Changed: func(context.Context) {},
+		Now:     p.Now,
+		Log:     p.Log,
+	}
 	p.metrics = metrics.New()
 
 	metricsErr := p.Register(p.metrics.Collectors()...)

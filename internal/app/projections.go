@@ -4,16 +4,15 @@ import (
 	"context"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/monitor"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/monitor"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // openStore connects to PostgreSQL and migrates the tables, including the tables with the progress of subscribers and
@@ -47,12 +46,14 @@ func (p *Process) openStore(ctx context.Context) error {
 		return nil
 	})
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
+	p.Group.Go(lifecycle.Last, "clock", p.watchClock)
 
 	shared := runner.Config{
 		Prefix:         p.Settings.General.Prefix,
 		Client:         p.Kafka,
 		SharedFeed:     runner.NewFeed(p.Kafka, p.Log),
 		Aggregates:     p.Program.ByName(),
+		NewLogs:        p.newLogs,
 		Cipher:         p.Cipher,
 		Logger:         p.Log,
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
@@ -61,33 +62,34 @@ func (p *Process) openStore(ctx context.Context) error {
 		OnBatch:       p.metrics.ObserveBatch,
 		Tracer:        p.Tracer,
 	}
-	var projections []consumeradmin.Projection
+	var opened []consumeradmin.Consumer
 	for _, consumer := range enabled {
-		projection, err := consumer.open(p, shared)
+		stored, err := consumer.open(p, shared)
 		if err != nil {
 			return err
 		}
 
-		projections = append(projections, projection)
+		opened = append(opened, stored)
 	}
 
 	p.consumers.Store = store
-	p.consumers.Names = p.Program.ConsumerNames(p.Settings)
-	p.consumers.Projections = projections
+	p.consumers.Consumers = append(p.consumers.Consumers, opened...)
+	p.AddRemovedConsumers(p.consumers.RemovedStored)
 	return nil
 }
 
-// open connects a consumer to the store of a process. The parameter shared contains the configuration that all runners
-// have in common. A runner is the loop that reads the log for one version of a projection.
-func (c Consumer) open(process *Process, shared runner.Config) (consumeradmin.Projection, error) {
+// open connects a consumer to the store of a process, and creates its driver if the process has the "project" role. The
+// parameter shared contains the configuration that all runners have in common. A runner is the loop that reads the log
+// for one version of a consumer.
+func (c Consumer) open(process *Process, shared runner.Config) (*consumeradmin.Stored, error) {
 	versions, err := process.Store.Versions(c.Model)
 	if err != nil {
-		return consumeradmin.Projection{}, err
+		return nil, err
 	}
 
 	runnerConfig, err := c.Config(shared)
 	if err != nil {
-		return consumeradmin.Projection{}, err
+		return nil, err
 	}
 
 	var store rebuild.Store = versions
@@ -95,50 +97,64 @@ func (c Consumer) open(process *Process, shared runner.Config) (consumeradmin.Pr
 		store = c.Sink(process, versions, &runnerConfig)
 	}
 
-	return consumeradmin.Projection{
-		Kind:          c.Kind,
-		SchemaVersion: c.Model.SchemaVersion(),
-		Store:         store,
-		Runner:        runnerConfig,
-	}, nil
+	stored := process.consumers.NewStored(c.Kind, store, runnerConfig)
+	stored.StoresPersonalData = c.StoresPersonalData
+	if process.Has(config.RoleProject) {
+		stored.Driver, err = rebuild.New(rebuild.Config{
+			Runner:        runnerConfig,
+			SchemaVersion: c.Model.SchemaVersion(),
+			Store:         store,
+			Admin:         process.admin,
+		})
+	}
+
+	return stored, err
 }
 
-// startProjections starts the "project" role, which writes all read models.
+// startProjections starts the "project" role, which writes all read models and runs the subscribers.
 func (p *Process) startProjections(context.Context) error {
-	for _, projection := range p.consumers.Projections {
-		driver, err := rebuild.New(rebuild.Config{
-			Runner:        projection.Runner,
-			SchemaVersion: projection.SchemaVersion,
-			Store:         projection.Store,
-			Admin:         p.admin,
-		})
-		if err != nil {
-			return err
+	p.warnIfSubscribersCannotSign()
+	for _, stored := range p.consumers.Stored() {
+		driver := stored.Driver
+		running := Running{
+			Consumer: stored,
+			Stage:    lifecycle.Checkpoint,
+			Run:      driver.Run,
+			Report:   stored.Report,
+			Role:     config.RoleProject,
+			Ready:    driver.Ready,
+			Waiting:  driver.Waiting,
+			Optional: driver.Degraded,
 		}
-
-		p.consumers.Drivers = append(p.consumers.Drivers, driver)
-		p.metrics.WatchProjection(driver)
-		p.Group.Go(lifecycle.Checkpoint, "projection "+driver.Name(), driver.Run)
-
-		checkName := config.RoleProject + "/" + driver.Name()
-		switch projection.Kind {
-		case Rows:
-			p.Ops.RegisterConsumer(checkName, driver.Ready, driver.Waiting, driver.Degraded)
-		case Subscriber:
+		switch stored.Kind() {
+		case consumeradmin.Subscriber:
 			// No request reads from a subscriber, so its lag does not affect readiness. But a new subscriber starts at
 			// the end of the log. The process is therefore not ready until the subscriber has opened its partitions.
 			// Otherwise the subscriber would miss the events of the first commands.
-			p.Ops.RegisterConsumer(checkName, driver.Ready, driver.Waiting, driver.Opened)
-		case Index: // Readiness does not depend on an index, because PostgreSQL can search in the meantime.
+			running.Optional = driver.Opened
+		case consumeradmin.Index: // PostgreSQL can search in the meantime.
+			running.Ready = nil
 		}
+
+		p.RunConsumer(running)
 	}
 
 	p.Group.Task(lifecycle.Intake, "removed read models", p.consumers.WithdrawRemoved)
 	return nil
 }
 
+// warnIfSubscribersCannotSign logs a warning if the process lacks the keys for commands. That is not an error, because
+// most subscribers send no commands, and a process without the keys cannot forge any.
+func (p *Process) warnIfSubscribersCannotSign() {
+	needsKeys := p.Policies != nil || len(p.Program.Prepares) > 0
+	if len(p.Program.Subscribers) > 0 && p.Keys == nil && needsKeys {
+		p.Log.Warn("this process has no keys to sign commands, so every command or erasure of a subscriber will fail",
+			"setting", p.Settings.Name("principal.keys"))
+	}
+}
+
 // openReactors creates the reactors and outbound topics. They run only in the "react" role. The "api" role creates
-// them to manage their dead letters, which are in Kafka.
+// them for operators.
 func (p *Process) openReactors(context.Context) error {
 	shared := reactors.Config{
 		Prefix:         p.Settings.General.Prefix,
@@ -146,54 +162,50 @@ func (p *Process) openReactors(context.Context) error {
 		Instance:       p.Settings.Processor.Instance,
 		Aggregates:     p.Program.ByName(),
 		Cipher:         p.Cipher,
-		From:           reactor.From(p.Settings.Roles.From),
+		NewLogs:        p.newLogs,
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
 		Sign:           p.signer(reactors.ServiceName).Sign,
 		Logger:         p.Log,
 	}
 	for _, definition := range p.Program.Reactors {
 		cfg := definition.Configure(shared)
-		// With an embedded Kafka, a new reactor begins at the start of the log by default.
-		if p.Local && cfg.First == reactor.Unspecified {
-			cfg.First = reactor.Start
-		}
-
-		// Reading the log again is harmless for commands, but repeats public records. So it is a separate decision.
-		if cfg.Outbound != nil {
-			cfg.From = reactor.From(p.Settings.Roles.OutboundFrom)
-		}
-
-		cfg.OnDeadLetters = func(events int) { p.metrics.ObserveDeadLetters(cfg.Name, events) }
+		cfg.CheckPause = p.PauseCheck(cfg.Name)
+		cfg.OnCommit = p.metrics.ReactorHook(cfg.Name, cfg.Topic())
 		created, err := reactors.New(cfg)
 		if err != nil {
 			return err
 		}
 
-		p.consumers.Reactors = append(p.consumers.Reactors, created)
+		consumer := consumeradmin.NewTransactional(created)
+		p.AddConsumer(consumer)
+		if p.Has(config.RoleReact) {
+			p.RunConsumer(Running{
+				Consumer: consumer,
+				Stage:    lifecycle.Drain,
+				Run:      created.Run,
+				Report:   consumer.Report,
+				Role:     config.RoleReact,
+				Ready:    created.Ready,
+				Waiting:  created.Waiting,
+				Optional: created.Degraded,
+			})
+		}
 	}
 
-	return nil
-}
+	p.AddRemovedConsumers(func(ctx context.Context) (removed []consumeradmin.Consumer, err error) {
+		found, err := reactors.Removed(ctx, p.admin, shared, p.consumers.Names)
+		for _, r := range found {
+			removed = append(removed, consumeradmin.NewTransactional(r))
+		}
 
-// startReactors starts the "react" role.
-func (p *Process) startReactors(context.Context) error {
-	for _, r := range p.consumers.Reactors {
-		p.Group.Go(lifecycle.Drain, r.String(), r.Run)
-		p.metrics.WatchReactor(r)
-		p.Ops.RegisterConsumer(config.RoleReact+"/"+r.Name(), r.Ready, r.Waiting, r.Degraded)
-	}
-
+		return removed, err
+	})
 	return nil
 }
 
 // createMonitor creates the monitor, which measures command rates and consumer lag. The publisher passes outcomes to
 // the monitor, and the "api" role serves the measurements.
 func (p *Process) createMonitor(context.Context) error {
-	p.monitor = monitor.New(monitor.Config{
-		Consumers:    p.consumers,
-		Logs:         p.Program.Logs,
-		CommandGroup: deployment.CommandGroup(p.Settings),
-		Client:       p.Client,
-	})
+	p.monitor = monitor.New(monitor.Config{Consumers: p.consumers, CommandGroup: deployment.CommandGroup(p.Settings)})
 	return nil
 }

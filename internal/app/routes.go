@@ -11,11 +11,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/metrics"
 )
 
 // routeRequest is a request to a custom route. The route's handler gets an App that remembers the request.

@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/base/panics"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
 // The pause before a worker is restarted doubles from the minimum to the maximum. It begins again at the minimum after
@@ -50,23 +51,23 @@ func (p *Process) startWorkers(context.Context) error {
 	}
 
 	for _, worker := range p.Program.Workers {
-		supervised := &supervisor{
+		loop := &workerLoop{
 			worker:   worker,
 			log:      p.Log.With("worker", worker.Name),
 			failures: failures.WithLabelValues(worker.Name),
 		}
-		supervised.setStatus("waiting until the process is ready")
+		loop.setStatus("waiting until the process is ready")
 
 		// A worker that fails does so in every process, so it must not take the API out of service.
-		p.Ops.Register("worker/"+worker.Name, func() (bool, string) { return true, *supervised.status.Load() })
-		p.GoWhenReady("worker "+worker.Name, supervised.run)
+		p.Ops.Register("worker/"+worker.Name, func() (bool, string) { return true, *loop.status.Load() })
+		p.GoWhenReady("worker "+worker.Name, loop.run)
 	}
 
 	return nil
 }
 
-// supervisor runs a worker, and restarts it after failures.
-type supervisor struct {
+// workerLoop runs a worker, and restarts it after failures.
+type workerLoop struct {
 	worker   program.Worker
 	log      *slog.Logger
 	failures prometheus.Counter
@@ -74,14 +75,14 @@ type supervisor struct {
 	status atomic.Pointer[string]
 }
 
-func (s *supervisor) setStatus(status string) { s.status.Store(&status) }
+func (s *workerLoop) setStatus(status string) { s.status.Store(&status) }
 
 // run returns when ctx has ended, or when the worker has returned nil.
-func (s *supervisor) run(ctx context.Context) {
+func (s *workerLoop) run(ctx context.Context) {
 	for attempt := 0; ; attempt++ {
 		s.setStatus("running")
 		began := time.Now()
-		err := panics.Catch(func() error { return s.worker.Run(ctx) })
+		err := redact.Error(usercode.Catch(func() error { return s.worker.Run(ctx) }))
 		if err == nil || errors.Is(err, ctx.Err()) {
 			s.setStatus("finished")
 			return
@@ -93,7 +94,7 @@ func (s *supervisor) run(ctx context.Context) {
 
 		s.failures.Inc()
 		s.setStatus("restarting after a failure: " + err.Error())
-		s.log.Error("a worker failed", "error", err, panics.Stack(err))
+		s.log.Error("a worker failed", "error", err, usercode.Stack(err))
 		if backoff.Wait(ctx, minRestartPause, maxRestartPause, attempt) != nil {
 			return
 		}

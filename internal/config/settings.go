@@ -6,6 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // Settings contains the settings of the core, grouped in sections. Of returns the section of a feature. Load creates
@@ -58,13 +60,12 @@ type Roles struct {
 	HTTP                    string        `key:"http.addr" flag:"http" env:"HTTP" default:"127.0.0.1:8080" format:"listen" help:"Address of the public HTTP API (roles gateway, api and identity). An empty host listens on all interfaces. If the default port is in use, the next free port is used and logged."`
 	TLSCert                 string        `key:"http.tls.cert_file" format:"path" help:"PEM file of the certificate, with its chain, for the public HTTP API. If unset, TLS is off. The file is reloaded when it changes."`
 	TLSKey                  string        `key:"http.tls.key_file" format:"path" help:"PEM file of the certificate's key."`
-	From                    string        `key:"react.from" flag:"from" oneof:"start,end" help:"Start position for reactors (role react) that have lost their position, or that have never run and define no start position: start handles all past events, end only new events. If unset, such reactors fail to start. The setting applies at every start, so remove it afterwards."`
-	OutboundFrom            string        `key:"outbound.from" oneof:"start,end" help:"Start position for outbound topics (role react) that have lost their position: start publishes all past events again, end only new events. If unset, such outbound topics publish nothing. The setting applies at every start, and also to new outbound topics, so remove it afterwards."`
 	MaxBody                 Size          `key:"http.max_body" default:"1MiB" min:"1KiB" max:"64MiB" help:"Maximum size of a request body."`
 	MaxLiveQueries          int           `key:"http.live_queries" default:"5000" min:"1" max:"1000000" help:"Maximum number of open live queries in this process (roles gateway and api)."`
 	MaxLiveQueriesPerCaller int           `key:"http.live_queries_per_caller" default:"32" min:"1" max:"1000000" help:"Maximum number of open live queries per user or service in this process. Anonymous callers are counted per address."`
 	Proxies                 []string      `key:"http.trusted_proxies" format:"network" help:"Addresses or networks, such as 10.0.0.0/8, of proxies in front of this process that are trusted to report the client's address in X-Forwarded-For."`
 	Origins                 []string      `key:"http.origins" format:"http" help:"Origins, such as https://shop.example, whose pages may use the HTTP API (CORS). Set it where requests arrive first: in the role gateway or, without one, in the roles api and identity."`
+	Hosts                   []string      `key:"http.hosts" dev:"localhost" help:"Host names, such as shop.example, under which the HTTP API and the operations port may be requested. Requests for other names get 421, which protects against DNS rebinding. IP addresses and localhost are always accepted. If unset, all names are accepted."`
 	StartWait               time.Duration `key:"start_wait" default:"0s" min:"0s" max:"24h" help:"How long 'serve' waits at startup for unavailable servers and missing topics. /readyz shows the reason for the wait. With 0s, startup fails immediately."`
 	Ops                     string        `key:"ops.addr" flag:"ops" default:"127.0.0.1:9080" format:"listen" help:"Address of the operations port, with metrics, health and profiles. Never make it public. If the default port is in use, the next free port is used and logged."`
 }
@@ -98,8 +99,10 @@ type Kafka struct {
 type Postgres struct {
 	// CustomPool is the application's pool configuration. If set, it replaces URL.
 	CustomPool *pgxpool.Config
-	URL        string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process. The URL may point to a pooler such as PgBouncer."`
-	DirectURL  string `key:"postgres.direct_url" secret:"true" format:"postgres" help:"URL of the same database that bypasses the pooler. The api role uses it for one connection that listens for notifications of new rows. If unset, the role polls while callers wait."`
+	// Connections tracks the connections of a running process. It is nil for subcommands and embedded servers.
+	Connections *pgschema.Connections
+	URL         string `key:"postgres.url" flag:"postgres-url" secret:"true" format:"postgres" help:"Connection URL, such as postgres://user:password@host:5432/cqrsflow?sslmode=verify-full. Its parameter pool_max_conns, 16 by default, limits the connections of this process. The URL may point to a pooler such as PgBouncer."`
+	DirectURL   string `key:"postgres.direct_url" secret:"true" format:"postgres" help:"URL of the same database that bypasses the pooler. The api role uses it for one connection that listens for notifications of new rows. If unset, the role polls while callers wait."`
 }
 
 // Topology configures the topics that `topology apply` creates.

@@ -3,7 +3,10 @@ package processor
 import (
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 )
 
 // recordedTime returns the time to record for a command. localTime is the current time of this process, and brokerTime
@@ -25,6 +28,39 @@ func (p *partition) recordedTime(localTime, brokerTime, causeTime time.Time) tim
 	}
 
 	return recorded
+}
+
+// deadlineTime returns the time with which the deadline of a command is compared. That is the recorded time, unless the
+// broker's clock was far behind it when the command arrived. A wrong clock, or a stream that was written with one, must
+// not let a deadline fire early.
+func deadlineTime(own clock.Clock, command *kgo.Record, recorded time.Time) time.Time {
+	limit := own.At(receivedAt(command, time.Now())).Add(event.MaxClockSkew)
+	if recorded.After(limit) {
+		return limit
+	}
+
+	return recorded
+}
+
+// skewWarningInterval is the shortest time between two warnings of a worker about its clock.
+const skewWarningInterval = 10 * time.Minute
+
+// warnOfSkew logs a warning if the time of the transaction is far from the broker's timestamp of a command. The
+// processor has no third clock, so it cannot tell which of the two is wrong, or whether the command has only waited.
+func (s *step) warnOfSkew(command *kgo.Record, now time.Time) {
+	if command.Attrs.TimestampType() != logAppendTime {
+		return
+	}
+
+	skew := now.Sub(s.clock.At(command.Timestamp))
+	if skew.Abs() <= event.MaxClockSkew || time.Since(s.warnedOfSkew) < skewWarningInterval {
+		return
+	}
+
+	s.warnedOfSkew = time.Now()
+	s.log.Warn("the recorded time of a command is far from the time at which the broker received it; unless commands "+
+		"have waited that long, the clock of this machine or of the broker is wrong",
+		"difference", skew.Round(time.Second))
 }
 
 // isPlausible reports whether t is at most event.MaxClockSkew ahead of the local clock or of the broker's clock.

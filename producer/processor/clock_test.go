@@ -4,11 +4,17 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 )
 
 // skewed returns an option for a clock that is off by the nanoseconds in by.
 func skewed(by *atomic.Int64) func(*Config) {
-	return func(c *Config) { c.Clock = func() time.Time { return time.Now().Add(time.Duration(by.Load())) } }
+	return func(c *Config) { c.Clock.Local = func() time.Time { return time.Now().Add(time.Duration(by.Load())) } }
 }
 
 // Recorded times never decrease within a partition. This holds across streams, and for a new owner, whether it has the
@@ -79,4 +85,16 @@ func TestReactionIsRecordedAfterItsCause(t *testing.T) {
 	if at := l.do(p, c, amount(1)).RecordedTime; !at.After(c.After) {
 		t.Errorf("recorded at %v, want after its cause at %v", at, c.After)
 	}
+}
+
+func TestDeadlineTimeIsLimitedByTheBroker(t *testing.T) {
+	received := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	command := &kgo.Record{Timestamp: received, Attrs: kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: 1})}
+	hourLater := received.Add(time.Hour)
+
+	require.Equal(t, received.Add(time.Second), deadlineTime(clock.Clock{}, command, received.Add(time.Second)))
+	require.Equal(t, received.Add(event.MaxClockSkew), deadlineTime(clock.Clock{}, command, hourLater),
+		"the clock of the processor is ahead")
+	advanced := clock.Clock{Shift: func(t time.Time) time.Time { return t.Add(time.Hour) }}
+	require.Equal(t, hourLater, deadlineTime(advanced, command, hourLater), "a test has advanced the time")
 }

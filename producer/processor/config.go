@@ -15,6 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
+	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
@@ -90,14 +92,18 @@ type Config struct {
 	Reject []string
 	// Cipher encrypts the personal fields of events. It is required if one of the Types has such fields.
 	Cipher personal.Cipher
+	// LostErasures are repeated for commands that derive the erased data again. It may be nil.
+	LostErasures personal.LostErasures
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
+	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.
+	Isolated *suspend.Switch
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
-	// Clock returns the time to record for events. The default is time.Now. Signatures expire by the real time.
-	Clock func() time.Time
+	// Clock has the time to record for events. The default is the real time, by which signatures always expire.
+	Clock clock.Clock
 	// Hooks are callbacks for metrics and auditing. Optional.
 	Hooks Hooks
 
@@ -134,7 +140,8 @@ var instanceName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,200}$`)
 // withDefaults fills in zero values and checks the bounds. Errors wrap event.ErrConfig.
 func (c Config) withDefaults() (Config, error) {
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
-	c.group = cmp.Or(c.group, c.Prefix+".processor")
+	c.group = cmp.Or(c.group, topology.ProcessorGroup(c.Prefix))
+	c.Isolated = cmp.Or(c.Isolated, new(suspend.Switch))
 	c.Workers = cmp.Or(c.Workers, 2)
 	c.BatchRecords = cmp.Or(c.BatchRecords, 5_000)
 	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
@@ -154,10 +161,6 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	if c.Clock == nil {
-		c.Clock = time.Now
-	}
-
 	invalid := func(field string, value any, bound string) (Config, error) {
 		return c, fmt.Errorf("%w: processor: %s is %v; it must be %s", event.ErrConfig, field, value, bound)
 	}

@@ -41,7 +41,7 @@ func rejectedReactionOf(cmd *event.Command, outcome *event.Outcome) (rejectedRea
 			"outcome", outcome.Kind.String(),
 			"code", outcome.Code,
 			"message", outcome.Message,
-			"parked", outcome.DeadLettered,
+			"deadLettered", outcome.DeadLettered,
 		},
 	}, true
 }

@@ -3,6 +3,7 @@ package processor
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -37,12 +39,18 @@ type step struct {
 	auth authChecker
 	// cipher encrypts the personal fields of events. It is nil in a program without personal data.
 	cipher personal.Cipher
+	// lostErasures is Config.LostErasures.
+	lostErasures personal.LostErasures
 	// reject lists the commands that an operator has rejected.
 	reject rejectList
 	// isSigned reports whether a signature covers the command's variant. If nil, no variant counts as signed.
 	isSigned func(c *event.Command) bool
 	// reportVariant reports the result for each command that names a variant: one of the variant constants.
 	reportVariant func(p *partition, result string)
+	// clock is Config.Clock. warnedOfSkew is when log last received a warning about the clock.
+	clock        clock.Clock
+	log          *slog.Logger
+	warnedOfSkew time.Time
 	// trials runs variants other than the default, with a timeout.
 	trials  trials
 	scratch scratch
@@ -117,6 +125,7 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 
 	outcome.Principal = cmd.Principal
 	outcome.Origin = cmd.Origin
+	s.warnOfSkew(rec, now)
 	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
 	if err := s.decide(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
@@ -173,7 +182,7 @@ func (s *step) decide(
 		outcome.Message = strings.ToValidUTF8(message, "\uFFFD")
 		outcome.Fields = fields
 		if part.typ.Personal {
-			redact(outcome)
+			redactOutcome(outcome)
 		}
 
 		return nil
@@ -273,25 +282,12 @@ func (s *step) decide(
 		return nil
 	}
 
-	if cmd.Deadline != "" {
-		due, err := typ.Due(subject.State, cmd.Deadline, outcome.RecordedTime)
-		if err != nil {
-			if s.reportFailure != nil {
-				s.reportFailure(part, cmd, "", err)
-			}
-
-			outcome.Kind = event.Rejected
-			outcome.Code = producer.CodeInternal
-			outcome.Message = "the deadline cannot be read"
-			return nil
-		}
-
-		if !due {
-			outcome.Kind = event.Conflict
-			outcome.Code = producer.CodeNotDue
-			outcome.Message = fmt.Sprintf("the deadline %s of %s is not due", cmd.Deadline, cmd.Stream)
-			return nil
-		}
+	if cmd.Deadline != "" &&
+		!aggregates.Due(subject.State, cmd.Deadline, deadlineTime(s.clock, rec, outcome.RecordedTime)) {
+		outcome.Kind = event.Conflict
+		outcome.Code = producer.CodeNotDue
+		outcome.Message = fmt.Sprintf("the deadline %s of %s is not due", cmd.Deadline, cmd.Stream)
+		return nil
 	}
 
 	// 6. Decide.

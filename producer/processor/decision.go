@@ -106,6 +106,10 @@ func (s *step) run(part *partition, att *attempt) (err error) {
 		return err
 	}
 
+	if err := s.repeatLostErasures(part, att); err != nil {
+		return err
+	}
+
 	for _, streamChange := range result.changes {
 		if err := part.checkState(streamChange.after, att.cmd.ReturnState); err != nil {
 			return s.reportBug(part, att, fmt.Errorf("the state after its events: %w", err),
@@ -190,6 +194,10 @@ func (s *step) addEvent(part *partition, att *attempt, changeIndex int, id event
 	})
 	logged := envelope.Data
 	if err == nil && target.typ.Personal {
+		if err := s.checkKeyLimit(envelope.Data, body); err != nil {
+			return err
+		}
+
 		logged, err = s.encrypt(envelope, body)
 	}
 

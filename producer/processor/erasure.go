@@ -108,9 +108,9 @@ func (p *partition) replaceByState(batch *store.Batch, id event.StreamKey) error
 	return nil
 }
 
-// redact removes the values that the errors of an invalid command quote, because the history keeps these errors
-// forever.
-func redact(outcome *event.Outcome) {
+// redactOutcome removes the values that the errors of an invalid command quote, because the history keeps these
+// errors forever.
+func redactOutcome(outcome *event.Outcome) {
 	outcome.Message = personal.Redact(outcome.Message)
 	for i := range outcome.Fields {
 		outcome.Fields[i].Field = personal.Redact(outcome.Fields[i].Field)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 )
 
 // topicPartition identifies a partition of a commands topic.
@@ -214,6 +215,10 @@ func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPa
 		}
 
 		err := w.tryRestore(ctx, owned, lookup)
+		if store.IsDiskFull(err) {
+			w.p.onDiskFull(err) // the session ends
+			return
+		}
 		if ctx.Err() != nil {
 			return
 		}

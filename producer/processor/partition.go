@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
@@ -149,7 +150,7 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			stream = nil
-			err = fmt.Errorf("%w: load %s/%s: panic: %v", event.ErrUndecodable, p.typ.Name, id, reason)
+			err = fmt.Errorf("%w: load %s/%s: panic: %s", event.ErrUndecodable, p.typ.Name, id, redact.Panic(reason))
 		}
 
 		if err != nil && !isUnreadable(err) {

@@ -27,7 +27,9 @@ type AuthorizationRequest struct {
 	// command was not signed.
 	Principal principal.Principal
 	// Command is the command's type, such as "order.v1.PayOrder".
-	Command   string
+	Command string
+	// Tenant, Aggregate and Stream identify the stream. Tenant is empty if the stream belongs to no tenant.
+	Tenant    string
 	Aggregate string
 	Stream    event.StreamID
 	// Exists reports whether the stream has events. Attributes are the attributes (see decider.Attributes) of the state
@@ -153,8 +155,9 @@ func (s *step) verifySender(
 		signer.reactor = signer.principal.Kind == principal.Service && signer.principal.ID == event.ReactorService
 	}
 
-	if !signer.reactor {
-		// Only reactors may set these fields.
+	isApp := signer.principal.Kind == principal.Service && signer.principal.ID == event.AppService
+	if !signer.reactor && !isApp {
+		// Only reactors and subscribers may set these fields.
 		cmd.Origin = ""
 		cmd.After = time.Time{}
 	}
@@ -243,6 +246,7 @@ func (s *step) callAuthorizer(
 	return s.auth.authorize.Authorize(&AuthorizationRequest{
 		Principal:  caller,
 		Command:    cmd.Type,
+		Tenant:     cmd.Tenant,
 		Aggregate:  cmd.Aggregate,
 		Stream:     cmd.Stream,
 		Exists:     stream.Version > 0,
@@ -253,10 +257,12 @@ func (s *step) callAuthorizer(
 	})
 }
 
+// logAppendTime is the type of timestamps that the broker sets.
+const logAppendTime = 1
+
 // receivedAt returns the time at which the broker received a record. A timestamp that the producer has set cannot be
 // trusted, so if the topic has such timestamps, receivedAt returns the current time.
 func receivedAt(r *kgo.Record, now time.Time) time.Time {
-	const logAppendTime = 1 // the type of timestamps that the broker sets
 	if r.Attrs.TimestampType() == logAppendTime {
 		return r.Timestamp
 	}

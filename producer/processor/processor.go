@@ -1,6 +1,7 @@
 package processor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -35,6 +37,9 @@ type Processor struct {
 	workers []*worker
 	// rebuilding limits how many stores are rebuilt at the same time.
 	rebuilding chan struct{}
+	// diskFull suspends the workers, and diskFilled wakes watchDisk. See disk.go.
+	diskFull   suspend.Switch
+	diskFilled chan struct{}
 
 	mu struct {
 		sync.Mutex
@@ -69,7 +74,9 @@ func NewProcessor(cfg Config) (*Processor, error) {
 		admin:      admin,
 		stores:     store.NewPool(cfg.StoreCacheBytes, cfg.limits().window, cfg.Logger),
 		rebuilding: make(chan struct{}, maxConcurrentRebuilds),
+		diskFilled: make(chan struct{}, 1),
 	}
+	p.stores.OnDiskFull = p.onDiskFull
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
 	if p.mu.ids == nil {
@@ -94,9 +101,10 @@ func (p *Processor) Run(ctx context.Context) error {
 	defer p.admin.Close()
 	var wg sync.WaitGroup
 	for _, w := range p.workers {
-		wg.Go(func() { w.run(ctx) })
+		wg.Go(func() { w.runUnlessSuspended(ctx) })
 	}
 
+	wg.Go(func() { p.watchDisk(ctx) })
 	if slices.ContainsFunc(p.cfg.Types, func(t *aggregates.Type) bool { return t.Personal }) {
 		wg.Go(func() { p.sweepStores(ctx) })
 	}
@@ -137,6 +145,10 @@ func (p *Processor) Status() (parts []Partition, joined bool, joinErr error) {
 					typeOf(r), r.Key, w.rejectHint(r)),
 			})
 		}
+	}
+
+	if reason := cmp.Or(p.diskFull.Reason(), p.cfg.Isolated.Reason()); reason != nil {
+		return parts, false, reason
 	}
 
 	return parts, joined, joinErr
@@ -202,7 +214,9 @@ func isResourceError(err error) bool {
 
 // resourceErrors are errors that do not mean that a store is damaged: permissions are missing, the disk is full, or too
 // many files are open.
-var resourceErrors = []error{fs.ErrPermission, syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+var resourceErrors = []error{
+	fs.ErrPermission, syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
+}
 
 // topicInfo contains the properties of an aggregate type's topics that a partition must agree with.
 type topicInfo struct {

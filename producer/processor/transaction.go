@@ -16,7 +16,7 @@ import (
 const (
 	// endGrace is how long a transaction may take to end after the processor's context has ended.
 	endGrace = 6 * time.Second
-	// maxOutputFactor limits the bytes that a transaction may write, as a multiple of BatchBytes.
+	// maxOutputFactor limits what a transaction may write, as a multiple of BatchBytes and of batchKeys.
 	maxOutputFactor = 4
 )
 
@@ -97,11 +97,12 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 
 	w.output.commands = 0
 	w.output.bytes = 0
+	w.output.keys = 0
 	w.step.emit = func(r *kgo.Record) {
 		w.output.bytes += len(r.Value)
 		kafka.Produce(r)
 	}
-	return &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock()}, nil
+	return &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock.Now()}, nil
 }
 
 // decideAll decides the polled commands, and stops at the first error.
@@ -175,6 +176,7 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 				fetched.Topic, fetched.Partition, rec.Offset, owned.reached-1)
 		}
 
+		keysBefore := len(owned.part.overlay.keys)
 		w.deciding.Store(rec)
 		w.crashMarker.set(rec)
 		outcome, err := w.step.processCommand(owned.part, rec, t.now)
@@ -192,7 +194,9 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		}
 
 		w.output.commands++
-		if w.output.commands > 1 && w.output.bytes > maxOutputFactor*w.p.cfg.BatchBytes {
+		w.output.keys += len(owned.part.overlay.keys) - keysBefore
+		isTooLarge := w.output.bytes > maxOutputFactor*w.p.cfg.BatchBytes || w.output.keys > maxOutputFactor*batchKeys
+		if w.output.commands > 1 && isTooLarge {
 			return errOutputTooLarge
 		}
 	}
@@ -339,12 +343,16 @@ func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition)
 
 // resizeBatch halves the batch size after a transaction that was not committed, and doubles it after a commit. Outcomes
 // can include large states. So if the commands wrote more than BatchBytes, the next batch is limited to the number of
-// commands that would have fit.
+// commands that would have fit. The same applies to the keys of personal data.
 func (w *worker) resizeBatch(committed bool) {
 	maxCommands := w.p.cfg.BatchRecords
 	output := w.output
 	if output.bytes > w.p.cfg.BatchBytes {
 		maxCommands = int(int64(output.commands) * int64(w.p.cfg.BatchBytes) / int64(output.bytes))
+	}
+
+	if output.keys > batchKeys {
+		maxCommands = min(maxCommands, output.commands*batchKeys/output.keys)
 	}
 
 	if committed {

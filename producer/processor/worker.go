@@ -3,7 +3,6 @@ package processor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strconv"
 	"sync"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 )
 
 // worker is a member of the group. It collects a batch, decides it, and ends the transaction before it polls again,
@@ -30,8 +30,8 @@ type worker struct {
 	batchLimit int
 	// nextBatchAt is the earliest time for the next transaction (see lingerAfter).
 	nextBatchAt time.Time
-	// output is how many commands the last transaction had, and how many bytes they wrote (see resizeBatch).
-	output struct{ commands, bytes int }
+	// output is how many commands the last transaction had, and the bytes and keys they wrote (see resizeBatch).
+	output struct{ commands, bytes, keys int }
 	// formerMemberID is the worker's member ID in its last session.
 	formerMemberID string
 	// deciding is the command that is being decided, for watch.
@@ -85,7 +85,7 @@ func newWorker(p *Processor, index int) *worker {
 		w.log.Error(message, append(attrs, extraAttrs...)...)
 	}
 	w.step.reportPanic = func(part *partition, cmd *event.Command, variant string, reason any, stack []byte) {
-		logFailure(part, cmd, variant, "panicked", "panic", fmt.Sprint(reason), "stack", string(stack))
+		logFailure(part, cmd, variant, "panicked", "panic", redact.Panic(reason), "stack", string(stack))
 		if hook := p.cfg.Hooks.Panicked; hook != nil {
 			hook(part.typ.Name)
 		}
@@ -101,11 +101,14 @@ func newWorker(p *Processor, index int) *worker {
 		},
 	}
 	w.step.reportFailure = func(part *partition, cmd *event.Command, variant string, err error) {
-		logFailure(part, cmd, variant, "failed", "error", err)
+		logFailure(part, cmd, variant, "failed", "error", part.typ.Redact(err))
 	}
 	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
+	w.step.clock = p.cfg.Clock
+	w.step.log = w.log
 	w.step.reject = p.cfg.Reject
 	w.step.cipher = p.cfg.Cipher
+	w.step.lostErasures = p.cfg.LostErasures
 	w.step.auth = authChecker{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
@@ -118,11 +121,21 @@ func newWorker(p *Processor, index int) *worker {
 	return w
 }
 
-// run runs one session after the other until ctx ends. After a failed session, it waits with exponential backoff.
-func (w *worker) run(ctx context.Context) {
+// runUnlessSuspended runs the worker until ctx ends, but not while the process is isolated or its disk is full.
+func (w *worker) runUnlessSuspended(ctx context.Context) {
 	closeMarker := w.openCrashMarker()
 	defer closeMarker()
 
+	_ = w.p.cfg.Isolated.Run(ctx, func(ctx context.Context) error { // no function here returns an error
+		return w.p.diskFull.Run(ctx, func(ctx context.Context) error {
+			w.run(ctx)
+			return nil
+		})
+	})
+}
+
+// run runs one session after the other until ctx ends. After a failed session, it waits with exponential backoff.
+func (w *worker) run(ctx context.Context) {
 	const (
 		minWait = 50 * time.Millisecond
 		maxWait = 5 * time.Second

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -26,17 +26,17 @@ const maxLag = 10_000
 //   - r: the checkpoints of the list
 //   - x: the active version of the index
 //   - i: the checkpoints of the index
-const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.projections p
-		JOIN {meta}.versions v ON v.projection = p.projection AND v.version = p.active_version)
+const usableIndexSQL = `WITH active AS (SELECT v.* FROM {meta}.consumers p
+		JOIN {meta}.versions v ON v.consumer = p.consumer AND v.version = p.active_version)
 	SELECT suffix, ARRAY(SELECT (i.aggregate, i.partition, i.command_offset) FROM {meta}.checkpoints i
-		WHERE (i.projection, i.version) = (x.projection, x.version))
+		WHERE (i.consumer, i.version) = (x.consumer, x.version))
 	FROM %s, active AS rows, active AS x
-	WHERE filled AND rows.projection = $1 AND x.projection = $2 AND x.schema_version = rows.schema_version + $3
+	WHERE filled AND rows.consumer = $1 AND x.consumer = $2 AND x.schema_version = rows.schema_version + $3
 	AND NOT EXISTS (
 		SELECT FROM {meta}.checkpoints r LEFT JOIN {meta}.checkpoints i
-			ON i.projection = x.projection AND i.version = x.version
+			ON i.consumer = x.consumer AND i.version = x.version
 			AND (i.aggregate, i.source, i.partition) = (r.aggregate, r.source, r.partition)
-		WHERE r.projection = rows.projection AND r.version = rows.version
+		WHERE r.consumer = rows.consumer AND r.version = rows.version
 			AND r.next_offset > coalesce(i.next_offset, 0) + $4)`
 
 // indexState contains the name of an index, and the positions that it has applied.

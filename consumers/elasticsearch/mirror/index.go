@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
@@ -40,12 +40,12 @@ func (x Index) Name() string { return x.List.Name() + pgmodel.MirrorSuffix }
 
 // SchemaVersion returns the schema version of the list plus the version of the document format.
 func (x Index) SchemaVersion() int {
-	return elastic.Definition + states.Model{List: x.List}.SchemaVersion()
+	return elastic.Definition + lists.Model{List: x.List}.SchemaVersion()
 }
 
 // Declares implements pgmodel.Declared. It describes the fields that the documents contain.
 func (x Index) Declares() string {
-	names := []string{states.Model{List: x.List}.Declares(), "by"}
+	names := []string{lists.Model{List: x.List}.Declares(), "by"}
 	for _, f := range x.List.Fields {
 		names = append(names, f.Name)
 	}

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
@@ -158,7 +158,7 @@ func TestRowsComeFirst(t *testing.T) {
 		t.Helper()
 		if _, err := s.Store.Pool().Exec(t.Context(),
 			`UPDATE cqrsflow_meta.versions SET schema_version = schema_version `+change+
-				` WHERE projection = 'lab_tests'`); err != nil {
+				` WHERE consumer = 'lab_tests'`); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -200,7 +200,7 @@ func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 }
 
 // An event that the rows have dead-lettered is dead-lettered here, too, and retried once the row includes it.
-func TestParkedRows(t *testing.T) {
+func TestDeadLetteredRows(t *testing.T) {
 	s, server := open(t)
 	first := s.Event("a", 1, blue("ada"))
 	second := s.Event("a", 2, blue("bea"))
@@ -263,7 +263,7 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 	s, _ := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	s.Apply(e)
-	rows, err := s.Store.Versions(states.Model{List: s.List})
+	rows, err := s.Store.Versions(lists.Model{List: s.List})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -109,13 +109,13 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 	}{
 		{
 			"it is far behind",
-			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE consumer = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE consumer = 'lab_tests'`),
 		},
 		{
 			"it has documents of other rows",
-			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1 WHERE projection = 'lab_tests'`),
-			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version - 1 WHERE projection = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version + 1 WHERE consumer = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.versions SET schema_version = schema_version - 1 WHERE consumer = 'lab_tests'`),
 		},
 		{
 			"a part of it does not respond",

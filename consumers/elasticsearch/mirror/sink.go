@@ -13,10 +13,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
@@ -58,7 +58,7 @@ type session struct {
 
 // staleRowReason is the reason of a dead letter for a stream whose row does not include its latest events. The text is
 // stored with dead letters and identifies them later, so it must not change.
-const staleRowReason = "its row is parked, and has to be updated first"
+const staleRowReason = "its row is dead-lettered, and has to be updated first"
 
 // DeadLetters implements runner.Session. Streams that were dead-lettered because of their rows are retried once the
 // rows are up to date.
@@ -116,9 +116,9 @@ func (s session) rejectStale(ctx context.Context, batch *runner.Batch) error {
 // deadLetteredRows returns the streams that the list has dead-lettered, each with the offset of its first dead letter.
 func (s session) deadLetteredRows(ctx context.Context, streams []string) (map[event.StreamKey]int64, error) {
 	offsets := map[event.StreamKey]int64{}
-	rows, _ := s.store.Pool().Query(ctx, `SELECT k.stream, min(k."offset") FROM {meta}.parked k
-		JOIN {meta}.projections p ON p.projection = k.projection AND p.active_version = k.version
-		WHERE k.projection = $1 AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3
+	rows, _ := s.store.Pool().Query(ctx, `SELECT k.stream, min(k."offset") FROM {meta}.dead_letters k
+		JOIN {meta}.consumers p ON p.consumer = k.consumer AND p.active_version = k.version
+		WHERE k.consumer = $1 AND k.aggregate = $2 AND k.source = 'events' AND k.partition = $3
 			AND k.stream = ANY($4) GROUP BY k.stream`,
 		s.index.List.Name(), s.partition.Aggregate, s.partition.Number, streams)
 	var stream event.StreamKey
@@ -176,18 +176,18 @@ func (s session) checkIndexUnchanged(ctx context.Context) error {
 // are being rebuilt. Such rows would leave outdated documents in a new index. inUse reports whether searches use the
 // index.
 func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse bool, err error) {
-	list := states.Model{List: s.index.List}
+	list := lists.Model{List: s.index.List}
 	// The statement selects three values: whether the list has applied the batch and is not being rebuilt together with
 	// this index, whether the list has dead letters in the partition, and whether the index is filled.
 	var rowsReady, hasDeadLetters bool
 	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
-			JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
-			JOIN {meta}.versions v ON v.projection = c.projection AND v.version = c.version
-			WHERE c.projection = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3
+			JOIN {meta}.consumers p ON p.consumer = c.consumer AND p.active_version = c.version
+			JOIN {meta}.versions v ON v.consumer = c.consumer AND v.version = c.version
+			WHERE c.consumer = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3
 				AND c.topic_id = $4 AND c.next_offset > $5 AND v.schema_version >= $6)
 		AND NOT EXISTS (SELECT FROM {meta}.versions v JOIN {meta}.versions x ON x.state = v.state
-			WHERE v.state = 'building' AND v.projection = $1 AND x.projection = $7 AND x.version = $8),
-		EXISTS (SELECT FROM {meta}.parked WHERE projection = $1 AND partition = $3),
+			WHERE v.state = 'building' AND v.consumer = $1 AND x.consumer = $7 AND x.version = $8),
+		EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
 		list.Name(), batch.Partition.Aggregate, batch.Partition.Number, batch.To.TopicID,
 		batch.Events[len(batch.Events)-1].Offset,

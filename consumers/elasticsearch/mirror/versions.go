@@ -12,10 +12,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // Versions manages the versions of an Index. They are recorded in PostgreSQL, like the versions of other read models.
@@ -152,10 +152,10 @@ func (v *Versions) markIfFilled(ctx context.Context, version int, name string) e
 	listOffsets := map[int32]int64{}
 	indexOffsets := map[int32]int64{}
 	rows, _ := pool.Query(ctx,
-		`SELECT c.projection = $1, c.partition, c.command_offset
-		FROM {meta}.checkpoints c JOIN {meta}.projections p USING (projection)
+		`SELECT c.consumer = $1, c.partition, c.command_offset
+		FROM {meta}.checkpoints c JOIN {meta}.consumers p USING (consumer)
 		WHERE c.source = 'events'
-			AND (c.projection = $1 AND c.version = p.active_version OR c.projection = $2 AND c.version = $3)`,
+			AND (c.consumer = $1 AND c.version = p.active_version OR c.consumer = $2 AND c.version = $3)`,
 		v.index.List.Name(), v.index.Name(), version)
 	var isList bool
 	var partition int32
@@ -236,7 +236,7 @@ func (v *Versions) indexOf(ctx context.Context, version int) (name, uuid string,
 // owner returns the ID that the names of this projection's indexes share. An installation with another database has a
 // different ID, even if it uses the same prefix.
 func (v *Versions) owner(ctx context.Context) (id string, err error) {
-	err = v.store.Pool().QueryRow(ctx, `SELECT left(id::text, 8) FROM {meta}.projections WHERE projection = $1`,
+	err = v.store.Pool().QueryRow(ctx, `SELECT left(id::text, 8) FROM {meta}.consumers WHERE consumer = $1`,
 		v.index.Name()).Scan(&id)
 	return id, v.wrapError("identify", err)
 }

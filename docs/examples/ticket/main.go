@@ -9,11 +9,11 @@ import (
 	"example.com/shop/ticket"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/accounts"
+	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/cli"
-	"github.com/cqrsflow/cqrsflow/console"
 	"github.com/cqrsflow/cqrsflow/embedded"
-	"github.com/cqrsflow/cqrsflow/gateway"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 
 	ticketv1 "example.com/shop/ticket/v1"
 )

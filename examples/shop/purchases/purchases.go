@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -14,7 +15,7 @@ import (
 
 // Reactor sends RecordPurchase to the customer of each paid order. It can safely start at the beginning of the log,
 // because the customer aggregate records each order only once.
-var Reactor = reactor.Spec{Name: "purchases", First: reactor.Start, On: []reactor.Handler{
+var Reactor = reactor.Spec{Name: "purchases", First: consumers.Start, On: []reactor.Handler{
 	reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 		return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{
 			Order:       string(e.Stream),

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/experiments"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 const (

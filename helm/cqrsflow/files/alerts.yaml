@@ -28,36 +28,69 @@ CqrsflowCommandsTimedOut:
   severity: critical
   summary: '{{ "commands to {{ $labels.aggregate }} get no response" }}'
   runbook: commands-timed-out
+# A paused consumer exports only cqrsflow_consumer_paused, so it raises none of the other alerts on consumers.
+CqrsflowConsumerPaused:
+  expr: max by (namespace, consumer, kind) (cqrsflow_consumer_paused) > 0
+  for: 1h
+  severity: info
+  summary: '{{ "{{ $labels.consumer }} has been paused for more than an hour" }}'
+  runbook: projection-behind
+# The gauge is 0 for a moment while a failing consumer moves to another process. Only an inbound topic can lose data
+# while it fails, because its unread records can expire.
+CqrsflowConsumerFailing:
+  expr: max by (namespace, consumer, kind) (max_over_time(cqrsflow_consumer_failing[2m])) > 0
+  for: 10m
+  severity: '{{ `{{ if eq $labels.kind "inbound" }}critical{{ else }}warning{{ end }}` }}'
+  summary: '{{ "{{ $labels.consumer }} cannot continue; `cqrsflow consumer list` shows the reason" }}'
+  runbook: projection-behind
 # Every pod of a reactor reports all of its partitions, so each partition is counted once.
-CqrsflowProjectionBehind:
-  expr: sum by (namespace, projection, version) (max by (namespace, projection, version, aggregate, source, partition) (cqrsflow_projection_lag_records)) > {{ int .Values.monitoring.rules.lag }}
+CqrsflowConsumerBehind:
+  expr: >-
+    sum by (namespace, consumer, kind, version)
+    (max by (namespace, consumer, kind, version, aggregate, source, partition) (cqrsflow_consumer_lag_records))
+    > {{ int .Values.monitoring.rules.lag }}
   for: 10m
   severity: warning
-  summary: '{{ "{{ $labels.projection }} version {{ $labels.version }} is {{ $value }} records behind" }}'
+  summary: '{{ "{{ $labels.consumer }}{{ with $labels.version }} v{{ . }}{{ end }} is {{ $value }} records behind" }}'
   runbook: projection-behind
 # Each partition must move, with two exceptions. A partition of an ordered projection waits while others have earlier
 # events. A search index waits while its rows are rebuilt.
-CqrsflowProjectionStuck:
+CqrsflowConsumerStuck:
   expr: >-
-    max by (namespace, projection, version, aggregate, source, partition) (cqrsflow_projection_lag_records) > 0
-    unless on (namespace, projection, version, aggregate, source, partition) changes(cqrsflow_projection_checkpoint_offset[10m]) > 0
-    unless on (namespace, projection, version) (cqrsflow_projection_ordered == 1 and on (namespace, projection, version) changes(cqrsflow_projection_checkpoint_offset[10m]) > 0)
-    unless on (namespace, projection) label_replace(count by (namespace, projection) (count by (namespace, projection, version) (cqrsflow_projection_lag_records)) > 1, "projection", "${1}_search", "projection", "(.+)")
+    max by (namespace, consumer, kind, version, aggregate, source, partition) (cqrsflow_consumer_lag_records) > 0
+    unless on (namespace, consumer, version, aggregate, source, partition)
+    changes(cqrsflow_consumer_checkpoint_offset[10m]) > 0
+    unless on (namespace, consumer, version)
+    (changes(cqrsflow_consumer_checkpoint_offset[10m]) > 0 and on (namespace, consumer) cqrsflow_consumer_ordered == 1)
+    unless on (namespace, consumer) label_replace(
+    count by (namespace, consumer) (count by (namespace, consumer, version) (cqrsflow_consumer_lag_records)) > 1,
+    "consumer", "${1}_search", "consumer", "(.+)")
   for: 10m
   severity: critical
-  summary: '{{ "{{ $labels.projection }} version {{ $labels.version }} is behind and does not move in {{ $labels.aggregate }}.{{ $labels.source }}/{{ $labels.partition }}" }}'
+  summary: >-
+    {{ "{{ $labels.consumer }}{{ with $labels.version }} v{{ . }}{{ end }} is behind and does not move in" }}
+    {{ "{{ with $labels.aggregate }}{{ . }}.{{ end }}{{ $labels.source }}/{{ $labels.partition }}" }}
+  runbook: projection-behind
+# All pods of a deadline report the same due streams. For the other kinds, each pod reports its own share.
+CqrsflowConsumerWaiting:
+  expr: >-
+    (max by (namespace, consumer, kind) (cqrsflow_consumer_waiting{kind="deadline"})
+    or sum by (namespace, consumer, kind) (cqrsflow_consumer_waiting)) > 10000
+  for: 1h
+  severity: warning
+  summary: '{{ "{{ $value }} events, records or streams of {{ $labels.consumer }} wait for a call or a retry" }}'
   runbook: projection-behind
 CqrsflowDeadLetters:
-  expr: sum by (namespace, projection) (cqrsflow_projection_dead_letter_streams) > 0
+  expr: sum by (namespace, consumer, kind) (cqrsflow_consumer_dead_letters) > 0
   for: 5m
   severity: warning
-  summary: '{{ "{{ $labels.projection }} has dead letters in {{ $value }} streams" }}'
+  summary: '{{ "{{ $labels.consumer }} has dead letters" }}'
   runbook: dead-letters
 CqrsflowForeignRecords:
-  expr: sum by (namespace, projection) (cqrsflow_projection_foreign_records) > 0
+  expr: sum by (namespace, consumer, kind) (cqrsflow_consumer_foreign_records) > 0
   for: 5m
   severity: warning
-  summary: '{{ "{{ $labels.projection }} skips records that cqrsflow did not write" }}'
+  summary: '{{ "{{ $labels.consumer }} skips records that cqrsflow did not write" }}'
   runbook: foreign-records
 CqrsflowDeciderPanics:
   expr: sum by (namespace, aggregate) (increase(cqrsflow_decider_panics_total[15m]) > 0 or (cqrsflow_decider_panics_total unless cqrsflow_decider_panics_total offset 15m)) > 0
@@ -98,12 +131,6 @@ CqrsflowGatewaySlow:
   severity: warning
   summary: '{{ "5% of the requests to the gateway route {{ $labels.route }} take more than {{ $value | humanizeDuration }}" }}'
   runbook: gateway
-CqrsflowScheduleFails:
-  expr: max by (namespace, schedule) (cqrsflow_schedule_failing) > 0
-  for: 15m
-  severity: warning
-  summary: '{{ "the schedule {{ $labels.schedule }} fails, and its later occurrences wait" }}'
-  runbook: schedule-fails
 CqrsflowScheduleBehind:
   expr: max by (namespace, schedule) (cqrsflow_schedule_lag_seconds) > 6 * 3600
   for: 15m
@@ -116,31 +143,6 @@ CqrsflowWorkerFails:
   severity: warning
   summary: '{{ "the worker {{ $labels.worker }} keeps failing" }}'
   runbook: worker-fails
-# The gauge is 0 for a moment while a stalled topic moves to another process.
-CqrsflowInboundStalled:
-  expr: max by (namespace, inbound) (max_over_time(cqrsflow_inbound_stalled[2m])) > 0
-  for: 5m
-  severity: critical
-  summary: '{{ "the inbound topic {{ $labels.inbound }} cannot continue, and its unread records can expire" }}'
-  runbook: inbound
-CqrsflowInboundBehind:
-  expr: sum by (namespace, inbound) (cqrsflow_inbound_lag_records) > 10000
-  for: 15m
-  severity: warning
-  summary: '{{ "the inbound topic {{ $labels.inbound }} is {{ $value }} records behind" }}'
-  runbook: inbound
-CqrsflowInboundWaiting:
-  expr: max by (namespace, inbound) (cqrsflow_inbound_waiting_records) > 10000
-  for: 1h
-  severity: warning
-  summary: '{{ "{{ $value }} records of the inbound topic {{ $labels.inbound }} wait for a retry" }}'
-  runbook: inbound
-CqrsflowInboundDeadLetters:
-  expr: max by (namespace, inbound) (cqrsflow_inbound_dead_letters) > 0
-  for: 5m
-  severity: warning
-  summary: '{{ "the inbound topic {{ $labels.inbound }} has {{ $value }} dead letters" }}'
-  runbook: inbound
 CqrsflowPersonalDataKeys:
   expr: sum by (namespace, reason) (increase(cqrsflow_personal_data_key_errors_total[2m]) > 0 or (cqrsflow_personal_data_key_errors_total unless cqrsflow_personal_data_key_errors_total offset 2m)) > 0
   for: 3m

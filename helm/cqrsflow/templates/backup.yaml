@@ -3,6 +3,9 @@
 {{- $of := dict "root" . "needs" (list "kafka" "postgres") "kafka" .Values.kafka }}
 {{- /* A backup copies the keys of personal data without unwrapping them, so its pod gets no wrapping key. */}}
 {{- $keysClaim := .Values.backup.keysExistingClaim }}
+{{- /* The processor's deduplication window and its limit for events determine what a backup contains. */}}
+{{- $config := mergeOverwrite (include "cqrsflow.config.kafka" $of | fromYaml) (pick (deepCopy .Values.config) "kafka" "postgres" "processor")
+    (pick (deepCopy (dig "config" dict (.Values.roles.command | default dict))) "processor") }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -12,7 +15,7 @@ metadata:
     app.kubernetes.io/component: backup
 data:
   config.yaml: |
-    {{- include "cqrsflow.config.kafka" $of | fromYaml | toYaml | nindent 4 }}
+    {{- toYaml $config | nindent 4 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 # PostgreSQL has the dead-letter queues of subscribers, and the state of features such as inbound topics.

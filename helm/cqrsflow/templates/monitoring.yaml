@@ -41,7 +41,7 @@ spec:
           {{- with index $a "for" }}
           for: {{ . }}
           {{- end }}
-          labels: {severity: {{ $a.severity }}}
+          labels: {severity: {{ $a.severity | quote }}}
           annotations:
             summary: {{ $a.summary | quote }}
             runbook_url: {{ printf "%s/%s.md" ($.Values.monitoring.rules.runbooks | trimSuffix "/") $a.runbook | quote }}

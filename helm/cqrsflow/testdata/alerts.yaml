@@ -37,45 +37,45 @@ tests:
   - name: one partition does not move while the others do, and one has never moved; one is idle
     interval: 30s
     input_series:
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="mails",version="1",partition="0"}', values: '2x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="mails",version="1",partition="0"}', values: '0+9x10 90x190'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="mails",version="1",partition="1"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="mails",version="1",partition="1"}', values: '0+9x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="mails",version="1",partition="2"}', values: '0x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="mails",version="1",partition="2"}', values: '7x200'}
-      - {series: 'cqrsflow_projection_batch_seconds_count{namespace="n",projection="mails"}', values: '0+9x200'}
-      - {series: 'cqrsflow_projection_ordered{namespace="n",projection="mails",version="1"}', values: '0x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="never",version="1",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="never",version="1",partition="0"}', values: '0x200'}
-      - {series: 'cqrsflow_projection_ordered{namespace="n",projection="never",version="1"}', values: '1x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="mails",version="1",partition="0"}', values: '2x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="mails",version="1",partition="0"}', values: '0+9x10 90x190'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="mails",version="1",partition="1"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="mails",version="1",partition="1"}', values: '0+9x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="mails",version="1",partition="2"}', values: '0x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="mails",version="1",partition="2"}', values: '7x200'}
+      - {series: 'cqrsflow_consumer_batch_seconds_count{namespace="n",consumer="mails"}', values: '0+9x200'}
+      - {series: 'cqrsflow_consumer_ordered{namespace="n",consumer="mails"}', values: '0x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="never",version="1",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="never",version="1",partition="0"}', values: '0x200'}
+      - {series: 'cqrsflow_consumer_ordered{namespace="n",consumer="never"}', values: '1x200'}
     promql_expr_test:
-      - {expr: 'count by (projection, partition) (ALERTS{alertname="CqrsflowProjectionStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{projection="mails",partition="0"}', value: 1}, {labels: '{projection="never",partition="0"}', value: 1}]}
+      - {expr: 'count by (consumer, partition) (ALERTS{alertname="CqrsflowConsumerStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{consumer="mails",partition="0"}', value: 1}, {labels: '{consumer="never",partition="0"}', value: 1}]}
   - name: a reactor does not move, and two pods report it
     interval: 30s
     input_series:
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",pod="r-0",projection="purchases",partition="0"}', values: '6000x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",pod="r-1",projection="purchases",partition="0"}', values: '6000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",pod="r-0",projection="purchases",partition="0"}', values: '7x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",pod="r-1",projection="purchases",partition="0"}', values: '7x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",pod="r-0",consumer="purchases",partition="0"}', values: '6000x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",pod="r-1",consumer="purchases",partition="0"}', values: '6000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",pod="r-0",consumer="purchases",partition="0"}', values: '7x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",pod="r-1",consumer="purchases",partition="0"}', values: '7x200'}
     promql_expr_test:
-      - {expr: 'count by (alertname) (ALERTS{projection="purchases",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{alertname="CqrsflowProjectionStuck"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{consumer="purchases",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{alertname="CqrsflowConsumerStuck"}', value: 1}]}
   - name: a rebuild moves while the active version does not; a search index waits for it; an ordered partition waits for its turn
     interval: 30s
     input_series:
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="orders",version="1",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="orders",version="1",partition="0"}', values: '7x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="orders",version="2",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="orders",version="2",partition="0"}', values: '0+9x200'}
-      - {series: 'cqrsflow_projection_batch_seconds_count{namespace="n",projection="orders"}', values: '0+9x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="orders_search",version="2",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="orders_search",version="2",partition="0"}', values: '0x200'}
-      - {series: 'cqrsflow_projection_ordered{namespace="n",projection="report",version="1"}', values: '1x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="report",version="1",partition="0"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="report",version="1",partition="0"}', values: '0x200'}
-      - {series: 'cqrsflow_projection_lag_records{namespace="n",projection="report",version="1",partition="1"}', values: '5000x200'}
-      - {series: 'cqrsflow_projection_checkpoint_offset{namespace="n",projection="report",version="1",partition="1"}', values: '0+9x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="orders",version="1",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="orders",version="1",partition="0"}', values: '7x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="orders",version="2",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="orders",version="2",partition="0"}', values: '0+9x200'}
+      - {series: 'cqrsflow_consumer_batch_seconds_count{namespace="n",consumer="orders"}', values: '0+9x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="orders_search",version="2",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="orders_search",version="2",partition="0"}', values: '0x200'}
+      - {series: 'cqrsflow_consumer_ordered{namespace="n",consumer="report"}', values: '1x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="report",version="1",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="report",version="1",partition="0"}', values: '0x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="report",version="1",partition="1"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="report",version="1",partition="1"}', values: '0+9x200'}
     promql_expr_test:
-      - {expr: 'count by (projection, version) (ALERTS{alertname="CqrsflowProjectionStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{projection="orders",version="1"}', value: 1}]}
+      - {expr: 'count by (consumer, version) (ALERTS{alertname="CqrsflowConsumerStuck",alertstate="firing"})', eval_time: 60m, exp_samples: [{labels: '{consumer="orders",version="1"}', value: 1}]}
   - name: one pod aborts all its transactions, one small route fails and is slow, and one of many restores is slow
     interval: 30s
     input_series:
@@ -150,25 +150,58 @@ tests:
   - name: a schedule and a worker keep failing, and others fail once
     interval: 30s
     input_series:
-      - {series: 'cqrsflow_schedule_failing{namespace="n",schedule="a"}', values: '1x100'}
-      - {series: 'cqrsflow_schedule_failing{namespace="n",schedule="b"}', values: '0x30 1x10 0x60'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="schedule",consumer="a"}', values: '1x100'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="schedule",consumer="b"}', values: '0x30 1x10 0x60'}
       - {series: 'cqrsflow_schedule_lag_seconds{namespace="n",schedule="a"}', values: '22000+30x100'}
       - {series: 'cqrsflow_schedule_lag_seconds{namespace="n",schedule="b"}', values: '0+30x100'}
       - {series: 'cqrsflow_worker_failures_total{namespace="n",worker="a"}', values: '0+1x100'}
       - {series: 'cqrsflow_worker_failures_total{namespace="n",worker="b"}', values: '0x35 1x65'}
     promql_expr_test:
-      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowScheduleFails"}', value: 1}, {labels: '{alertname="CqrsflowScheduleBehind"}', value: 1}, {labels: '{alertname="CqrsflowWorkerFails"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowConsumerFailing"}', value: 1}, {labels: '{alertname="CqrsflowScheduleBehind"}', value: 1}, {labels: '{alertname="CqrsflowWorkerFails"}', value: 1}]}
   - name: one inbound topic has every problem, and another has each for a moment
     interval: 1m
     input_series:
-      - {series: 'cqrsflow_inbound_stalled{namespace="n",inbound="a"}', values: '1x100'}
-      - {series: 'cqrsflow_inbound_stalled{namespace="n",inbound="b"}', values: '0x67 1x30'}
-      - {series: 'cqrsflow_inbound_lag_records{namespace="n",inbound="a",partition="0"}', values: '6000x100'}
-      - {series: 'cqrsflow_inbound_lag_records{namespace="n",inbound="a",partition="1"}', values: '6000x100'}
-      - {series: 'cqrsflow_inbound_lag_records{namespace="n",inbound="b",partition="0"}', values: '0x67 50000x30'}
-      - {series: 'cqrsflow_inbound_waiting_records{namespace="n",inbound="a"}', values: '20000x100'}
-      - {series: 'cqrsflow_inbound_waiting_records{namespace="n",inbound="b"}', values: '5x67 20000x30'}
-      - {series: 'cqrsflow_inbound_dead_letters{namespace="n",inbound="a"}', values: '1x100'}
-      - {series: 'cqrsflow_inbound_dead_letters{namespace="n",inbound="b"}', values: '0x67 1x30'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="inbound",consumer="a"}', values: '1x100'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="inbound",consumer="b"}', values: '0x67 1x30'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",kind="inbound",consumer="a",partition="0"}', values: '6000x100'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",kind="inbound",consumer="a",partition="1"}', values: '6000x100'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",kind="inbound",consumer="b",partition="0"}', values: '0x67 50000x30'}
+      - {series: 'cqrsflow_consumer_waiting{namespace="n",kind="inbound",consumer="a"}', values: '20000x100'}
+      - {series: 'cqrsflow_consumer_waiting{namespace="n",kind="inbound",consumer="b"}', values: '5x67 20000x30'}
+      - {series: 'cqrsflow_consumer_dead_letters{namespace="n",kind="inbound",consumer="a"}', values: '1x100'}
+      - {series: 'cqrsflow_consumer_dead_letters{namespace="n",kind="inbound",consumer="b"}', values: '0x67 1x30'}
     promql_expr_test:
-      - {expr: 'count by (inbound) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 70m, exp_samples: [{labels: '{inbound="a"}', value: 4}]}
+      - expr: 'count by (alertname, consumer, severity) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})'
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="CqrsflowConsumerFailing",consumer="a",severity="critical"}', value: 1}
+          - {labels: '{alertname="CqrsflowConsumerStuck",consumer="a",severity="critical"}', value: 2}
+          - {labels: '{alertname="CqrsflowConsumerBehind",consumer="a",severity="warning"}', value: 1}
+          - {labels: '{alertname="CqrsflowConsumerWaiting",consumer="a",severity="warning"}', value: 1}
+          - {labels: '{alertname="CqrsflowDeadLetters",consumer="a",severity="warning"}', value: 1}
+  - name: a subscriber fails and is behind, and is then paused
+    interval: 1m
+    input_series:
+      - {series: 'cqrsflow_consumer_paused{namespace="n",kind="subscriber",consumer="a"}', values: '0x15 1x100'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="subscriber",consumer="a"}', values: '1x15 stale'}
+      - series: 'cqrsflow_consumer_lag_records{namespace="n",kind="subscriber",consumer="a"}'
+        values: '20000x15 stale'
+    promql_expr_test:
+      - expr: 'count by (severity) (ALERTS{alertname="CqrsflowConsumerFailing",alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{severity="warning"}', value: 1}]
+      - {expr: 'ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"}', eval_time: 20m}
+      - expr: 'count by (alertname, severity) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})'
+        eval_time: 80m
+        exp_samples: [{labels: '{alertname="CqrsflowConsumerPaused",severity="info"}', value: 1}]
+  - name: the waiting events of a subscriber's pods add up, but the due streams of a deadline's pods do not
+    interval: 1m
+    input_series:
+      - {series: 'cqrsflow_consumer_waiting{namespace="n",pod="0",kind="subscriber",consumer="a"}', values: '6000x70'}
+      - {series: 'cqrsflow_consumer_waiting{namespace="n",pod="1",kind="subscriber",consumer="a"}', values: '6000x70'}
+      - {series: 'cqrsflow_consumer_waiting{namespace="n",pod="0",kind="deadline",consumer="b"}', values: '6000x70'}
+      - {series: 'cqrsflow_consumer_waiting{namespace="n",pod="1",kind="deadline",consumer="b"}', values: '6000x70'}
+    promql_expr_test:
+      - expr: 'count by (consumer) (ALERTS{alertname="CqrsflowConsumerWaiting",alertstate="firing"})'
+        eval_time: 65m
+        exp_samples: [{labels: '{consumer="a"}', value: 1}]

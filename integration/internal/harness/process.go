@@ -68,7 +68,13 @@ type Process struct {
 // of the process's output is logged.
 func Start(t testing.TB, name string, settings []string, args ...string) *Process {
 	t.Helper()
-	process := &Process{Name: name, cmd: exec.Command(Binary(t), args...), ended: make(chan struct{})}
+	return StartProgram(t, Binary(t), name, settings, args...)
+}
+
+// StartProgram is like Start, for the executable at path.
+func StartProgram(t testing.TB, path, name string, settings []string, args ...string) *Process {
+	t.Helper()
+	process := &Process{Name: name, cmd: exec.Command(path, args...), ended: make(chan struct{})}
 	process.cmd.Env = environ(settings...)
 	process.cmd.SysProcAttr = dieWithTest()
 	process.cmd.Stdout = &process.Stdout
@@ -207,7 +213,13 @@ func (r Result) String() string {
 // Run runs a command and waits until it ends.
 func Run(t testing.TB, settings []string, stdin string, args ...string) Result {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), Binary(t), args...)
+	return RunProgram(t, Binary(t), settings, stdin, args...)
+}
+
+// RunProgram is like Run, for the executable at path.
+func RunProgram(t testing.TB, path string, settings []string, stdin string, args ...string) Result {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), path, args...)
 	cmd.Env = environ(settings...)
 	cmd.Stdin = strings.NewReader(stdin)
 	var stdout, stderr bytes.Buffer

@@ -51,8 +51,8 @@ func (p *Progress) Orders(ctx context.Context) (n int64, err error) {
 // Search returns the number of offsets that the search index has processed.
 func (p *Progress) Search(ctx context.Context) (n int64, err error) {
 	err = p.sql.QueryRow(ctx, `SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c
-		JOIN projections p ON p.projection = c.projection AND p.active_version = c.version
-		WHERE c.projection = 'orders_search'`).Scan(&n)
+		JOIN consumers p ON p.consumer = c.consumer AND p.active_version = c.version
+		WHERE c.consumer = 'orders_search'`).Scan(&n)
 	return n, err
 }
 

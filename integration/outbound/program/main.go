@@ -10,10 +10,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/outbound"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -21,7 +22,7 @@ func main() {
 	addresses := outbound.Spec{
 		Name:  "addresses",
 		Topic: "public.addresses",
-		First: outbound.Start,
+		First: consumers.Start,
 		On:    []outbound.Handler{outbound.On(address), outbound.Raw(unacceptable)},
 	}
 	cli.Main(cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students), personaldata.Part(),

@@ -9,7 +9,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -17,13 +19,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/schedule"
 )
 
 // additionalParts returns a reactor, a subscriber, a deadline, and a schedule that is due more often than once a month.
 func additionalParts() []cqrsflow.Part {
-	refunds := reactor.Spec{Name: "refunds", First: reactor.Start, On: []reactor.Handler{reactor.On(refund)}}
-	gifts := subscribe.Spec{Name: "gifts", FromStart: true, On: []subscribe.Handler{subscribe.On(gift)}}
+	refunds := reactor.Spec{Name: "refunds", First: consumers.Start, On: []reactor.Handler{reactor.On(refund)}}
+	gifts := subscribe.Spec{Name: "gifts", First: consumers.Start, On: []subscribe.Handler{subscribe.On(gift)}}
 	return []cqrsflow.Part{
 		cqrsflow.Reactor(refunds),
 		cqrsflow.Subscriber(gifts),

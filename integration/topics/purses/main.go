@@ -10,12 +10,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/inbound"
-	"github.com/cqrsflow/cqrsflow/outbound"
 )
 
 // purses accepts any number of equal credits, so that a repeated effect shows.
@@ -62,20 +63,20 @@ func main() {
 		inbound.Part(inbound.Spec{
 			Name:  "openings",
 			Topic: prefix + "openings",
-			First: inbound.Start,
+			First: consumers.Start,
 			On:    inbound.Raw(onOpening),
 		}),
 		inbound.Part(inbound.Spec{
 			Name:    "credits",
 			Topic:   prefix + "credits",
-			First:   inbound.Start,
+			First:   consumers.Start,
 			On:      inbound.JSON(onCredit),
 			RetryOn: []string{"purse_unknown"},
 		}),
 		outbound.Part(outbound.Spec{
 			Name:  "published",
 			Topic: prefix + "published",
-			First: outbound.Start,
+			First: consumers.Start,
 			On:    []outbound.Handler{outbound.On(publishCredit)},
 		}),
 		embedded.Servers(),

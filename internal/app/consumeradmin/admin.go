@@ -1,117 +1,154 @@
-// Package consumeradmin carries out the requests of operators about projections, subscribers and reactors: it lists,
-// retries and drops dead letters, and it rebuilds, rolls back and drops versions of projections.
+// Package consumeradmin shows consumers to operators, and carries out their requests: it lists, pauses, moves and
+// forgets consumers, retries and drops dead letters, and manages the versions of read models. Every kind of consumer
+// implements the interface Consumer (docs/adr/0064).
 //
-// The operations port offers these functions. The command line calls that port instead of using the stores directly,
-// because the running process holds the locks of embedded stores.
+// The operations port and the HTTP API offer these functions. The command line calls the operations port instead of
+// using the stores directly, because the running process holds the locks of embedded stores.
 package consumeradmin
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
-
-// Kind is what a consumer does with events. The API shows it.
-type Kind string
-
-// The kinds of consumers.
-const (
-	// Rows is a projection into PostgreSQL tables.
-	Rows Kind = "rows"
-	// Index is a search index that contains a copy of a projection's rows. A process can be ready before the index is
-	// complete, because PostgreSQL can search in the meantime.
-	Index Kind = "index"
-	// Subscriber calls functions. It is never rebuilt, because that would repeat its side effects.
-	Subscriber Kind = "subscriber"
-)
-
-// ReactorVersion is the version in the consumer group ID of every reactor. Reactors are never rebuilt.
-const ReactorVersion = 1
-
-// Projection is a consumer whose store is open in this process, either for writing or only for reading.
-type Projection struct {
-	Kind          Kind
-	SchemaVersion int
-	Store         rebuild.Store
-	// Runner configures the loops that read the log for this projection. Its version and its sink are not set, because
-	// they differ for each version of the projection.
-	Runner runner.Config
-}
 
 // Admin manages the consumers of a system. Do not change its fields after the first call of a method. The methods are
 // safe for concurrent use.
 type Admin struct {
 	// Prefix is the prefix of the system's topics and consumer groups.
 	Prefix string
-	// Names are the names of all consumers that the program can have. Other consumers in Store count as removed.
+	// Logs are the names of the aggregate types and boundaries that have topics.
+	Logs []string
+	// Names are the names of all consumers that the program can have.
 	Names []string
-	// Projections are the projections whose store is open in this process.
-	Projections []Projection
-	// Drivers contains a driver for each projection that this process writes. A driver starts and stops the runners of
-	// the projection's versions.
-	Drivers  []*rebuild.Driver
-	Reactors []*reactors.Reactor
-	Inbounds []Inbound
-	// RemovedInbounds are no longer in the program, but may still have dead letters.
-	RemovedInbounds []Inbound
-	// Store is nil if no role of the process uses PostgreSQL.
-	Store *pgstore.Store
-	Kafka *kadm.Client
-	Log   *slog.Logger
+	// Consumers are those of them whose state this process can read. That depends on its roles.
+	Consumers []Consumer
+	// Finders return the consumers that have stored state, but were removed from the program.
+	Finders []func(context.Context) ([]Consumer, error)
+
+	// Store is nil if no role of the process uses PostgreSQL. Client, Kafka and States are nil if none uses Kafka.
+	Store  *pgstore.Store
+	Client *kgo.Client
+	Kafka  *kadm.Client
+	States *consumerstate.Topic
+	// Changed is called after this process has paused or resumed a consumer.
+	Changed func(context.Context)
+	// Now is the application's clock.
+	Now func() time.Time
+	Log *slog.Logger
+
+	lags lagCounter
 }
 
-// Projection returns the projection with the given name. The error wraps event.ErrInvalid if the name is empty, and
-// event.ErrNotFound if the process has not opened such a projection.
-func (a *Admin) Projection(name string) (*Projection, error) {
+// removed returns the consumers that have stored state, but are not in the program.
+func (a *Admin) removed(ctx context.Context) (all []Consumer, err error) {
+	for _, find := range a.Finders {
+		found, err := find(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		all = append(all, found...)
+	}
+
+	return all, nil
+}
+
+// find returns the consumer with a name, and reports whether it was removed from the program. The error wraps
+// event.ErrNotFound if there is no such consumer.
+func (a *Admin) find(ctx context.Context, name string) (_ Consumer, isRemoved bool, err error) {
+	hasName := func(c Consumer) bool { return c.Name() == name }
+	if i := slices.IndexFunc(a.Consumers, hasName); i >= 0 {
+		return a.Consumers[i], false, nil
+	}
+
 	if name == "" {
-		return nil, errNoProjectionName
+		return nil, false, fmt.Errorf("%w: the name of the consumer is missing", event.ErrInvalid)
+	}
+	if slices.Contains(a.Names, name) {
+		return nil, false, fmt.Errorf("%w: this process cannot manage the consumer %s; use a process with the role api",
+			event.ErrNotFound, name)
+	}
+
+	removed, err := a.removed(ctx)
+	if i := slices.IndexFunc(removed, hasName); i >= 0 {
+		return removed[i], true, nil
+	}
+	if err != nil {
+		return nil, false, err
+	}
+
+	return nil, false, a.unknownConsumer(name)
+}
+
+func (a *Admin) unknownConsumer(name string) error {
+	return fmt.Errorf("%w: there is no consumer %q; the program has %s",
+		event.ErrNotFound, name, strings.Join(slices.Sorted(slices.Values(a.Names)), ", "))
+}
+
+// Stored returns the consumers whose progress is stored with package pgstore.
+func (a *Admin) Stored() (stored []*Stored) {
+	for _, consumer := range a.Consumers {
+		if s, ok := consumer.(*Stored); ok {
+			stored = append(stored, s)
+		}
+	}
+
+	return stored
+}
+
+// ReadModel returns the projection or search index with a name. The error wraps event.ErrInvalid if the name is empty
+// or belongs to another kind of consumer, and event.ErrNotFound if the process has no such consumer.
+func (a *Admin) ReadModel(name string) (*Stored, error) {
+	if name == "" {
+		return nil, fmt.Errorf("%w: projection is missing", event.ErrInvalid)
 	}
 
 	var names []string
-	for i := range a.Projections {
-		projection := &a.Projections[i]
-		if projection.Runner.Name == name {
-			return projection, nil
+	for _, consumer := range a.Consumers {
+		isReadModel := consumer.Kind() == Projection || consumer.Kind() == Index
+		switch {
+		case consumer.Name() == name && isReadModel:
+			return consumer.(*Stored), nil
+		case consumer.Name() == name:
+			return nil, fmt.Errorf("%w: %s is a consumer of the kind %s, not a read model: it has nothing to rebuild",
+				event.ErrInvalid, name, consumer.Kind())
+		case isReadModel:
+			names = append(names, consumer.Name())
 		}
-
-		names = append(names, projection.Runner.Name)
 	}
 
 	return nil, fmt.Errorf("%w: this process has no projection %q; it has %s",
 		event.ErrNotFound, name, strings.Join(names, ", "))
 }
 
-var errNoProjectionName = fmt.Errorf("%w: projection is missing", event.ErrInvalid)
-
-// Progress returns the sum of the checkpoints and the sum of the end offsets of the projections that this process
-// writes.
+// Progress returns the sum of the checkpoints and the sum of the end offsets of the stored consumers that this process
+// runs.
 func (a *Admin) Progress() (done, total int64) {
-	for _, driver := range a.Drivers {
-		for _, running := range driver.Runners() {
-			for _, partition := range running.Status().Partitions {
-				if partition.End >= 0 {
-					done += min(partition.Checkpoint.Next, partition.End)
-					total += partition.End
-				}
-			}
+	for _, stored := range a.Stored() {
+		for _, partition := range stored.Report().Partitions {
+			done += partition.Next
+			total += partition.Next + partition.Lag
 		}
 	}
 
 	return done, total
 }
 
-// GroupUnavailable reports whether err means that the state of a consumer group is not known, for example because its
+// groupUnavailable reports whether err means that the state of a consumer group is not known, for example because its
 // coordinator is changing. A group that does not exist is known: it has no members and no offsets.
-func GroupUnavailable(err error) bool {
+func groupUnavailable(err error) bool {
 	return err != nil && !errors.Is(err, kerr.GroupIDNotFound)
 }

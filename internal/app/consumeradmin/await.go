@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // awaitInterval is the time between two reads of a projection's checkpoints in AwaitReadModels.
@@ -17,9 +17,8 @@ const awaitInterval = 100 * time.Millisecond
 // AwaitReadModels waits until all read models in PostgreSQL have processed the events that the log had at the time of
 // the call. The projections may run in other processes. If ctx ends first, the error names a read model that is behind.
 func (a *Admin) AwaitReadModels(ctx context.Context) error {
-	for i := range a.Projections {
-		projection := &a.Projections[i]
-		if projection.Kind != Rows {
+	for _, projection := range a.Stored() {
+		if projection.Kind() != Projection {
 			continue
 		}
 
@@ -32,7 +31,7 @@ func (a *Admin) AwaitReadModels(ctx context.Context) error {
 }
 
 // AwaitProjection waits until the active version of a projection has applied the events that the log has now.
-func (a *Admin) AwaitProjection(ctx context.Context, projection *Projection) error {
+func (a *Admin) AwaitProjection(ctx context.Context, projection *Stored) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err
@@ -52,17 +51,17 @@ func (a *Admin) AwaitProjection(ctx context.Context, projection *Projection) err
 }
 
 // awaitEnd waits until the active version has applied the events of one partition.
-func (p *Projection) awaitEnd(ctx context.Context, end runner.End) error {
+func (s *Stored) awaitEnd(ctx context.Context, end runner.End) error {
 	// wanted is the offset of an event that the projection must apply. Kafka is read again only after that.
 	wanted := int64(-1)
 	for {
-		next, err := p.nextOffset(ctx, end)
+		next, err := s.nextOffset(ctx, end)
 		if err != nil {
 			return err
 		}
 
 		if next > wanted {
-			if wanted, err = p.Runner.FirstWanted(ctx, end, next); err != nil {
+			if wanted, err = s.Runner.FirstWanted(ctx, end, next); err != nil {
 				return err
 			}
 		}
@@ -78,15 +77,15 @@ func (p *Projection) awaitEnd(ctx context.Context, end runner.End) error {
 }
 
 // nextOffset returns the stored checkpoint of the active version in a partition.
-func (p *Projection) nextOffset(ctx context.Context, end runner.End) (int64, error) {
-	versions, err := p.Store.Versions(ctx)
+func (s *Stored) nextOffset(ctx context.Context, end runner.End) (int64, error) {
+	versions, err := s.Store.Versions(ctx)
 	if err != nil {
 		return 0, err
 	}
 
 	var checkpoints []rebuild.Checkpoint
 	if i := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == rebuild.Active }); i >= 0 {
-		checkpoints, err = p.Store.Checkpoints(ctx, versions[i].Number)
+		checkpoints, err = s.Store.Checkpoints(ctx, versions[i].Number)
 		if err != nil {
 			return 0, err
 		}

@@ -4,129 +4,55 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
-// DeadLetter is a dead-lettered event in the API of the operations port.
-type DeadLetter struct {
-	// Projection is the name of the projection or reactor that could not handle the event.
-	Projection string          `json:"projection"`
-	Version    int             `json:"version"`
-	Aggregate  string          `json:"aggregate"`
-	Stream     event.StreamKey `json:"stream"`
-	// Record and Key replace Aggregate and Stream for an inbound topic: the number of the copy, and the record's key.
-	Record int64  `json:"record,omitempty"`
-	Key    string `json:"key,omitempty"`
-	// Source, Partition and Offset locate the record in Kafka.
-	Source    runner.Source `json:"source"`
-	Partition int32         `json:"partition"`
-	Offset    int64         `json:"offset"`
-	// Reason is the error message, and Attempts is the number of failed attempts.
-	Reason   string `json:"reason"`
-	Attempts int    `json:"attempts"`
-	// Retry is true if the event is marked for a retry. The worker of the event's partition runs the retry.
-	Retry          bool      `json:"retry"`
-	DeadLetteredAt time.Time `json:"parkedAt"`
-}
-
-// DeadLetterRequest selects the dead letters of one stream, or of the whole projection if Stream is empty.
-type DeadLetterRequest struct {
-	Projection string          `json:"projection"`
-	Aggregate  string          `json:"aggregate"`
-	Stream     event.StreamKey `json:"stream"`
-	// Record selects one record of an inbound topic. AllRecords confirms that all its dead letters are meant.
-	Record     int64 `json:"record,omitempty"`
-	AllRecords bool  `json:"allRecords,omitempty"`
-}
-
-// DeadLetterResult contains the number of events that were marked for a retry or dropped.
+// DeadLetterResult contains the number of events or records that were marked for a retry or dropped.
 type DeadLetterResult struct {
 	Events int `json:"events"`
 }
 
-// DeadLetters returns the dead letters of the projections, which are in PostgreSQL, and the dead letters of the
-// reactors, which are in Kafka.
-func (a *Admin) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
-	list := []DeadLetter{}
-	if a.Store != nil {
-		rows, err := a.Store.DeadLetters(ctx, pgstore.Selection{})
+// DeadLetters returns the dead letters of one consumer or, if the name is empty, of all consumers, including the
+// removed ones. The error wraps event.ErrNotFound if there is no such consumer.
+func (a *Admin) DeadLetters(ctx context.Context, name string) ([]DeadLetter, error) {
+	if name != "" {
+		consumer, _, err := a.find(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 
-		for _, row := range rows {
-			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
-			letter.Projection = row.Projection
-			letter.Version = row.Version
-			list = append(list, letter)
-		}
+		return DeadLettersOf(ctx, consumer)
 	}
 
-	for _, reactor := range a.Reactors {
-		rows, err := reactor.DeadLetters(ctx)
+	removed, err := a.removed(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	return DeadLettersOf(ctx, slices.Concat(a.Consumers, removed)...)
+}
+
+// DeadLettersOf returns the dead letters of some consumers. The result is never nil on success.
+func DeadLettersOf(ctx context.Context, consumers ...Consumer) ([]DeadLetter, error) {
+	all := []DeadLetter{}
+	for _, consumer := range consumers {
+		letters, err := consumer.DeadLetters(ctx)
 		if err != nil {
 			return nil, err
 		}
 
-		for _, row := range rows {
-			if row.Dropped {
-				continue
-			}
-
-			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
-			letter.Projection = reactor.Name()
-			letter.Version = ReactorVersion
-			list = append(list, letter)
+		for _, letter := range letters {
+			letter.Consumer = consumer.Name()
+			all = append(all, letter)
 		}
 	}
 
-	records, err := a.inboundDeadLetters(ctx)
-	return append(list, records...), err
+	return all, nil
 }
 
-// deadLettersOf returns the dead letters of one consumer, or of all if the name is empty. The error wraps
-// event.ErrNotFound if there is no such consumer.
-func (a *Admin) deadLettersOf(ctx context.Context, consumer string) ([]DeadLetter, error) {
-	list, err := a.DeadLetters(ctx)
-	if err != nil || consumer == "" {
-		return list, err
-	}
-
-	list = slices.DeleteFunc(list, func(letter DeadLetter) bool { return letter.Projection != consumer })
-	if len(list) > 0 { // A removed projection can have dead letters, too.
-		return list, nil
-	}
-
-	return list, a.checkConsumer(consumer)
-}
-
-// checkConsumer returns an error that wraps event.ErrNotFound if no consumer of any kind has the name.
-func (a *Admin) checkConsumer(name string) error {
-	names := slices.Clone(a.Names)
-	for _, reactor := range a.Reactors {
-		names = append(names, reactor.Name())
-	}
-
-	for _, inbound := range a.Inbounds {
-		names = append(names, inbound.Name())
-	}
-
-	if slices.Contains(names, name) || a.findInbound(name) != nil {
-		return nil
-	}
-
-	slices.Sort(names)
-	return fmt.Errorf("%w: this process has no consumer %q; it has %s",
-		event.ErrNotFound, name, strings.Join(slices.Compact(names), ", "))
-}
-
-// newDeadLetter converts a stored dead letter. The caller sets Projection and Version.
+// newDeadLetter converts the dead letter of an event.
 func newDeadLetter(stored runner.DeadLetter, aggregate string, source runner.Source, partition int32) DeadLetter {
 	return DeadLetter{
 		Aggregate:      aggregate,
@@ -141,56 +67,100 @@ func newDeadLetter(stored runner.DeadLetter, aggregate string, source runner.Sou
 	}
 }
 
-// RetryDeadLetters marks the selected dead letters for a retry. The error wraps event.ErrNotFound if there are none.
-func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
-	if request.Projection == "" {
-		return DeadLetterResult{}, errNoProjectionName
-	}
-
-	inbound, err := a.inboundFor(request)
+// consumerOf returns the consumer that a request names, if the request selects dead letters in the right way for it.
+func (a *Admin) consumerOf(ctx context.Context, request DeadLetterRequest) (_ Consumer, isRemoved bool, err error) {
+	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
-		return DeadLetterResult{}, err
-	}
-	if inbound != nil {
-		return newDeadLetterResult(inbound.Retry(ctx, request.Record))
+		return nil, false, err
 	}
 
-	if reactor := a.findReactor(request.Projection); reactor != nil {
-		return newDeadLetterResult(reactor.Retry(ctx, request.Aggregate, request.Stream))
+	_, hasRecords := consumer.(RecordConsumer)
+	switch {
+	case !hasRecords && (request.Record != 0 || request.AllRecords):
+		err = fmt.Errorf("%w: the dead letters of %[2]s are events, which are selected by stream: write "+
+			"AGGREGATE/ID as `dead-letters list %[2]s` shows it", event.ErrInvalid, request.Consumer)
+	case hasRecords && (request.Aggregate != "" || request.Stream != ""):
+		err = fmt.Errorf("%w: the dead letters of %s are records, not streams", event.ErrInvalid, request.Consumer)
 	}
 
-	selection, err := a.storeSelection(request)
-	if err != nil {
-		return DeadLetterResult{}, err
-	}
-
-	return newDeadLetterResult(a.Store.Retry(ctx, selection))
+	return consumer, isRemoved, err
 }
 
-// dropDeadLetters discards the dead letters of one stream. The error wraps event.ErrNotFound if there are none.
+func errNothingRetries(name string) error {
+	return fmt.Errorf("%w: %s has been removed from the program, so nothing would retry its dead letters",
+		event.ErrInvalid, name)
+}
+
+// RetryDeadLetters marks the selected dead letters for a retry. The error wraps event.ErrNotFound if there are none.
+func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
+	consumer, isRemoved, err := a.consumerOf(ctx, request)
+	if err != nil {
+		return DeadLetterResult{}, err
+	}
+	if isRemoved {
+		return DeadLetterResult{}, errNothingRetries(request.Consumer)
+	}
+
+	return newDeadLetterResult(consumer.Retry(ctx, request))
+}
+
+// applyDeadLetters is RetryDeadLetters for RecordConsumer.Apply.
+func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
+	if named, _, err := a.find(ctx, request.Consumer); err == nil && named.Kind() != Inbound {
+		return DeadLetterResult{}, fmt.Errorf("%w: %s is not an inbound topic; use `dead-letters retry` for it",
+			event.ErrInvalid, request.Consumer)
+	}
+
+	consumer, isRemoved, err := a.recordConsumerOf(ctx, request)
+	if err != nil {
+		return DeadLetterResult{}, err
+	}
+	if isRemoved {
+		return DeadLetterResult{}, errNothingRetries(request.Consumer)
+	}
+
+	return newDeadLetterResult(consumer.Apply(ctx, request))
+}
+
+// dropDeadLetters discards the selected dead letters. The error wraps event.ErrNotFound if there are none.
 func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
-	inbound, err := a.inboundFor(request)
+	consumer, _, err := a.consumerOf(ctx, request)
 	if err != nil {
 		return DeadLetterResult{}, err
 	}
-	if inbound != nil && (request.Record != 0 || request.AllRecords) {
-		return newDeadLetterResult(inbound.Drop(ctx, request.Record))
+	if request.Stream == "" && request.Record == 0 && !request.AllRecords {
+		return DeadLetterResult{}, fmt.Errorf("%w: a stream or a record is required", event.ErrInvalid)
 	}
 
-	if request.Projection == "" || request.Stream == "" {
-		return DeadLetterResult{}, fmt.Errorf("%w: projection and stream are required", event.ErrInvalid)
-	}
+	return newDeadLetterResult(consumer.Drop(ctx, request))
+}
 
-	if reactor := a.findReactor(request.Projection); reactor != nil {
-		return newDeadLetterResult(reactor.Drop(ctx, request.Aggregate, request.Stream))
-	}
-
-	selection, err := a.storeSelection(request)
+// showRecord returns the copy of the record that a request selects.
+func (a *Admin) showRecord(ctx context.Context, request DeadLetterRequest) (RecordCopy, error) {
+	consumer, _, err := a.recordConsumerOf(ctx, request)
 	if err != nil {
-		return DeadLetterResult{}, err
+		return RecordCopy{}, err
+	}
+	if request.Record == 0 {
+		return RecordCopy{}, fmt.Errorf("%w: the number of one record is required", event.ErrInvalid)
 	}
 
-	return newDeadLetterResult(a.Store.Drop(ctx, selection))
+	return consumer.Record(ctx, request.Record)
+}
+
+// recordConsumerOf is consumerOf for a request that must select records.
+func (a *Admin) recordConsumerOf(
+	ctx context.Context, request DeadLetterRequest,
+) (_ RecordConsumer, isRemoved bool, err error) {
+	consumer, isRemoved, err := a.consumerOf(ctx, request)
+	if err != nil {
+		return nil, false, err
+	}
+	if request.Record == 0 && !request.AllRecords {
+		return nil, false, fmt.Errorf("%w: a record of an inbound topic is required", event.ErrInvalid)
+	}
+
+	return consumer.(RecordConsumer), isRemoved, nil // consumerOf has checked that
 }
 
 // newDeadLetterResult returns the result of a retry or a drop. It is an error if no event was affected.
@@ -204,30 +174,4 @@ func newDeadLetterResult(events int, err error) (DeadLetterResult, error) {
 	}
 
 	return DeadLetterResult{Events: events}, nil
-}
-
-// findReactor returns the reactor with the given name, or nil.
-func (a *Admin) findReactor(name string) *reactors.Reactor {
-	for _, reactor := range a.Reactors {
-		if reactor.Name() == name {
-			return reactor
-		}
-	}
-
-	return nil
-}
-
-// storeSelection converts a request to a selection for a.Store, which keeps the dead letters of projections.
-func (a *Admin) storeSelection(request DeadLetterRequest) (pgstore.Selection, error) {
-	known := slices.ContainsFunc(a.Projections, func(p Projection) bool { return p.Runner.Name == request.Projection })
-	if !known || a.Store == nil {
-		if err := a.checkConsumer(request.Projection); err != nil {
-			return pgstore.Selection{}, err
-		}
-
-		return pgstore.Selection{}, fmt.Errorf("%w: this process keeps no dead letters of %q",
-			event.ErrNotFound, request.Projection)
-	}
-
-	return pgstore.Selection{Projection: request.Projection, Aggregate: request.Aggregate, Stream: request.Stream}, nil
 }

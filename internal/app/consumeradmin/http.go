@@ -16,9 +16,16 @@ import (
 // maxRequestBytes limits the size of a request body.
 const maxRequestBytes = 8 << 20
 
-// AddRoutes adds the endpoints for dead letters and for versions of projections to the operations port.
+// AddRoutes adds the endpoints for consumers, for dead letters and for versions of projections to the operations port.
 func (a *Admin) AddRoutes(server *ops.Server) {
-	server.Handle("GET /dead-letters", http.HandlerFunc(a.serveDeadLetters))
+	server.Handle("GET /consumers", consumerHandler(a.List))
+	server.Handle("POST /consumers/pause", ActionHandler(a.Pause))
+	server.Handle("POST /consumers/resume", ActionHandler(a.Resume))
+	server.Handle("POST /consumers/seek", ActionHandler(a.Seek))
+	server.Handle("POST /consumers/forget", ActionHandler(a.Forget))
+
+	server.Handle("GET /dead-letters", consumerHandler(a.DeadLetters))
+	server.Handle("POST /dead-letters/apply", ActionHandler(a.applyDeadLetters))
 	server.Handle("POST /dead-letters/record", ActionHandler(a.showRecord))
 	server.Handle("POST /dead-letters/retry", ActionHandler(a.RetryDeadLetters))
 	server.Handle("POST /dead-letters/drop", ActionHandler(a.dropDeadLetters))
@@ -33,9 +40,12 @@ func (a *Admin) AddRoutes(server *ops.Server) {
 	server.Handle("POST /projections/drop", ActionHandler(a.dropVersion))
 }
 
-func (a *Admin) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
-	list, err := a.deadLettersOf(r.Context(), r.URL.Query().Get("consumer"))
-	respond(w, list, err)
+// consumerHandler returns a handler that passes the query parameter "consumer" to list, and responds with the result.
+func consumerHandler[Out any](list func(ctx context.Context, consumer string) (Out, error)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		out, err := list(r.Context(), r.URL.Query().Get("consumer"))
+		respond(w, out, err)
+	})
 }
 
 // ListHandler returns a handler that responds with the result of list as JSON.

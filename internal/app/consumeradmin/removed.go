@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // removedCheckInterval is how often a process checks whether another process still writes a removed projection.
@@ -29,7 +31,7 @@ func (a *Admin) findRemoved(
 
 	ids := make([]string, len(versions))
 	for i, version := range versions {
-		ids[i] = runner.GroupID(a.Prefix, version.Projection, version.Version)
+		ids[i] = runner.GroupID(a.Prefix, version.Consumer, version.Version)
 	}
 
 	described, err := a.Kafka.DescribeGroups(ctx, ids...)
@@ -40,11 +42,11 @@ func (a *Admin) findRemoved(
 	running = map[string]bool{}
 	for i, version := range versions {
 		group := described[ids[i]]
-		if GroupUnavailable(group.Err) {
+		if groupUnavailable(group.Err) {
 			return nil, nil, fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, group.Err)
 		}
 
-		running[version.Projection] = running[version.Projection] || len(group.Members) > 0
+		running[version.Consumer] = running[version.Consumer] || len(group.Members) > 0
 	}
 
 	return versions, running, nil
@@ -66,13 +68,13 @@ func (a *Admin) WithdrawRemoved(ctx context.Context) error {
 		}
 
 		onePerProjection := slices.CompactFunc(versions, func(a, b pgstore.StoredVersion) bool {
-			return a.Projection == b.Projection
+			return a.Consumer == b.Consumer
 		})
 		for _, version := range onePerProjection {
-			wasRunning, checkedBefore := runningBefore[version.Projection]
-			idleTwice := checkedBefore && !wasRunning && !running[version.Projection]
+			wasRunning, checkedBefore := runningBefore[version.Consumer]
+			idleTwice := checkedBefore && !wasRunning && !running[version.Consumer]
 			if idleTwice {
-				err = errors.Join(err, a.withdraw(ctx, version.Projection))
+				err = errors.Join(err, a.withdraw(ctx, version.Consumer))
 			}
 		}
 
@@ -94,41 +96,34 @@ func (a *Admin) withdraw(ctx context.Context, name string) error {
 	}
 
 	a.Log.Warn("a read model or subscriber is no longer part of the program: queries on its views now fail; "+
-		"to delete its tables, run `cqrsflow projection drop "+name+"`", "projection", name)
+		"to delete its tables, run `cqrsflow consumer forget "+name+"`", "consumer", name)
 	return nil
 }
 
-// dropRemoved drops all versions of a projection that this program does not contain. It reports whether the database
-// contained such a projection.
-func (a *Admin) dropRemoved(ctx context.Context, name string) (found bool, err error) {
-	if a.Store == nil {
-		return false, nil
-	}
-
-	versions, running, err := a.findRemoved(ctx)
-	if err != nil {
-		return false, err
-	}
-
-	isRunning, found := running[name]
-	if !found {
-		return false, nil
-	}
-
-	if isRunning {
-		return true, fmt.Errorf("%w: a process of another release still feeds %s; stop it first",
-			event.ErrInvalid, name)
-	}
-
-	if err := a.Store.Remove(ctx, name); err != nil {
-		return true, err
-	}
-
+// RemovedStored returns the projections, search indexes and subscribers that are in the database, but not in the
+// program.
+func (a *Admin) RemovedStored(ctx context.Context) (removed []Consumer, err error) {
+	versions, err := a.Store.OtherVersions(ctx, a.Names)
+	var last *Stored
 	for _, version := range versions {
-		if version.Projection == name {
-			a.deleteGroup(ctx, name, version.Version)
+		if last == nil || last.Name() != version.Consumer {
+			last = a.NewStored(removedKind(version), nil, runner.Config{Name: version.Consumer})
+			removed = append(removed, last)
 		}
+
+		last.removedVersions = append(last.removedVersions, version.Version)
 	}
 
-	return true, nil
+	return removed, err
+}
+
+func removedKind(version pgstore.StoredVersion) Kind {
+	switch {
+	case version.IsSubscriber:
+		return Subscriber
+	case strings.HasSuffix(version.Consumer, pgmodel.MirrorSuffix):
+		return Index
+	}
+
+	return Projection
 }

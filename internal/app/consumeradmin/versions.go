@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/rebuild"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // ProjectionVersion is a version of a projection in the API of the operations port.
@@ -35,15 +35,9 @@ type ProjectionVersion struct {
 	Began time.Time `json:"beganAt"`
 	// Switched is when this version became active, or nil if it has not.
 	Switched *time.Time `json:"switchedAt,omitempty"`
-	// Subscriber is true for a subscriber, which cannot be rebuilt.
-	Subscriber bool `json:"subscriber,omitempty"`
-	// Removed is true if the program no longer contains the projection. Then only Projection, Version and State are
-	// set.
-	Removed bool `json:"removed,omitempty"`
 }
 
-// VersionRequest names a projection. Version is the version to drop; it is zero to drop all versions of a projection
-// that the program no longer contains.
+// VersionRequest names a projection. Version is the version to drop.
 type VersionRequest struct {
 	Projection string `json:"projection"`
 	Version    int    `json:"version,omitempty"`
@@ -57,12 +51,15 @@ type VersionResult struct {
 	Began bool `json:"began,omitempty"`
 }
 
-// listVersions returns the versions of all projections, including the projections that were removed from the program
-// but are still in the database.
+// listVersions returns the versions of all projections and search indexes.
 func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 	list := []ProjectionVersion{}
-	for i := range a.Projections {
-		versions, err := a.versionsOf(ctx, &a.Projections[i])
+	for _, stored := range a.Stored() {
+		if stored.Kind() == Subscriber {
+			continue
+		}
+
+		versions, err := a.versionsOf(ctx, stored)
 		if err != nil {
 			return nil, err
 		}
@@ -70,33 +67,11 @@ func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 		list = append(list, versions...)
 	}
 
-	if err := a.addGroupStates(ctx, list); err != nil {
-		return nil, err
-	}
-
-	if a.Store == nil {
-		return list, nil
-	}
-
-	removed, err := a.Store.OtherVersions(ctx, a.Names)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, version := range removed {
-		list = append(list, ProjectionVersion{
-			Projection: version.Projection,
-			Version:    version.Version,
-			State:      version.State,
-			Removed:    true,
-		})
-	}
-
-	return list, nil
+	return list, a.addGroupStates(ctx, list)
 }
 
 // versionsOf returns the versions of one projection, without the states of their consumer groups.
-func (a *Admin) versionsOf(ctx context.Context, projection *Projection) ([]ProjectionVersion, error) {
+func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]ProjectionVersion, error) {
 	versions, err := projection.Store.Versions(ctx)
 	if err != nil {
 		return nil, err
@@ -126,7 +101,6 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Projection) ([]Proje
 			Lag:           total - done,
 			Group:         runner.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
 			Began:         version.Began.UTC(),
-			Subscriber:    projection.Kind == Subscriber,
 		}
 		if !version.Switched.IsZero() {
 			item.Switched = new(version.Switched.UTC())
@@ -156,7 +130,7 @@ func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion
 
 	for i, id := range ids {
 		group := described[id]
-		if GroupUnavailable(group.Err) {
+		if groupUnavailable(group.Err) {
 			return fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, id, group.Err)
 		}
 
@@ -170,69 +144,61 @@ func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion
 
 // Rebuild requests a new version of a projection, unless a version is already being built.
 func (a *Admin) Rebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
-	projection, err := a.Projection(request.Projection)
+	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return VersionResult{}, err
 	}
 
 	version, began, err := projection.Store.Begin(ctx)
-	a.wakeDriver(request.Projection)
+	projection.wakeDriver()
 	return VersionResult{Projection: request.Projection, Version: version.Number, Began: began}, err
 }
 
 // rollBack requests that queries return to the previous version of a projection.
 func (a *Admin) rollBack(ctx context.Context, request VersionRequest) (VersionResult, error) {
-	projection, err := a.Projection(request.Projection)
+	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return VersionResult{}, err
 	}
 
 	version, err := projection.Store.Rollback(ctx)
-	a.wakeDriver(request.Projection)
+	projection.wakeDriver()
 	return VersionResult{Projection: request.Projection, Version: version, Began: true}, err
 }
 
 // cancelRebuild cancels the version of a projection that is being built.
 func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
-	projection, err := a.Projection(request.Projection)
+	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return VersionResult{}, err
 	}
 
 	version, err := projection.Store.Cancel(ctx)
-	a.wakeDriver(request.Projection)
+	projection.wakeDriver()
 	return VersionResult{Projection: request.Projection, Version: version}, err
 }
 
 // countRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
 // returns nil for a search index.
 func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstore.Count, error) {
-	projection, err := a.Projection(request.Projection)
+	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return nil, err
 	}
 
-	if projection.Kind == Index { // The table of a search index contains only the name of the index.
+	if projection.Kind() == Index { // The table of a search index contains only the name of the index.
 		return nil, nil
 	}
 
 	return a.Store.Counts(ctx, request.Projection)
 }
 
-// dropVersion drops one retired version of a projection. If the request names no version, it drops all versions of a
-// projection that was removed from the program.
+// dropVersion drops one retired version of a projection.
 func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (VersionResult, error) {
-	projection, lookupErr := a.Projection(request.Projection)
-	if lookupErr != nil && request.Version == 0 {
-		found, err := a.dropRemoved(ctx, request.Projection)
-		if found || err != nil {
-			return VersionResult{Projection: request.Projection}, err
-		}
-	}
-
-	if lookupErr != nil {
-		return VersionResult{}, fmt.Errorf("%w; to drop a projection that was removed from the program, omit --version",
-			lookupErr)
+	projection, err := a.ReadModel(request.Projection)
+	if err != nil {
+		return VersionResult{}, fmt.Errorf("%w; to delete a consumer that was removed from the program, run "+
+			"`cqrsflow consumer forget`", err)
 	}
 
 	if request.Version == 0 {
@@ -257,13 +223,9 @@ func (a *Admin) deleteGroup(ctx context.Context, projection string, version int)
 	}
 }
 
-// wakeDriver makes the projection's driver in this process check for requests immediately. Other processes check
-// periodically.
-func (a *Admin) wakeDriver(projection string) {
-	for _, driver := range a.Drivers {
-		if driver.Name() == projection {
-			driver.Wake()
-			return
-		}
+// wakeDriver makes the driver in this process check for requests immediately. Other processes check periodically.
+func (s *Stored) wakeDriver() {
+	if s.Driver != nil {
+		s.Driver.Wake()
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
@@ -36,14 +36,15 @@ func CommandGroup(settings *config.Settings) string {
 // StoreConfig returns the configuration of the database that contains the read models.
 func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 	return pgstore.Config{
-		URL:        settings.Postgres.URL,
-		PoolConfig: settings.Postgres.CustomPool,
-		Prefix:     settings.General.Prefix,
-		Logger:     log,
+		URL:         settings.Postgres.URL,
+		PoolConfig:  settings.Postgres.CustomPool,
+		Connections: settings.Postgres.Connections,
+		Prefix:      settings.General.Prefix,
+		Logger:      log,
 	}
 }
 
 // Database returns the PostgreSQL database of the system.
 func Database(settings *config.Settings) pgschema.Database {
-	return pgschema.Database{URL: settings.Postgres.URL, PoolConfig: settings.Postgres.CustomPool}
+	return settings.Postgres.Database()
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -118,7 +118,8 @@ func (c DatabaseCheck) Run(ctx context.Context, store *pgstore.Store) error {
 
 		return fmt.Errorf("%w: the read models in the PostgreSQL schemas %s were made from a topic %s in another "+
 			"Kafka: if they are another system's, choose another %s or %s; "+
-			"if this Kafka replaces that one, run `cqrsflow recover --copied`",
+			"if this Kafka replaces that one, run `cqrsflow recover --copied`; "+
+			"if the topic was deleted, run `cqrsflow recover --lost %[3]s`",
 			event.ErrConfig, store.Of("*"), topic, c.Settings.Name("prefix"), c.Settings.Name("postgres.url"))
 	}
 

@@ -44,7 +44,7 @@ func PlanTopology(
 		return plan, err
 	}
 
-	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
+	if err := topics.PlanSharedTopics(ctx, &plan); err != nil {
 		return plan, err
 	}
 

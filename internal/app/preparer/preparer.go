@@ -1,5 +1,5 @@
 // Package preparer runs the functions of cqrsflow.Prepare. Every part of a process that sends commands passes them
-// through the process's Preparer before it signs them. See docs/adr/0053-metadata-and-prepared-fields.md.
+// through the process's Preparer before it signs them. See docs/adr/0053-metadata-never-affects-a-decision.md.
 package preparer
 
 import (
@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"runtime/debug"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -17,18 +15,26 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/outage"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 const (
-	// timeout limits one call. It leaves half of an HTTP request's default wait for the decision.
+	// timeout limits one command. It leaves half of an HTTP request's default wait for the decision.
 	timeout = 5 * time.Second
 	// maxCalls limits the calls of one function that run at once. A function that ignores its context keeps running
 	// after the timeout, and would otherwise use up the memory of the process.
 	maxCalls = 1000
+	// truncationRepeats is how often a function is called again after an unexpected end of input. The pauses add up to
+	// more than a second, after which a pool of pgx checks its idle connections.
+	truncationRepeats = 5
+	truncationPause   = 250 * time.Millisecond
 )
 
 // Func is the function that prepares one type of command.
@@ -52,8 +58,8 @@ type Preparer struct {
 type function struct {
 	Func
 	fingerprint string
-	// calls is a semaphore that enforces maxCalls.
-	calls chan struct{}
+	// calls enforces maxCalls, and divides the calls among the senders.
+	calls *share.Pool
 }
 
 // New returns a Preparer. withApp adds the App to the context of each call.
@@ -63,7 +69,7 @@ func New(funcs []Func, withApp func(context.Context) context.Context, log *slog.
 		p.functions[f.Name()] = &function{
 			Func:        f,
 			fingerprint: prepared.Fingerprint(f.Command.Descriptor()),
-			calls:       make(chan struct{}, maxCalls),
+			calls:       share.NewPool(maxCalls),
 		}
 	}
 
@@ -100,7 +106,7 @@ func (p *Preparer) Prepare(
 	// The tenant is selected explicitly, so that it remains if the function acts as a service.
 	ctx = principal.WithTenant(ctx, cmp.Or(command.Tenant, principal.Tenant(ctx)))
 
-	data, err := f.run(ctx, command.Stream, input)
+	data, err := f.runUntilCertain(ctx, command.Stream, input)
 	if err != nil {
 		return body, p.report(ctx, command, err)
 	}
@@ -127,21 +133,39 @@ func (f *function) decodeInput(body event.Body) (proto.Message, error) {
 	return input, nil
 }
 
-// run calls the function on a copy of input, and returns the encoded result. It returns when the timeout has passed,
-// even if the function does not.
-func (f *function) run(ctx context.Context, stream event.StreamID, input proto.Message) ([]byte, error) {
+// runUntilCertain calls run within the timeout. After an unexpected end of input, only further calls can tell a broken
+// connection from a truncated value: a new connection either works, or fails with an error that is clearly an outage.
+func (f *function) runUntilCertain(ctx context.Context, stream event.StreamID, input proto.Message) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	select {
-	case f.calls <- struct{}{}:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("no call could start in time; %d are running: %w", len(f.calls), ctx.Err())
+	for repeats := 0; ; repeats++ {
+		data, err := f.run(ctx, stream, input)
+		isDoubtful := outage.IsTruncation(err) && !outage.Is(err)
+		if !isDoubtful || repeats == truncationRepeats {
+			return data, err
+		}
+
+		if backoff.Sleep(ctx, truncationPause) != nil {
+			return nil, fmt.Errorf("no time to repeat the call after an unexpected end of input: %w", ctx.Err())
+		}
+	}
+}
+
+// run calls the function on a copy of input, and returns the encoded result. It returns when ctx ends, even if the
+// function does not.
+func (f *function) run(ctx context.Context, stream event.StreamID, input proto.Message) ([]byte, error) {
+	endCall, err := f.calls.Acquire(ctx, share.HolderOf(principal.FromContext(ctx), principal.Tenant(ctx)), 1)
+	if err != nil {
+		return nil, fmt.Errorf("no call could start in time, because too many are running: %w", err)
 	}
 
 	output := proto.Clone(input)
 	done := make(chan error, 1)
-	go f.call(ctx, stream, output, done)
+	go func() {
+		defer endCall()
+		f.call(ctx, stream, output, done)
+	}()
 
 	select {
 	case err := <-done:
@@ -177,19 +201,12 @@ func checkPreparedFields(command proto.Message) error {
 	return nil
 }
 
-// call calls the function, and sends its error to done. It converts a panic to an error.
+// call calls the function, and sends its error to done, without quoted values. It converts a panic to an error.
 func (f *function) call(ctx context.Context, stream event.StreamID, command proto.Message, done chan<- error) {
 	err := errors.New("the function has called runtime.Goexit")
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the function panicked: %v\n%s", reason, debug.Stack())
-		}
+	defer func() { done <- redact.Error(err) }()
 
-		<-f.calls
-		done <- err
-	}()
-
-	err = f.Call(ctx, stream, command)
+	err = usercode.Catch(func() error { return f.Call(ctx, stream, command) })
 }
 
 // report logs the error of a function, and returns the error for the sender. Apart from a rejection, the result does
@@ -209,20 +226,13 @@ func (p *Preparer) report(ctx context.Context, command *event.Command, err error
 		return fmt.Errorf("%w: prepare %s: %w", event.ErrUnavailable, command.Type, ctx.Err())
 	}
 
-	if isTemporary(err) {
+	if outage.Is(err) || errors.Is(err, context.DeadlineExceeded) {
 		log.Warn("a command cannot be prepared at present", "error", err)
 		return fmt.Errorf("%w: prepare %s: %s", event.ErrUnavailable, command.Type, err.Error())
 	}
 
-	log.Error("preparing a command failed", "error", err)
+	log.Error("preparing a command failed", "error", err, usercode.Stack(err))
 	return event.Reject(producer.CodeInternal, "the command could not be prepared; the server's log has the reason")
-}
-
-// isTemporary reports whether an error is caused by a server that is unreachable or slow.
-func isTemporary(err error) bool {
-	_, isNetwork := errors.AsType[*net.OpError](err)
-	return isNetwork || errors.Is(err, event.ErrUnavailable) || errors.Is(err, query.ErrBehind) ||
-		errors.Is(err, context.DeadlineExceeded)
 }
 
 type runningKey struct{}

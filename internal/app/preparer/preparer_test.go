@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"runtime"
@@ -14,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -155,6 +157,7 @@ func TestTemporaryErrorsCanBeRetried(t *testing.T) {
 	for name, cause := range map[string]error{
 		"unavailable": event.ErrUnavailable,
 		"timeout":     context.DeadlineExceeded,
+		"shutdown":    &pgconn.PgError{Code: "57P01"},
 		"network":     fmt.Errorf("get rates: %w", &net.OpError{Op: "dial", Err: errors.New("connection refused")}),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -188,7 +191,7 @@ func TestAFunctionThatHangsStopsOnlyItsCommands(t *testing.T) {
 
 		senders.Wait()
 		require.Equal(t, timeout, time.Since(began))
-		require.EqualValues(t, maxCalls, calls.Load(), "calls that hang")
+		require.EqualValues(t, maxCalls/4, calls.Load(), "calls that hang: the share of one sender in a tenant")
 
 		_, err := f.prepare(t.Context(), "Charge", `{}`)
 		require.NoError(t, err, "another type of command")
@@ -231,4 +234,42 @@ func TestOtherCommandsCostNothing(t *testing.T) {
 	})
 	require.Zero(t, allocations)
 	require.Empty(t, command.Prepared)
+}
+
+func TestUnexpectedEndOfInputIsRepeated(t *testing.T) {
+	prepareAfter := func(t *testing.T, failures int) error {
+		f := newFixture(func(_ context.Context, book *freightv1.Book) error {
+			book.PriceCents = 1
+			failures--
+			if failures >= 0 {
+				return io.ErrUnexpectedEOF
+			}
+
+			return nil
+		})
+		_, err := f.prepare(t.Context(), "Book", `{"zone": "a"}`)
+		return err
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		require.NoError(t, prepareAfter(t, 2), "two broken connections")
+		requireRejection(t, prepareAfter(t, 100), producer.CodeInternal)
+	})
+}
+
+func TestQuotedValuesAreNotLogged(t *testing.T) {
+	_, parseErr := time.Parse(time.DateOnly, "Quirinal")
+	for name, fail := range map[string]func() error{
+		"error":  func() error { return parseErr },
+		"outage": func() error { return errors.Join(event.ErrUnavailable, parseErr) },
+		"panic":  func() error { panic(parseErr) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(func(context.Context, *freightv1.Book) error { return fail() })
+			_, err := f.prepare(t.Context(), "Book", `{"zone": "a"}`)
+			require.NotContains(t, err.Error(), "Quirinal")
+			require.Contains(t, f.logged.String(), "parsing time")
+			require.NotContains(t, f.logged.String(), "Quirinal")
+		})
+	}
 }

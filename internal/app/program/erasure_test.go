@@ -10,17 +10,19 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -108,7 +110,7 @@ func selectionOf(set *program.Set) (wants map[string][]string, filter func(*even
 func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 	const registered = "hotel.v1.Registered"
 	ofGuests := map[string][]string{"reception": {registered, personal.ForgottenType}}
-	outbound := &program.Outbound{Name: "public", First: reactor.Start, Events: ofGuests["reception"]}
+	outbound := &program.Outbound{Name: "public", First: consumers.Start, Events: ofGuests["reception"]}
 	outbound.Topic = "public.guests"
 	outbound.Records = func(*event.Recorded) ([]*kgo.Record, error) { return nil, nil }
 	tests := map[string]struct {
@@ -120,14 +122,14 @@ func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 			projectionOf(project[*hotelv1.Registered](), project[*decider.Forgotten]()), ofGuests, []string{"guest"},
 		},
 		"subscriber": {
-			program.Part{Subscriber: &subscribe.Spec{Name: "mail", On: []subscribe.Handler{
+			program.Part{Subscriber: &subscribe.Spec{Name: "mail", First: consumers.End, On: []subscribe.Handler{
 				subscribeTo[*hotelv1.Registered](), subscribeTo[*decider.Forgotten](),
 			}}},
 			ofGuests,
 			[]string{"guest"},
 		},
 		"reactor": {
-			program.Part{Reactor: &reactor.Spec{Name: "notes", On: []reactor.Handler{
+			program.Part{Reactor: &reactor.Spec{Name: "notes", First: consumers.Start, On: []reactor.Handler{
 				reactTo[*hotelv1.Registered](), reactTo[*decider.Forgotten](),
 			}}},
 			ofGuests,
@@ -183,7 +185,7 @@ func TestFilterOfProjectionCannotSkipErasures(t *testing.T) {
 }
 
 func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
-	spec := reactor.Spec{Name: "notes", On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
+	spec := reactor.Spec{Name: "notes", First: consumers.Start, On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
 	_, err := hotelWith(program.Part{Reactor: &spec})
 	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "but bookings do not") {
 		t.Errorf("got %v, want a configuration error that names the bookings", err)
@@ -208,5 +210,46 @@ func TestHandlersWithoutMarksAreNotCalled(t *testing.T) {
 		decider.Apply(func(_, _ *hotelv1.Commented) { t.Error("the event handler was called") }))
 	if _, err := program.New(program.Builtins{}, program.Part{Type: aggregates.MustTypeOf(board)}); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestUpcastersMustKeepMarks(t *testing.T) {
+	type booked = hotelv1.Booked
+	tests := map[string]struct {
+		upcast func(old *hotelv1.Companion) *booked
+		// wantField is the field that the error names. It is empty if the program is valid.
+		wantField string
+	}{
+		"same subject": {upcast: func(old *hotelv1.Companion) *booked {
+			return &booked{GuestId: old.GuestId, Contact: &hotelv1.Contact{Name: old.Name}}
+		}},
+		"computed subject": {
+			func(old *hotelv1.Companion) *booked {
+				return &booked{GuestId: "user-" + old.GuestId, Contact: &hotelv1.Contact{Name: old.Name}}
+			},
+			"hotel.v1.Booked.contact",
+		},
+		"no subject": {
+			func(old *hotelv1.Companion) *booked { return &booked{Contact: &hotelv1.Contact{Name: old.Name}} },
+			"hotel.v1.Booked.contact",
+		},
+		"no mark": {
+			func(old *hotelv1.Companion) *booked { return &booked{GuestId: old.Name} },
+			"hotel.v1.Booked.guest_id",
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			upcast := func(old *hotelv1.Companion, _ time.Time) (*booked, error) { return test.upcast(old), nil }
+			bookings := aggregates.MustTypeOf(hotel.Bookings.With(decider.Upcast(upcast)))
+			_, err := program.New(program.Builtins{}, program.Part{Type: bookings})
+			if test.wantField == "" {
+				require.NoError(t, err)
+				return
+			}
+
+			require.ErrorIs(t, err, event.ErrConfig)
+			require.ErrorContains(t, err, "hotel.v1.Companion.name into "+test.wantField)
+		})
 	}
 }

@@ -1,14 +1,16 @@
 package program
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 )
 
 // Outbound is an outbound topic, as package outbound passes it to the core. It runs as a reactor.
 type Outbound struct {
-	Name  string
-	First reactor.From
+	Name         string
+	First        consumers.From
+	AcceptErased bool
 	// Events are the current types of the events that Records needs.
 	Events []string
 	reactors.Outbound
@@ -21,7 +23,10 @@ func (r *resolver) addOutbound(part Part) error {
 		return nil
 	}
 
-	resolved := Reactor{Spec: reactor.Spec{Name: spec.Name, First: spec.First}, Outbound: &spec.Outbound}
+	resolved := Reactor{
+		Spec:     reactor.Spec{Name: spec.Name, First: spec.First, AcceptErased: spec.AcceptErased},
+		Outbound: &spec.Outbound,
+	}
 	var missing string
 	resolved.Wants, missing = recordedEventTypes(r.set.Types, spec.Events)
 	if missing != "" {

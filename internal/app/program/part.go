@@ -45,6 +45,8 @@ type Part struct {
 	Prepare    *preparer.Func
 	Route      *routeapi.Route
 	Worker     *Worker
+	// Removed contains the names of parts that earlier releases had.
+	Removed []string
 	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.
 	Tenants bool
 	// Policies is the text of Cedar policies, which are added to the built-in ones.

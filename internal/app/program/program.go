@@ -7,16 +7,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -46,6 +46,8 @@ type Set struct {
 	Workers     []Worker
 	Imports     []producer.Import
 	Prepares    []preparer.Func
+	// Removed contains the names of parts that earlier releases had.
+	Removed []string
 	// Policies are the texts of Cedar policies.
 	Policies []string
 	// Comments are the comments of schemas, by the full names of messages, fields and enums.
@@ -128,7 +130,7 @@ func (s *Set) PersonalLogs() (names []string) {
 func (s *Set) ReadModels() []pgmodel.Projection {
 	var out []pgmodel.Projection
 	for _, l := range s.Lists {
-		out = append(out, states.Projection(l))
+		out = append(out, lists.Projection(l))
 	}
 
 	return append(out, s.Projections...)

@@ -12,12 +12,13 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/postgres"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 
@@ -45,7 +46,7 @@ func notes() postgres.Spec {
 }
 
 func shipping() reactor.Spec {
-	return reactor.Spec{Name: "shipping", On: []reactor.Handler{
+	return reactor.Spec{Name: "shipping", First: consumers.Start, On: []reactor.Handler{
 		reactor.On(func(e *event.Recorded, _ *orderv1.OrderPaid) (event.StreamID, *orderv1.ShipOrder) {
 			return e.Stream, &orderv1.ShipOrder{}
 		}),
@@ -167,14 +168,14 @@ func TestMistakes(t *testing.T) {
 	for want, parts := range map[string][]Part{
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
 			"colour")},
-		`add cqrsflow.List("placedAt")`: {
+		`add cqrsflow.List()`: {
 			{Type: order, Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}}},
 		},
-		`the deadline placedAt of orders must be a field of their list`: {
+		`the deadline dueAt of orders must be a field of their state`: {
 			{
 				Type:      order,
 				Options:   listing.Options{List: []string{}},
-				Deadlines: []Deadline{{"placedAt", &orderv1.CancelOrder{}}},
+				Deadlines: []Deadline{{"dueAt", &orderv1.CancelOrder{}}},
 			},
 		},
 		`the deadline status of orders must be a google.protobuf.Timestamp`: {
@@ -312,7 +313,9 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 	nilReactor.On[0] = reactor.On[*orderv1.OrderPaid, *orderv1.ShipOrder](nil)
 	nilModel := notes()
 	nilModel.On[0] = postgres.On[*orderv1.OrderPaid](nil)
-	nilSubscriber := subscribe.Spec{Name: "mails", On: []subscribe.Handler{subscribe.On[*orderv1.OrderPaid](nil)}}
+	nilSubscriber := subscribe.Spec{
+		Name: "mails", First: consumers.End, On: []subscribe.Handler{subscribe.On[*orderv1.OrderPaid](nil)},
+	}
 
 	for want, parts := range map[string][]Part{
 		"reactor shipping has no function": {{Type: order}, {Reactor: &nilReactor}},

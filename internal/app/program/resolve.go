@@ -1,20 +1,25 @@
 package program
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/tenancy"
-	"github.com/cqrsflow/cqrsflow/internal/readside/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -77,6 +82,7 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 	}
 
 	for _, part := range parts {
+		r.set.Removed = append(r.set.Removed, part.Removed...)
 		if part.Policies != "" {
 			r.set.Policies = append(r.set.Policies, part.Policies)
 		}
@@ -136,21 +142,26 @@ func (r *resolver) reserveName(owner, kind, name string) error {
 func (r *resolver) addList(part Part) error {
 	if part.List == nil {
 		if len(part.Deadlines) > 0 {
-			return configErrorf("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List(%q)",
-				part.Deadlines[0].Field, part.Type.Plural, part.Deadlines[0].Field)
+			return configErrorf("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List()",
+				part.Deadlines[0].Field, part.Type.Plural)
 		}
 
 		return nil
 	}
 
-	list, err := listing.New(part.Type, part.Options)
+	options := part.Options
+	for _, declared := range part.Deadlines {
+		options.Deadlines = append(options.Deadlines, declared.Field)
+	}
+
+	list, err := listing.New(part.Type, options)
 	if err != nil {
 		return err
 	}
 
-	for _, declared := range part.Deadlines {
-		resolved, err := resolveDeadline(list, declared)
-		if err != nil {
+	for i, declared := range part.Deadlines {
+		resolved := deadline.Deadline{List: list, Field: list.Deadlines[i], Command: declared.Command}
+		if err := checkDeadlineCommand(list.Type, declared); err != nil {
 			return err
 		}
 
@@ -170,37 +181,23 @@ func (r *resolver) addList(part Part) error {
 		}
 	}
 
-	return r.reserveModel("this program", states.Model{List: list})
+	return r.reserveModel("this program", lists.Model{List: list})
 }
 
-// resolveDeadline finds the field of a deadline in the list, and checks the deadline's command.
-func resolveDeadline(list *listing.List, declared Deadline) (deadline.Deadline, error) {
-	resolved := deadline.Deadline{List: list, Command: declared.Command}
+// checkDeadlineCommand returns an error if the command of a deadline could never be accepted.
+func checkDeadlineCommand(typ *aggregates.Type, declared Deadline) error {
 	if declared.Command == nil {
-		return resolved, configErrorf("the deadline %s of %s has no command", declared.Field, list.Type.Plural)
+		return configErrorf("the deadline %s of %s has no command", declared.Field, typ.Plural)
 	}
 
-	for _, field := range list.Fields {
-		if field.Name == declared.Field || field.Column == declared.Field {
-			resolved.Field = field
-		}
-	}
-
-	command, known := list.Type.CommandOf(schemas.Name(declared.Command))
+	command, known := typ.CommandOf(schemas.Name(declared.Command))
 	switch {
-	case resolved.Field.Name == "":
-		return resolved, configErrorf("the deadline %s of %s must be a field of their list: cqrsflow.List(%q, …)",
-			declared.Field, list.Type.Plural, declared.Field)
-	case resolved.Field.Kind != listing.Time:
-		return resolved, configErrorf("the deadline %s of %s must be a google.protobuf.Timestamp",
-			declared.Field, list.Type.Plural)
 	case !known:
-		return resolved, configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
-			declared.Field, list.Type.Plural, schemas.Name(declared.Command))
+		return configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
+			declared.Field, typ.Plural, schemas.Name(declared.Command))
 	case command.Step:
-		return resolved, configErrorf(
-			"the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
-			declared.Field, list.Type.Plural, command.Type)
+		return configErrorf("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
+			declared.Field, typ.Plural, command.Type)
 	}
 
 	validate := schemas.Validate
@@ -209,12 +206,11 @@ func resolveDeadline(list *listing.List, declared Deadline) (deadline.Deadline, 
 	}
 
 	if violations := validate(declared.Command); len(violations) > 0 {
-		return resolved, configErrorf(
-			"the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
-			declared.Field, list.Type.Plural, violations[0].Field, violations[0].Message)
+		return configErrorf("the deadline %s of %s sends a command that violates the rules of its schema: %s %s",
+			declared.Field, typ.Plural, violations[0].Field, violations[0].Message)
 	}
 
-	return resolved, nil
+	return nil
 }
 
 // addProjection checks and adds the part's custom projection, if there is one.
@@ -309,9 +305,8 @@ func (r *resolver) addSubscriber(part Part) error {
 		events = append(events, handler.Event)
 	}
 
-	if resolved.Timeout < 0 {
-		return configErrorf("the Timeout of the subscriber %s is %v; it must be positive, or 0 for the default",
-			resolved.Name, resolved.Timeout)
+	if err := checkSubscriber(resolved.Spec, events); err != nil {
+		return configErrorf("the subscriber %s: %w", resolved.Name, err)
 	}
 
 	if len(events) == 0 {
@@ -328,6 +323,35 @@ func (r *resolver) addSubscriber(part Part) error {
 	resolved.Projection.Filter = filterErasures(r.set.Types, events, nil)
 	r.set.Subscribers = append(r.set.Subscribers, resolved)
 	return r.reserveName("this program", "subscriber", resolved.Name)
+}
+
+// checkSubscriber checks the settings of a subscriber that handles the given types of events.
+func checkSubscriber(spec subscribe.Spec, events []string) error {
+	switch {
+	case spec.Timeout < 0:
+		return fmt.Errorf("its Timeout is %v; it must be positive, or 0 for the default", spec.Timeout)
+	case spec.RetryFor != 0 && spec.RetryFor < time.Second:
+		return fmt.Errorf("its RetryFor is %v; it must be at least 1s, such as 48 * time.Hour, or 0", spec.RetryFor)
+	case spec.RetryFor == 0 && (spec.Key != nil || spec.MaxWaiting != 0):
+		return errors.New("it sets Key or MaxWaiting, which need RetryFor")
+	case spec.MaxWaiting < 0:
+		return fmt.Errorf("its MaxWaiting is %d; it must be positive, or 0 for the default", spec.MaxWaiting)
+	case spec.StoresPersonalData && !slices.Contains(events, personal.ForgottenType):
+		return errors.New("it sets StoresPersonalData, but would not notice an erasure: add a handler for " +
+			"*decider.Forgotten")
+	}
+
+	return CheckFirst(spec.First)
+}
+
+// CheckFirst checks the field First of a consumer of any kind.
+func CheckFirst(first consumers.From) error {
+	if first != consumers.Start && first != consumers.End {
+		return errors.New("set First to consumers.Start, to handle all that exists already, too, or to " +
+			"consumers.End, to handle only what is new")
+	}
+
+	return nil
 }
 
 // addReactor checks and adds the part's reactor, if there is one. It finds the aggregate type that handles each of the
@@ -396,6 +420,10 @@ func (r *resolver) addReactor(part Part) error {
 		return configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
 
+	if err := CheckFirst(resolved.First); err != nil {
+		return configErrorf("the reactor %s: %w", resolved.Name, err)
+	}
+
 	resolved.Filter = filterErasures(r.set.Types, events, nil)
 
 	// The reactor is created only to validate its configuration.
@@ -413,6 +441,7 @@ func (r Reactor) Configure(base reactors.Config) reactors.Config {
 	base.Name = r.Name
 	base.First = r.First
 	base.MaxReactions = r.MaxReactions
+	base.AcceptErased = r.AcceptErased
 	base.Wants = r.Wants
 	base.Filter = r.Filter
 	if r.Outbound != nil {

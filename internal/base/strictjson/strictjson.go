@@ -1,4 +1,5 @@
-// Package strictjson decodes JSON that callers send. A misspelt field is an error, not a missing value.
+// Package strictjson decodes JSON from callers and from other systems. It rejects documents that encoding/json would
+// silently read differently than their author meant.
 package strictjson
 
 import (
@@ -8,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // ErrTrailingData reports that something follows the JSON value.
@@ -16,7 +19,7 @@ var ErrTrailingData = errors.New("there is more after the value")
 // Decode decodes one JSON value into target, which must be a pointer. It rejects unknown fields of structs, anything
 // but white space after the value (ErrTrailingData), and duplicate keys in an object (DuplicateError). Duplicate keys
 // are dangerous because a proxy that inspects the request could use the first value, while encoding/json uses the last.
-// Other errors come from encoding/json.
+// It also calls CheckUnicode. Other errors come from encoding/json.
 func Decode(data []byte, target any) error {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
@@ -29,7 +32,21 @@ func Decode(data []byte, target any) error {
 	}
 
 	const outermost = true
-	return checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), outermost)
+	if err := checkUniqueKeys(json.NewDecoder(bytes.NewReader(data)), outermost); err != nil {
+		return err
+	}
+
+	return CheckUnicode(data)
+}
+
+// CheckUnicode returns an error if a valid JSON value contains invalid UTF-8 or half a surrogate pair. encoding/json
+// replaces both by U+FFFD, so that different IDs or passwords would become equal.
+func CheckUnicode(data []byte) error {
+	if !jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true)) {
+		return errors.New("a string is not valid Unicode")
+	}
+
+	return nil
 }
 
 // checkUniqueKeys reads a valid JSON value, and returns an error if any object in it has a duplicate key. Keys of the

@@ -1,13 +1,14 @@
 package backup
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // After a restore, a partition can contain events from several partitions of the source system. A subscriber had made
@@ -140,7 +141,7 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 			// A dead letter without attempts is retried at once, unless an earlier dead letter blocks its stream.
 			letter.Reason = "it had not been handled at the time of the backup"
 		case deadLetteredEarlier:
-			letter.Reason = "it was parked at the time of the backup"
+			letter.Reason = "it was dead-lettered at the time of the backup"
 			letter.Attempts = 1
 		}
 
@@ -175,12 +176,12 @@ func (r *Restorer) newForecast() *forecast {
 		}
 	}
 	for _, consumer := range r.Program.Reactors {
-		fromStart := consumer.First == reactor.Start && !r.hasLostPosition(consumer.Name)
+		fromStart := consumer.First == consumers.Start && !r.hasLostPosition(consumer.Name)
 		addIfNewcomer(consumer.Name, fromStart, consumer.Wants)
 	}
 
 	for _, consumer := range r.Program.Subscribers {
-		addIfNewcomer(consumer.Name, consumer.FromStart, consumer.Projection.Wants)
+		addIfNewcomer(consumer.Name, consumer.First == consumers.Start, consumer.Projection.Wants)
 	}
 
 	return result
@@ -223,4 +224,39 @@ func (r *Restorer) missingConsumers() []string {
 	}
 
 	return slices.Sorted(maps.Keys(recorded))
+}
+
+// checkReplacedConsumers returns an error if the application may have renamed a consumer, as a start would (ADR 60).
+// The consumer would repeat or skip the work in the backup.
+func (r *Restorer) checkReplacedConsumers() error {
+	if r.lastManifest == nil {
+		return nil
+	}
+
+	var reactors, subscribers []string
+	for _, consumer := range r.Program.Reactors {
+		reactors = append(reactors, consumer.Name)
+	}
+
+	for _, consumer := range r.Program.Subscribers {
+		subscribers = append(subscribers, consumer.Name)
+	}
+
+	for _, missing := range r.missingConsumers() {
+		current, recorded := reactors, r.lastManifest.Reactors
+		if _, isSubscriber := r.lastManifest.Subscribers[missing]; isSubscriber {
+			current, recorded = subscribers, r.lastManifest.Subscribers
+		}
+
+		isNew := func(name string) bool {
+			return hasNeverRun(recorded[name]) && hasNeverRun(r.lastManifest.Others[name])
+		}
+		if i := slices.IndexFunc(current, isNew); i >= 0 && !slices.Contains(r.Program.Removed, missing) {
+			return fmt.Errorf("%w: this program lacks the consumer %[2]s of the backup, and %[3]s is new. If %[2]s "+
+				"was renamed, it would repeat or skip work: keep the name. If it was removed, add "+
+				"cqrsflow.Removed(%[2]q)", event.ErrConfig, missing, current[i])
+		}
+	}
+
+	return nil
 }

@@ -104,11 +104,22 @@ func TestBackupByAnotherRelease(t *testing.T) {
 		require.Equal(t, []string{"credits"}, restored.MissingConsumers)
 	})
 
-	t.Run("a reactor without progress is announced", func(t *testing.T) {
+	t.Run("a reactor that has lost its offsets does not begin at the start", func(t *testing.T) {
 		dir := t.TempDir()
 		_, err := live.admin.DeleteGroup(t.Context(), "cqrsflow.credits.v1")
 		require.NoError(t, err)
 		live.take(dir)
+
+		r := NewRestorer(live.System, Options{Path: dir})
+		require.NoError(t, r.Check(t.Context()))
+		require.Empty(t, r.FromStart)
+		require.True(t, r.hasLostPosition("credits"))
+	})
+
+	t.Run("a reactor without progress is announced", func(t *testing.T) {
+		dir := t.TempDir()
+		_, err := Take(t.Context(), older, dir, "ticket")
+		require.NoError(t, err)
 
 		r := NewRestorer(live.System, Options{Path: dir})
 		require.NoError(t, r.Check(t.Context()))

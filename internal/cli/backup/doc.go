@@ -17,12 +17,13 @@
 // that were still pending. The order of the steps guarantees consistency, without pausing the system and without a
 // common clock:
 //
-//  1. Save the state of features (features.go), and then record which commands the processors have decided.
+//  1. Save the state of features (features.go) and the progress of subscribers (consumers.go). The commands that they
+//     count as done are therefore in the cut. Then record which commands the processors have decided.
 //  2. Copy the events up to the ends of all partitions. T is the latest recorded time among these events.
 //  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
 //  4. Record the pending work of each reactor for these events: its unread events, its dead letters, and its commands
-//     that were not decided within the cut (reactors.Reactor.Pending). Record the subscribers' progress (consumers.go).
+//     that were not decided within the cut (reactors.Reactor.Pending).
 //  5. If the application has personal data, replace the key file (keys.go).
 //
 // # Restore

@@ -11,15 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // noLeaderEpoch is Kafka's value for an offset whose leader epoch is unknown.
@@ -58,23 +60,36 @@ func (w *writer) finish(ctx context.Context) error {
 		return err
 	}
 
-	w.addOutboundStates()
+	w.addReactorStates()
+	for name, pause := range w.pauses() {
+		w.records = append(w.records, consumerstate.PauseRecord(w.prefix, name, pause))
+	}
+
 	w.state.Done = true
 	return w.commit(ctx)
 }
 
-// addOutboundStates adds the records which show that outbound topics are not new. Without these records, an outbound
-// topic would begin at its First if its offsets expired before the restored system is started.
-func (w *writer) addOutboundStates() {
+// pauses returns the consumers that were paused in the source.
+func (r *Restorer) pauses() map[string]consumerstate.Pause {
+	if r.lastManifest == nil {
+		return nil
+	}
+
+	return r.lastManifest.Pauses
+}
+
+// addReactorStates adds the records which show that reactors and outbound topics are not new. Without these records,
+// they would begin at their First if their offsets expired before the restored system is started.
+func (w *writer) addReactorStates() {
 	for _, consumer := range w.Program.Reactors {
 		hasOffsets := slices.ContainsFunc(w.reactors, func(p *consumerProgress) bool { return p.name == consumer.Name })
-		isNew := !hasOffsets && !w.hasLostPosition(consumer.Name)
-		if consumer.Outbound == nil || isNew {
+		if !hasOffsets && !w.hasLostPosition(consumer.Name) {
 			continue
 		}
 
+		topic := consumer.Configure(reactors.Config{}).Topic()
 		for log := range consumer.Wants {
-			w.records = append(w.records, reactors.StateRecord(w.prefix, consumer.Name, log))
+			w.records = append(w.records, reactors.StateRecord(w.prefix, consumer.Name, topic, log))
 		}
 	}
 }
@@ -293,6 +308,12 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 					To: runner.Checkpoint{TopicID: ids[topic], Next: ends.of(topic, partition), CommandOffset: -1},
 				}
 				w.backlogs[backlogIndex].fillBatch(batch)
+
+				// All events count as replays, so that no correction is discarded.
+				if w.backlogs[backlogIndex].wasMoved {
+					batch.To.Seek = topology.Seek{Number: 1, From: ends.of(topic, partition), To: batch.To.Next}
+				}
+
 				session, err := sink.Open(ctx, batch.Partition)
 				if err != nil {
 					return err
@@ -302,7 +323,12 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 					return err
 				}
 
-				next.AddOffset(topic, partition, batch.To.Next, noLeaderEpoch)
+				state := topology.SubscriberState{Checkpoint: batch.To.Next, Seek: batch.To.Seek}
+				for _, letter := range batch.AddDeadLetters {
+					state.AddDeadLetter(letter.Offset)
+				}
+
+				next.Add(kadm.Offset{Topic: topic, Partition: partition, At: batch.To.Next, Metadata: state.Metadata()})
 			}
 		}
 

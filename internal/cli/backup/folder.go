@@ -16,9 +16,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
 // formatVersion is the version of the format that docs/format/backup.md describes. Readers reject later versions.
@@ -46,8 +47,10 @@ type manifest struct {
 	// Others contains the pending work of consumers that existed in Kafka but not in the application that took the
 	// backup. They can be reactors, subscribers or projections.
 	Others map[string]runner.Pending `json:"others,omitempty"`
-	// LostPositions contains the names of the outbound topics that had run, but had lost their offsets.
+	// LostPositions contains the names of the reactors and outbound topics that had run, but had lost their offsets.
 	LostPositions []string `json:"lostPositions,omitempty"`
+	// Pauses contains the paused consumers, by name.
+	Pauses map[string]consumerstate.Pause `json:"pauses,omitempty"`
 	// Features contains the file with the state of each feature that has one (app.Backup), by the feature's name.
 	Features map[string]file `json:"features,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -82,7 +83,7 @@ func (l *foreignLine) decode(text []byte) error {
 			decoder.InputOffset())
 	}
 
-	return nil
+	return strictjson.CheckUnicode(text)
 }
 
 // checkMemberNames rejects a JSON object that contains a name twice, because encoding/json would silently keep the last

@@ -15,14 +15,15 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/subscribers"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -94,12 +95,12 @@ func newMailFixture(
 ) *mailFixture {
 	m := &mailFixture{sent: make(chan int32, 100)}
 	m.fixture = newFixture(t, partitions, append(saga.Parts(false), cqrsflow.Subscriber(subscribe.Spec{
-		Name:      "mails",
-		FromStart: true,
+		Name:  "mails",
+		First: consumers.Start,
 		On: []subscribe.Handler{
 			subscribe.On(func(_ context.Context, _ *event.Recorded, e *schoolv1.Debited) error {
 				if e.Amount == 4 {
-					return subscribe.DeadLetter(os.ErrInvalid)
+					return consumers.DeadLetter(os.ErrInvalid)
 				}
 
 				m.sent <- e.Amount
@@ -125,8 +126,12 @@ func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
 		Logger:     m.Logger,
 	})
 	m.must(err)
-	cfg.Sink, err = subscribers.NewVersions(versions, s.Spec, func(ctx context.Context) context.Context {
-		return ctx
+	cfg.Sink, err = subscribers.NewVersions(versions, subscribers.Subscriber{
+		Spec:           s.Spec,
+		HandlerContext: func(ctx context.Context) context.Context { return ctx },
+		Aggregates:     m.Program.ByName(),
+		TimeAt:         func(t time.Time) time.Time { return t },
+		Log:            m.Logger,
 	}).Prepare(ctx, 1)
 	m.must(err)
 	return store, m.run(runner.New(cfg))
@@ -204,6 +209,12 @@ func TestWithPostgres(t *testing.T) {
 		}
 	})
 
+	t.Run("events that a subscriber handles during the cut stay pending", func(t *testing.T) {
+		testProgressDuringTheCut(t, server, db)
+	})
+
+	t.Run("a lost dead letter stays pending", func(t *testing.T) { testBackupAfterAFailover(t, server, db) })
+
 	t.Run("merged partitions repeat no mails", func(t *testing.T) { testMergedPartitions(t, server, db) })
 
 	t.Run("subscribers continue at their offsets after only Kafka was lost", func(t *testing.T) {
@@ -215,10 +226,7 @@ func TestWithPostgres(t *testing.T) {
 		live.send("", "purse/c", &schoolv1.Transfer{To: "a", Amount: 4})
 		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 2})
 		live.expect(1, 2)
-		logtest.Until(t, "it has acknowledged all", func() bool {
-			lags, _ := live.admin.Lag(t.Context(), runner.GroupID("", "mails", 1))
-			return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0
-		})
+		live.awaitNoLag()
 		stop()
 		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 3})
 		live.take(dir)
@@ -228,7 +236,7 @@ func TestWithPostgres(t *testing.T) {
 		m.restore(Options{Path: dir, EmptyReadModels: true})
 		store, _ := m.subscribe()
 		m.expect(3)
-		if letters, err := store.DeadLetters(t.Context(), pgstore.Selection{Projection: "mails"}); err != nil ||
+		if letters, err := store.DeadLetters(t.Context(), pgstore.Selection{Consumer: "mails"}); err != nil ||
 			len(letters) != 1 || letters[0].Stream != "c" {
 			t.Errorf("got %+v, %v, want one dead letter of stream c", letters, err)
 		}

@@ -233,18 +233,80 @@ func (r *Restorer) checkKeys(ctx context.Context) (err error) {
 		})
 	}
 	source := app.KeySource{Path: r.Keys.File, AcceptLost: r.Keys.AcceptLost, Place: r.placeStream, Events: events}
+	var unreadable error
+	if r.lastManifest != nil {
+		source.Taken = r.lastManifest.Taken
+		source.LaterErasures, unreadable = r.laterErasures(ctx)
+	}
+
 	if r.keys, err = keys.Restore(ctx, r.forFeatures(), source); err != nil {
 		return err
 	}
 
 	r.Encrypted, r.Notes = r.keys.Summary()
+	if unreadable != nil { // That is no reason to fail, because the damage may be why an earlier increment is restored.
+		r.Notes = append(r.Notes, fmt.Sprintf("Warning: the later increments cannot be searched for erasures. Repeat "+
+			"the erasures since this increment, unless the key file is the latest one and their data was "+
+			"encrypted: %v.", unreadable))
+	}
+
 	return nil
+}
+
+// laterErasures returns the Forgotten events of the increments that the restore leaves out, with their new addresses.
+// With an error, it returns the events that it has found until then.
+func (r *Restorer) laterErasures(ctx context.Context) (found []*event.Envelope, err error) {
+	if r.Options.Increment == 0 {
+		return nil, nil
+	}
+
+	all, err := readManifests(r.Path, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, later := range all[r.Options.Increment:] {
+		for _, f := range later.files() {
+			if err := f.check(later.dir); err != nil {
+				return found, err
+			}
+		}
+
+		err := eventsOf(ctx, []*manifest{later})(func(e *event.Envelope) error {
+			if e.Type != personal.ForgottenType {
+				return nil
+			}
+
+			if address, restored := r.placeStream(e.Address()); restored {
+				placed := *e
+				placed.Tenant = address.Tenant
+				placed.Boundary = address.Boundary
+				placed.Aggregate = address.Aggregate
+				found = append(found, &placed)
+			}
+
+			return nil
+		})
+		if err != nil {
+			return found, err
+		}
+	}
+
+	return found, nil
 }
 
 // placeStream implements app.KeySource.Place.
 func (r *Restorer) placeStream(stream event.Address) (_ event.Address, ok bool) {
 	if slices.Contains(r.WithoutTenants, stream.Tenant) || slices.Contains(r.WithoutAggregates, stream.Aggregate) {
 		return stream, false
+	}
+
+	// A key file from after the rename already has the new name.
+	for former, current := range r.renamed {
+		if stream.Aggregate == current {
+			stream.Aggregate = former
+			break
+		}
 	}
 
 	// An error means that the source has no events of the stream, because the first pass would have rejected them.

@@ -11,12 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
-	"github.com/cqrsflow/cqrsflow/outbound"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -61,7 +62,7 @@ func TestRestoreRepeatsOnlyUnpublishedEvents(t *testing.T) {
 			outbound.Part(outbound.Spec{
 				Name:  "addresses",
 				Topic: addressesTopic,
-				First: outbound.Start,
+				First: consumers.Start,
 				On:    []outbound.Handler{outbound.On(address)},
 			}),
 		})
@@ -133,7 +134,7 @@ func TestRestoredOutboundTopicWaitsWithoutItsOffsets(t *testing.T) {
 			outbound.Part(outbound.Spec{
 				Name:  "addresses",
 				Topic: addressesTopic,
-				First: outbound.Start,
+				First: consumers.Start,
 				On:    []outbound.Handler{outbound.On(name)},
 			}),
 		})
@@ -148,7 +149,7 @@ func TestRestoredOutboundTopicWaitsWithoutItsOffsets(t *testing.T) {
 	assertWaits := func(l *fixture) {
 		r, _ := l.startReactor()
 		logtest.Until(l.t, "the outbound topic has started", func() bool { return r.Status().Joined || r.Degraded() })
-		if reason := r.Status().Reason; !strings.Contains(reason, "OUTBOUND_FROM") {
+		if reason := r.Status().Reason; !strings.Contains(reason, "consumer seek addresses") {
 			l.t.Errorf("the outbound topic reports %q, want a lost position", reason)
 		}
 	}

@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc64"
+	"maps"
 	"slices"
 	"strings"
 
@@ -21,12 +23,45 @@ type layout struct {
 	eventBytes int
 	// tenant is assigned to the streams that need a tenant but have none in the source.
 	tenant string
+	// renamed contains the application's names of aggregate types, by their different names in the source.
+	renamed map[string]string
+}
+
+// typeOf returns the application's type for the name of an aggregate type in the source, or nil.
+func (l *layout) typeOf(name string) *aggregates.Type { return l.types[cmp.Or(l.renamed[name], name)] }
+
+// checkRenamed returns an error unless each rename leads from a name that the application lacks to a different type of
+// the application.
+func (l *layout) checkRenamed() error {
+	taken := map[string]bool{}
+	for _, former := range slices.Sorted(maps.Keys(l.renamed)) {
+		current := l.renamed[former]
+		var problem string
+		switch {
+		case l.types[former] != nil:
+			problem = "this program still has the aggregate type " + former
+		case l.types[current] == nil:
+			problem = "this program has no aggregate type " + current
+		case taken[current]:
+			problem = "two types cannot be merged"
+		default:
+			taken[current] = true
+			continue
+		}
+
+		return fmt.Errorf("%w: --rename-aggregate %s=%s: %s", event.ErrConfig, former, current, problem)
+	}
+
+	return nil
 }
 
 // address returns the address that a stream of the source has in the application.
 func (l *layout) address(stream event.Address) (event.Address, error) {
-	aggregate := l.types[stream.Aggregate]
+	aggregate := l.typeOf(stream.Aggregate)
 	switch {
+	case len(l.renamed) > 0 && slices.Contains(slices.Collect(maps.Values(l.renamed)), stream.Aggregate):
+		return stream, fmt.Errorf("%w: --rename-aggregate: the backup already has the aggregate type %s, and two "+
+			"types cannot be merged", event.ErrConfig, stream.Aggregate)
 	case aggregate == nil:
 		return stream, fmt.Errorf("%w: this program has no aggregate type %.60q; add it, or its feature",
 			event.ErrUnknownType, stream.Aggregate)
@@ -74,9 +109,12 @@ func (l *layout) place(envelope event.Envelope) (event.Envelope, error) {
 				"%w: the transaction %s of %s has changed %s, so the program must have them in one decider.Boundary",
 				event.ErrConfig, envelope.Transaction.Type, subject, stream)
 		}
+
+		envelope.Transaction.Aggregate = subject.Aggregate
 	}
 
 	envelope.Tenant = stream.Tenant
+	envelope.Aggregate = stream.Aggregate
 	envelope.Boundary = stream.Boundary
 	envelope.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions)
 	return envelope, nil

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
 // Options configures a restore.
@@ -30,6 +30,8 @@ type Options struct {
 	WithoutTenants []string
 	// WithoutAggregates are aggregate types to leave out, such as types that the application has dropped.
 	WithoutAggregates []string
+	// RenamedAggregates contains the new names of aggregate types, by their names in the backup.
+	RenamedAggregates map[string]string
 	// EmptyReadModels allows the restore to empty the read models in PostgreSQL that were built from another log.
 	EmptyReadModels bool
 }
@@ -129,6 +131,7 @@ func NewRestorer(s System, o Options) *Restorer {
 			partitions: int32(s.Settings.Topology.Partitions),
 			eventBytes: int(s.Settings.Processor.EventBytes),
 			tenant:     o.Tenant,
+			renamed:    o.RenamedAggregates,
 		},
 	}
 }
@@ -158,7 +161,15 @@ func (r *Restorer) Check(ctx context.Context) error {
 		return err
 	}
 
+	if err := r.checkRenamed(); err != nil {
+		return err
+	}
+
 	if err := r.openSource(ctx); err != nil {
+		return err
+	}
+
+	if err := r.checkReplacedConsumers(); err != nil {
 		return err
 	}
 
@@ -218,9 +229,13 @@ func (r *Restorer) reportPendingReactions() {
 		}
 
 		if r.hasLostPosition(consumer.Name) {
-			r.Notes = append(r.Notes, "Warning: the outbound topic "+consumer.Name+" had lost its position at the "+
-				"backup. It publishes nothing until the role react is started with --outbound-from.")
+			r.Notes = append(r.Notes, "Warning: "+consumer.Name+" had lost its position at the backup. It waits for "+
+				"`cqrsflow consumer seek`.")
 		}
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(r.pauses())) {
+		r.Notes = append(r.Notes, name+" was paused at the backup, and stays paused until `cqrsflow consumer resume`.")
 	}
 }
 
@@ -322,6 +337,8 @@ func (r *Restorer) openSource(ctx context.Context) error {
 		return r.openBackup(ctx, manifests)
 	case r.Options.Increment != 0:
 		return fmt.Errorf("%w: %s is no backup, so it has no increments", event.ErrInvalid, r.Path)
+	case len(files) > 0 && len(r.renamed) > 0:
+		return fmt.Errorf("%w: --rename-aggregate needs a backup; change the names in %s", event.ErrInvalid, r.Path)
 	case len(files) == 0:
 		return fmt.Errorf("%w: %s has neither a complete backup nor files *.jsonl", event.ErrInvalid, r.Path)
 	}
@@ -385,8 +402,9 @@ func (r *Restorer) eachRestoredCommand(
 // application does not define.
 func (l *layout) withExclusionHint(err error, e *event.Envelope) error {
 	for _, name := range []string{e.Aggregate, e.Subject().Aggregate} {
-		if l.types[name] == nil {
-			return fmt.Errorf("%w; to restore without its events, add --without-aggregate %s", err, name)
+		if l.typeOf(name) == nil {
+			return fmt.Errorf("%w; if it was renamed, add --rename-aggregate %s=NEW; to restore without its events, "+
+				"add --without-aggregate %[2]s", err, name)
 		}
 	}
 
@@ -404,6 +422,10 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	survey := newImportSurvey(r.types)
 	tenantAssigned := false
 	excluded := newExcluder(r.Options)
+	for _, name := range r.Program.Removed { // The backup may have left such a type out already.
+		excluded.foundAggregates[name] = true
+	}
+
 	effects := r.newForecast()
 	err := r.eachRestoredCommand(ctx, excluded, func(cmd *command, placed []event.Envelope) error {
 		effects.add(cmd, placed)

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -68,7 +68,7 @@ func (s System) connect() (*system, error) {
 func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s.prefix, log) }
 
 // processorGroup returns the ID of the command processors' consumer group.
-func (s *system) processorGroup() string { return s.prefix + ".processor" }
+func (s *system) processorGroup() string { return topology.ProcessorGroup(s.prefix) }
 
 // offsets contains an offset for each partition of some topics.
 type offsets struct{ kadm.ListedOffsets }

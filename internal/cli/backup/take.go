@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -39,6 +40,10 @@ type incrementWriter struct {
 	withoutLogs []string
 	// logIDs contains, for each partition, the topic ID that valid checkpoints of that partition have.
 	logIDs map[event.Position][16]byte
+	// isRecovered is true if the log has ever lost data.
+	isRecovered bool
+	// endsBeforeCut are the end offsets at the time when the progress of subscribers was read.
+	endsBeforeCut offsets
 	// keyFile is nil until the keys of personal data have been saved.
 	keyFile *app.KeyFile
 	// mu guards the partitions of the manifest while they are copied.
@@ -75,6 +80,10 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 		return Increment{}, fmt.Errorf("%s: %w", dir, err)
 	}
 	defer func() { _ = lock.Release() }() // the lock is also released when the process ends
+	if err := gitignore.Everything(dir); err != nil {
+		return Increment{}, err
+	}
+
 	earlier, err := readManifests(dir, 0)
 	if err != nil {
 		return Increment{}, err
@@ -104,6 +113,7 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 		increment.checkCoverage,
 		func(ctx context.Context) error { return increment.begin(ctx, earlier) },
 		increment.saveFeatures,
+		increment.recordSubscribers,
 		increment.copyCut,
 		increment.checkCoverage, // again, because a release may have added a log during the cut
 		increment.recordConsumers,
@@ -226,6 +236,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 				partitionState:  *partition,
 				eventTypes:      map[string]bool{},
 			}
+			t.isRecovered = t.isRecovered || recovery.LostAt(t.topics(log).Events) > 0
 			if recovery != nil && recovery.Commands != nil {
 				c.loss = *recovery.Commands
 			}

@@ -14,9 +14,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // forgery is a copy of the sample backup that a test changes. seal gives it valid checksums again.

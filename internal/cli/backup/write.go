@@ -11,13 +11,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/reactors"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -45,7 +46,12 @@ type consumerProgress struct {
 	// defaultOffset applies to the partitions that the consumer had never read.
 	defaultOffset int64
 	// deadLetters contains the events that were read but not completely handled, with their pending commands.
-	deadLetters map[event.Position][]string
+	deadLetters map[event.Position][]runner.PendingCommand
+	// due contains the events that were read, but count as unread, because they needed no operator.
+	due map[event.Position]bool
+	// dropped and wasMoved are those of runner.Pending.
+	dropped  map[event.Position]bool
+	wasMoved bool
 	// wants contains the event types that the consumer needs, by log.
 	wants map[string][]string
 }
@@ -66,7 +72,10 @@ func newConsumerProgress(
 	progress := &consumerProgress{
 		name:        name,
 		offsets:     map[event.Position]int64{},
-		deadLetters: map[event.Position][]string{},
+		deadLetters: map[event.Position][]runner.PendingCommand{},
+		due:         map[event.Position]bool{},
+		dropped:     map[event.Position]bool{},
+		wasMoved:    pending.WasMoved,
 		wants:       wants,
 	}
 	if !fromStart {
@@ -77,8 +86,16 @@ func newConsumerProgress(
 		progress.offsets[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}] = at.Offset
 	}
 
+	for _, at := range pending.Dropped {
+		progress.dropped[at] = true
+	}
+
 	for _, e := range pending.Events {
-		progress.deadLetters[e.Event] = e.Commands
+		if e.IsDue {
+			progress.due[e.Event] = true
+		} else {
+			progress.deadLetters[e.Event] = e.Commands
+		}
 	}
 
 	return progress
@@ -95,7 +112,7 @@ func (p *consumerProgress) wantsEvent(placed *event.Envelope) bool {
 func (p *consumerProgress) statusOf(
 	log string,
 	original, placed *event.Envelope,
-) (unread, deadLettered bool, commands []string) {
+) (unread, deadLettered bool, commands []runner.PendingCommand) {
 	if !p.wantsEvent(placed) {
 		return false, false, nil
 	}
@@ -105,11 +122,17 @@ func (p *consumerProgress) statusOf(
 	if !known {
 		next = p.defaultOffset
 	}
-	if original.Offset >= next {
+
+	at.Offset = original.Offset
+	if original.Offset >= next || p.due[at] {
 		return true, false, nil
 	}
 
-	at.Offset = original.Offset
+	// A dropped erasure becomes a dead letter again. If it counted as handled, its receipt would be complete.
+	if p.dropped[at] && placed.Type == personal.ForgottenType {
+		return false, true, nil
+	}
+
 	commands, deadLettered = p.deadLetters[at]
 	return false, deadLettered, commands
 }
@@ -143,12 +166,13 @@ func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerPr
 		}
 
 		pending := recorded.Reactors[consumer.Name]
-		ofReactors = add(ofReactors, consumer.Name, pending, consumer.First == reactor.Start, consumer.Wants)
+		ofReactors = add(ofReactors, consumer.Name, pending, consumer.First == consumers.Start, consumer.Wants)
 	}
 
 	for _, consumer := range r.Program.Subscribers {
 		pending := recorded.Subscribers[consumer.Name]
-		ofSubscribers = add(ofSubscribers, consumer.Name, pending, consumer.FromStart, consumer.Projection.Wants)
+		fromStart := consumer.First == consumers.Start
+		ofSubscribers = add(ofSubscribers, consumer.Name, pending, fromStart, consumer.Projection.Wants)
 	}
 
 	return ofReactors, ofSubscribers
@@ -192,7 +216,7 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 		return err
 	}
 
-	if _, err := deployment.SchemaHistory(r.client, r.Settings).Record(ctx, r.Program.Types); err != nil {
+	if _, err := deployment.SchemaHistory(r.client, r.Settings).Record(ctx, r.Program.Described(true)); err != nil {
 		return err
 	}
 
@@ -222,9 +246,12 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 	}
 
 	if r.keys != nil {
-		if err := r.keys.Import(ctx); err != nil {
+		notes, err := r.keys.Import(ctx)
+		if err != nil {
 			return incompleteError(err)
 		}
+
+		r.Notes = append(r.Notes, notes...)
 	}
 
 	if err := w.writeCommands(ctx); err != nil {

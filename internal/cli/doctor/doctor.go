@@ -5,6 +5,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -15,10 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -229,11 +231,11 @@ func checkTopics(ctx context.Context, topics *topology.Topology, user string, di
 	}
 
 	changesBefore := len(plan.Changes)
-	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
+	if err := topics.PlanSharedTopics(ctx, &plan); err != nil {
 		return applyWouldFail(err)
 	}
 
-	missing += len(plan.Changes) - changesBefore // Verify does not report the schemas topic.
+	missing += len(plan.Changes) - changesBefore // Verify does not report the shared topics.
 	if err := topics.CheckCreatable(ctx, user, plan); err != nil {
 		return applyWouldFail(err)
 	}
@@ -247,16 +249,21 @@ func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d
 		return err
 	}
 
-	warnings, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, c.program.Types)
+	d.addProblem(topics.CheckKeysTopic(ctx))
+	d.addProblem(topics.CheckConsumersTopic(ctx))
+
+	program := c.program.Described(deployment.HasRole(c.settings, config.RoleCommand))
+	result, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, program)
 	d.addProblem(err)
-	for _, warning := range warnings {
+	for _, warning := range result.Warnings {
 		d.addNote(warning.Summary + ": " + warning.Detail)
 	}
 
 	return nil
 }
 
-// checkPostgres checks the login, the permission to write to the schemas, and the optional direct connection.
+// checkPostgres checks the login, the permission to write to the schemas, the clock, and the optional direct
+// connection.
 func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error {
 	if !c.usesServer("postgres.url") {
 		return nil
@@ -272,7 +279,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 
 	names := pgschema.Names{Prefix: c.settings.General.Prefix}
 	schemas := []string{names.Views(), names.Meta()}
-	for _, consumer := range c.program.ConsumerNames(c.settings) {
+	for _, consumer := range c.program.StoredNames(c.settings) {
 		schemas = append(schemas, names.Version(consumer, 1))
 	}
 
@@ -283,6 +290,14 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 	if len(diagnosis.Findings) == 0 {
 		c.store, err = pgstore.Open(ctx, deployment.StoreConfig(c.settings, c.log))
 		diagnosis.addProblem(err)
+	}
+
+	if c.store != nil {
+		problem, err := deployment.CompareClocks(ctx, clock.Clock{}, c.store.Pool())
+		diagnosis.addProblem(err)
+		if problem != "" {
+			diagnosis.addProblem(errors.New(problem))
+		}
 	}
 
 	switch {

@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-func TestDoctorCountsTheSchemasTopic(t *testing.T) {
+func TestDoctorCountsTheSharedTopics(t *testing.T) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	require.NoError(t, err)
 	defer cluster.Close()
@@ -22,6 +22,7 @@ func TestDoctorCountsTheSchemasTopic(t *testing.T) {
 
 	err = checkTopics(t.Context(), orders, "ANONYMOUS", &Diagnosis{})
 
-	missing := append(topology.TopicsOf("shop", "order").All(), topology.SchemasTopic("shop"))
+	missing := append(topology.TopicsOf("shop", "order").All(), topology.SchemasTopic("shop"),
+		topology.ConsumersTopic("shop"))
 	require.ErrorContains(t, err, fmt.Sprint(len(missing), " topics do not exist"))
 }

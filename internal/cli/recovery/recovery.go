@@ -10,10 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -23,6 +24,8 @@ type Result struct {
 	Lost []topology.Loss `json:"lost"`
 	// Emptied are the versions of read models that will be rebuilt, such as "orders version 1".
 	Emptied []string `json:"emptied"`
+	// Notes are sentences about the events that consumers skip, repeat or wait for.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Recover lets the roles continue with the remaining log after it has lost data. knownLosses names further topics or
@@ -34,8 +37,43 @@ func Recover(
 	client *kgo.Client,
 	knownLosses ...string,
 ) (*Result, error) {
-	lost, err := program.Topology(client, settings).Recover(ctx, knownLosses...)
-	return &Result{Lost: lost, Emptied: []string{}}, err
+	survey, err := begin(ctx, app.BackupSystem{Program: program, Settings: settings, Client: client})
+	if err != nil {
+		return nil, err
+	}
+
+	result := &Result{Emptied: []string{}}
+	result.Lost, err = program.Topology(client, settings).Recover(ctx, knownLosses...)
+	if err != nil || len(result.Lost) == 0 {
+		return result, err
+	}
+
+	if result.Notes, err = survey.report(ctx, result.Lost); err != nil {
+		return result, fmt.Errorf("%w; start no role yet, and repeat the command with --lost for each loss", err)
+	}
+
+	return result, nil
+}
+
+// NeedsPostgres reports whether a feature of the program has to adapt its state in PostgreSQL to a recovery.
+func NeedsPostgres(program *app.Program) bool {
+	return slices.ContainsFunc(program.Features, func(f *app.Feature) bool { return f.Recovered != nil })
+}
+
+// begin checks that a recovery is possible, and notes the positions of the consumers before it.
+func begin(ctx context.Context, system app.BackupSystem) (*survey, error) {
+	if NeedsPostgres(system.Program) {
+		const purpose = "a recovery with personal data or schedules"
+		if err := system.Settings.RequireKeys(purpose, "postgres.url"); err != nil {
+			return nil, err
+		}
+	}
+
+	if err := system.Program.Topology(system.Client, system.Settings).CheckIdle(ctx); err != nil {
+		return nil, err
+	}
+
+	return newSurvey(ctx, system)
 }
 
 // RecoverCopy prepares logs that a mirror has copied, so that all other data is rebuilt from them. See
@@ -51,21 +89,31 @@ func RecoverCopy(
 	client *kgo.Client,
 	log *slog.Logger,
 ) (*Result, error) {
-	topics := program.Topology(client, settings)
-	if err := topics.CheckIdle(ctx); err != nil {
+	survey, err := begin(ctx, app.BackupSystem{Program: program, Settings: settings, Client: client, Log: log})
+	if err != nil {
 		return nil, err
 	}
 
-	emptied := []string{}
+	result := &Result{Emptied: []string{}}
 	if settings.Has("postgres.url") {
-		var err error
-		if emptied, err = EmptyReadModels(ctx, settings, program, log); err != nil {
+		if result.Emptied, err = EmptyReadModels(ctx, settings, program, log); err != nil {
 			return nil, err
 		}
 	}
 
-	lost, err := topics.RecoverCopy(ctx)
-	return &Result{Lost: lost, Emptied: emptied}, err
+	if result.Lost, err = program.Topology(client, settings).RecoverCopy(ctx); err != nil {
+		return result, err
+	}
+
+	survey.loss.Copied = true
+	if err = survey.holdSubscribers(ctx); err == nil {
+		result.Notes, err = survey.report(ctx, result.Lost)
+	}
+	if err != nil {
+		return result, fmt.Errorf("%w; start no role yet, and repeat the command", err)
+	}
+
+	return result, nil
 }
 
 // EmptyReadModels empties all versions of all read models in PostgreSQL, and returns their names. It keeps the keys of
@@ -77,7 +125,7 @@ func EmptyReadModels(
 	log *slog.Logger,
 ) ([]string, error) {
 	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
-		return c.Off || c.Kind == app.Subscriber
+		return c.Off || c.Kind == consumeradmin.Subscriber
 	})
 	database := deployment.StoreConfig(settings, log)
 	if err := pgstore.Migrate(ctx, database, app.ModelsOf(consumers)...); err != nil {

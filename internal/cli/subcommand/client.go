@@ -117,6 +117,10 @@ func (c Client) Send(
 		if errors.Is(err, context.Canceled) {
 			return err
 		}
+		if ctx.Err() != nil && method != http.MethodGet {
+			return fmt.Errorf("%w: %w; the request may have taken effect",
+				event.ErrOutcomeUnknown, secret.RedactError(err))
+		}
 
 		return fmt.Errorf("%w: %w; check the setting %s", event.ErrUnavailable, secret.RedactError(err),
 			config.Name(c.setting))

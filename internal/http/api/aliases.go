@@ -33,20 +33,32 @@ type (
 	Request  = queryapi.Request
 	Response = queryapi.Response
 
-	Pipeline           = pipelineapi.Pipeline
-	PipelineStatus     = pipelineapi.PipelineStatus
-	AggregateFlow      = pipelineapi.AggregateFlow
-	FlowPartition      = pipelineapi.FlowPartition
-	Consumer           = pipelineapi.Consumer
-	ConsumerOf         = pipelineapi.ConsumerOf
-	DeadLetteredStream = pipelineapi.DeadLetteredStream
-	InboundTopic       = pipelineapi.InboundTopic
-	InboundRecord      = pipelineapi.InboundRecord
-	Rebuild            = pipelineapi.Rebuild
-	Operation          = pipelineapi.Operation
+	Pipeline       = pipelineapi.Pipeline
+	PipelineStatus = pipelineapi.PipelineStatus
+	AggregateFlow  = pipelineapi.AggregateFlow
+	FlowPartition  = pipelineapi.FlowPartition
+	Consumer       = pipelineapi.Consumer
+	ConsumerOf     = pipelineapi.ConsumerOf
+	BlockedStream  = pipelineapi.BlockedStream
+	InboundTopic   = pipelineapi.InboundTopic
+	InboundRecord  = pipelineapi.InboundRecord
+	Rebuild        = pipelineapi.Rebuild
+	Operation      = pipelineapi.Operation
+	Wait           = pipelineapi.Wait
+	SeekRequest    = pipelineapi.SeekRequest
 
 	Topics        = documents.Topics
 	OutboundTopic = documents.OutboundTopic
+)
+
+// The states of a Consumer.
+const (
+	StateRunning = pipelineapi.StateRunning
+	StateFailing = pipelineapi.StateFailing
+	StateStopped = pipelineapi.StateStopped
+	StatePausing = pipelineapi.StatePausing
+	StatePaused  = pipelineapi.StatePaused
+	StateRemoved = pipelineapi.StateRemoved
 )
 
 // TenantHeader is the header in which a service names the tenant on whose behalf it acts.

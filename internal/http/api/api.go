@@ -62,6 +62,7 @@ func newWithoutDocuments(cfg Config) (*API, error) {
 		Aggregates:   cfg.Aggregates,
 		Authenticate: cfg.Authenticate,
 		ForeignLogin: cfg.ForeignLogin,
+		Proxies:      cfg.Proxies,
 		Tracer:       cfg.Tracer,
 		Logger:       cfg.Logger,
 	}, result.service)

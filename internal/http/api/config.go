@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
@@ -49,6 +50,8 @@ type Config struct {
 	// ForeignLogin is true if the application provides Authenticate, which may then expect other credentials than an
 	// access token.
 	ForeignLogin bool
+	// Proxies are the trusted proxies in front of this process. Shared limits count anonymous callers by address.
+	Proxies httpserver.Proxies
 	// Access decides the permissions of callers. If nil, every caller may do and see everything.
 	Access Access
 	// Partitions returns the number of partitions of an aggregate type's topics. A position in a partition that does

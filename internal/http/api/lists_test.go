@@ -119,7 +119,7 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 func TestLists(t *testing.T) {
 	f, rows := listed(t)
 	r := f.as("root/admin", http.MethodGet, "/v1/trials/t-1", "").want(200)
-	if want := `{"id":"t-1","version":7,"createdAt":"2026-01-31T12:00:00.123456Z","updatedAt":"2026-01-31T12:00:01.123456Z","status":"running"}` + "\n"; r.body != want || r.header.Get("ETag") != `"7"` || r.header.Get("Cqrs-Stale") != "parked" {
+	if want := `{"id":"t-1","version":7,"createdAt":"2026-01-31T12:00:00.123456Z","updatedAt":"2026-01-31T12:00:01.123456Z","status":"running"}` + "\n"; r.body != want || r.header.Get("ETag") != `"7"` || r.header.Get("Cqrs-Stale") != "dead-letters" {
 		t.Errorf("one is %v %s", r.header, r.body)
 	}
 

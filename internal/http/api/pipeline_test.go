@@ -10,7 +10,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-type fakePipeline struct{ requested string }
+type fakePipeline struct {
+	Pipeline  // nil, for the methods that these tests do not call
+	requested string
+}
 
 func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
 	return &PipelineStatus{

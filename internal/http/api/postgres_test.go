@@ -294,7 +294,7 @@ func TestReading(t *testing.T) {
 	}
 
 	l.side.DeadLetter("orders", "order", "o1")
-	if r := l.get("/v1/orders/o1").want(200); r.header.Get("Cqrs-Stale") != "parked" {
+	if r := l.get("/v1/orders/o1").want(200); r.header.Get("Cqrs-Stale") != "dead-letters" {
 		t.Errorf("dead-lettered: %v", r.header)
 	}
 }

@@ -177,7 +177,7 @@ func TestStale(t *testing.T) {
 		"/v1/orders/o1/state":  200,
 		"/v1/orders/o2":        404,
 	} {
-		if got := f.do(http.MethodGet, path, "").want(status).header.Get("Cqrs-Stale"); got != "parked" {
+		if got := f.do(http.MethodGet, path, "").want(status).header.Get("Cqrs-Stale"); got != "dead-letters" {
 			t.Errorf("%s: Cqrs-Stale is %q", path, got)
 		}
 	}
@@ -361,9 +361,9 @@ func TestOutcome(t *testing.T) {
 	f.deadLetters["o1"] = true
 	f.history.outcome.Kind = event.Accepted
 	f.history.outcome.Version = 4
-	if r := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200); r.header.Get("Cqrs-Stale") != "parked" ||
-		!strings.Contains(r.body, `"state":null`) {
-		t.Errorf("of a dead-lettered stream: %s", r.body)
+	stale := f.do(http.MethodGet, "/v1/orders/o1/commands/x", "").want(200)
+	if stale.header.Get("Cqrs-Stale") != "dead-letters" || !strings.Contains(stale.body, `"state":null`) {
+		t.Errorf("of a dead-lettered stream: %s", stale.body)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
@@ -85,7 +86,7 @@ func (a *API) addPipelineRoutes() {
 		Handle: pipeline.Status,
 	})
 
-	describeRetry := documents.DescribeRepair("retryParked", "Retry dead letters",
+	describeRetry := documents.DescribeConsumerOperation[pipelineapi.Repair]("retryDeadLetters", "Retry dead letters",
 		"Retries the events that a consumer could not apply, and the later events of their streams.")
 	a.add(describeRetry, apicore.Route{
 		Method: http.MethodPost,
@@ -94,7 +95,8 @@ func (a *API) addPipelineRoutes() {
 		Handle: pipeline.Retry,
 	})
 
-	describeRebuild := documents.DescribeRepair("rebuildReadModel", "Rebuild a read model",
+	describeRebuild := documents.DescribeConsumerOperation[pipelineapi.Repair]("rebuildReadModel",
+		"Rebuild a read model",
 		"Rebuilds a read model from the log. Queries use the old version until the new version has caught up.")
 	a.add(describeRebuild, apicore.Route{
 		Method: http.MethodPost,
@@ -102,6 +104,7 @@ func (a *API) addPipelineRoutes() {
 		Handle: pipeline.Rebuild,
 	})
 
+	a.addConsumerRoutes(pipeline)
 	for _, operation := range a.cfg.Operations {
 		a.cfg.Described = append(slices.Clip(a.cfg.Described), operation.Operation)
 		a.add(nil, apicore.Route{
@@ -111,6 +114,40 @@ func (a *API) addPipelineRoutes() {
 			Handle: func(call *apicore.Call) error { return pipeline.ServeOperation(call, operation) },
 		})
 	}
+}
+
+// addConsumerRoutes adds the operations of the subcommand `consumer`.
+func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
+	describeList := documents.DescribeConsumerOperation[pipelineapi.ConsumerList]("listConsumers", "List the consumers",
+		"Measures all consumers, including those that the application no longer has, or the consumers of one stream.")
+	a.add(describeList, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/pipeline/consumers",
+		Query:  pipelineapi.ConsumersParams,
+		Handle: pipeline.Consumers,
+	})
+
+	post := func(action string, handle func(*apicore.Call) error, query ...apicore.QueryParam) apicore.Route {
+		return apicore.Route{
+			Method: http.MethodPost,
+			Path:   "/v1/pipeline/{consumer}/" + action,
+			Query:  query,
+			Handle: handle,
+		}
+	}
+	describeChange := documents.DescribeConsumerOperation[pipelineapi.Changed]
+	a.add(describeChange("pauseConsumer", "Pause a consumer",
+		"Stops a consumer in all processes until it is resumed. Its state is pausing until all of them have stopped "+
+			"it."),
+		post("pause", pipeline.Pause, pipelineapi.PauseParams...))
+	a.add(describeChange("resumeConsumer", "Resume a consumer", "Lets a paused consumer continue."),
+		post("resume", pipeline.Resume))
+	a.add(describeChange("forgetConsumer", "Forget a removed consumer",
+		"Deletes the progress, the dead letters and the tables of a consumer that the application no longer has."),
+		post("forget", pipeline.Forget))
+	a.add(documents.DescribeConsumerOperation[seek.Plan]("seekConsumer", "Move a consumer",
+		"Returns what a consumer would repeat or skip from another position, and moves it there on request."),
+		post("seek", pipeline.Seek, pipelineapi.SeekParams...))
 }
 
 // addConfiguredQueries adds the endpoints of features, the lists, the custom queries and the composite routes.

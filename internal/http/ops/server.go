@@ -35,6 +35,8 @@ type Config struct {
 	// Nonce is a value that is unique to this process, and is served at /nonce. Other processes use it to verify that
 	// this process is alive (see internal/kafka/deadmembers).
 	Nonce string
+	// Hosts are the names under which Serve accepts requests. The default is all names.
+	Hosts httpserver.Hosts
 }
 
 // Check reports whether a part is ready. The reason explains why it is not ready, or describes its state. A Check must
@@ -142,7 +144,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.Serve
 // Serve serves requests on the listener until ctx ends. Then it lets running requests finish, for at most 7 s.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server, err := httpserver.New(httpserver.Config{
-		Handler:  s,
+		Handler:  s.cfg.Hosts.Protect(s),
 		Listener: l,
 		// After the grace period, httpserver allows another 2 s for final responses.
 		Grace:  5 * time.Second,

@@ -41,6 +41,9 @@ type Topic struct {
 	Unreadable bool
 }
 
+// ErrMissing is wrapped by the error of Describe if the topic does not exist.
+var ErrMissing = errors.New("does not exist")
+
 // validName matches the names that Kafka accepts for topics, except that Kafka also rejects "." and "..".
 var validName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 
@@ -62,9 +65,8 @@ func Describe(ctx context.Context, client *kgo.Client, name string, access Acces
 	return topic, err
 }
 
-// DescribeWithLeaders is like Describe. It also returns the ID of the broker that leads each partition, which is -1 for
-// a partition without a leader.
-func DescribeWithLeaders(ctx context.Context, client *kgo.Client, name string, access Access) (Topic, []int32, error) {
+// DescribeWithLeaders is like Describe. It also returns the leader of each partition.
+func DescribeWithLeaders(ctx context.Context, client *kgo.Client, name string, access Access) (Topic, []Leader, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	req.IncludeTopicAuthorizedOperations = true // KIP-430
@@ -82,7 +84,7 @@ func DescribeWithLeaders(ctx context.Context, client *kgo.Client, name string, a
 	switch err := kerr.ErrorForCode(topic.ErrorCode); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return Topic{}, nil, fmt.Errorf(
-			"%w: the topic %s does not exist; check its name, or ask its owner to create it", event.ErrConfig, name)
+			"%w: the topic %s %w; check its name, or ask its owner to create it", event.ErrConfig, name, ErrMissing)
 	case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && denied(access):
 		return Topic{}, nil, missingACL(name, access)
 	case err != nil:
@@ -93,9 +95,9 @@ func DescribeWithLeaders(ctx context.Context, client *kgo.Client, name string, a
 		return cmp.Compare(a.Partition, b.Partition)
 	})
 	described := Topic{ID: topic.TopicID, Partitions: int32(len(topic.Partitions)), Unreadable: denied(Read)}
-	var leaders []int32
+	var leaders []Leader
 	for _, partition := range topic.Partitions {
-		leaders = append(leaders, partition.Leader)
+		leaders = append(leaders, Leader{ID: partition.Leader, Epoch: partition.LeaderEpoch})
 	}
 
 	return described, leaders, nil
@@ -127,6 +129,7 @@ func CreateForDevelopment(ctx context.Context, client *kgo.Client, name string, 
 func IsReserved(prefix, topic string) bool {
 	aggregate, _, _ := strings.Cut(strings.TrimPrefix(topic, prefix+"."), ".")
 	own := append(topology.TopicsOf(prefix, aggregate).All(),
-		topology.RecoveriesTopic(prefix), topology.SchemasTopic(prefix))
+		topology.RecoveriesTopic(prefix), topology.SchemasTopic(prefix), topology.KeysTopic(prefix),
+		topology.ConsumersTopic(prefix))
 	return slices.Contains(own, topic) || strings.HasPrefix(topic, "__")
 }

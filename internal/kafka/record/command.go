@@ -51,6 +51,9 @@ func (e *Encoder) Command(
 	if !command.After.IsZero() {
 		e.addTime(hAfter, command.After)
 	}
+	if !command.SourceTime.IsZero() {
+		e.addTime(hSourceTime, command.SourceTime)
+	}
 	if command.ReturnState {
 		e.add(hReturn, returnState)
 	}
@@ -173,6 +176,12 @@ func ParseCommand(
 			command.After, ok = names.recordedTime(hdr.Value)
 			if !ok {
 				malformed(hAfter, hdr.Value, "left to reactors")
+			}
+		case hSourceTime:
+			var ok bool
+			command.SourceTime, ok = names.effectiveTime(hdr.Value)
+			if !ok {
+				malformed(hSourceTime, hdr.Value, "left to cqrsflow")
 			}
 		case hAuth:
 			command.Auth = string(hdr.Value) // its length is checked when it is verified

@@ -13,14 +13,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// causeText returns the value of the cqrs-cause header. It consists of the reactor, the position of the event and the
-// number of failed attempts, such as "purchases;order/3@17;0".
+// causeText returns the value of the cqrs-cause header. It consists of the reactor, the position of the event, the
+// number of failed attempts and the number of commands, such as "purchases;order/3@17;0;1".
 func causeText(c event.Cause) string {
-	return c.Reactor + ";" + c.Event.String() + ";" + strconv.Itoa(c.Failures)
+	return c.Reactor + ";" + c.Event.String() + ";" + strconv.Itoa(c.Failures) + ";" + strconv.Itoa(c.Count)
 }
 
 // causePattern matches the result of causeText.
-var causePattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,40});([^;]{1,100});([0-9]{1,9})$`)
+var causePattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,40});([^;]{1,100});([0-9]{1,9});([0-9]{1,9})$`)
 
 // parseCause parses the result of causeText, and reports whether the text is valid.
 func parseCause(text []byte) (event.Cause, bool) {
@@ -35,14 +35,15 @@ func parseCause(text []byte) (event.Cause, bool) {
 	}
 
 	failures, _ := parseDigits(parts[3])
-	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures)}, true
+	count, _ := parseDigits(parts[4])
+	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures), Count: int(count)}, true
 }
 
-// DeadLetter is a reactor's command in the dead-letter queue. The queue is the ".parked" topic of the command's
-// aggregate type (docs/format/parked.md).
+// DeadLetter is a reactor's command in the dead-letter queue. The queue is the ".dead-letters" topic of the command's
+// aggregate type (docs/format/dead-letters.md).
 type DeadLetter struct {
-	// Cause and CommandID are stored in the record's key, except for Cause.Failures. Aggregate and Partition follow
-	// from the record's topic and partition.
+	// Cause and CommandID are stored in the record's key, except for the numbers in Cause. Aggregate and Partition
+	// follow from the record's topic and partition.
 	Cause     event.Cause `json:"-"`
 	CommandID string      `json:"-"`
 	Aggregate string      `json:"-"`
@@ -56,13 +57,14 @@ type DeadLetter struct {
 	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
 	// DeadLetteredAt is when the last attempt failed.
-	DeadLetteredAt time.Time `json:"parkedAt"`
+	DeadLetteredAt time.Time `json:"deadLetteredAt"`
 }
 
 // deadLetterValue is the record's JSON.
 type deadLetterValue struct {
 	Format   int `json:"format"`
 	Attempts int `json:"attempts"`
+	Count    int `json:"count"`
 	*DeadLetter
 }
 
@@ -87,7 +89,12 @@ func (letter *DeadLetter) Tombstone(topic string) *kgo.Record {
 // Record returns the record that adds the command to the dead-letter queue.
 func (letter *DeadLetter) Record(topic string) *kgo.Record {
 	r := letter.Tombstone(topic)
-	value := deadLetterValue{Format: deadLetterFormat, Attempts: letter.Cause.Failures, DeadLetter: letter}
+	value := deadLetterValue{
+		Format:     deadLetterFormat,
+		Attempts:   letter.Cause.Failures,
+		Count:      letter.Cause.Count,
+		DeadLetter: letter,
+	}
 	r.Value, _ = stdjson.Marshal(value) // only an out-of-range time could fail, and this time comes from a clock
 	r.Headers = []kgo.RecordHeader{{Key: hContentType, Value: json}}
 	return r
@@ -110,6 +117,7 @@ func ParseDeadLetter(rec *kgo.Record, aggregate string) (DeadLetter, error) {
 	position, commandID, _ := strings.Cut(rest, keySeparator)
 	letter.Cause.Reactor = reactor
 	letter.Cause.Failures = value.Attempts
+	letter.Cause.Count = value.Count
 	letter.CommandID = commandID
 
 	corrupt := func(err error) error {

@@ -37,6 +37,7 @@ const (
 	hReactions       = "cqrs-reactions"
 	hOrigin          = "cqrs-origin"
 	hCause           = "cqrs-cause"
+	hSourceTime      = "cqrs-source-time"
 	hAfter           = "cqrs-after"
 	hDeadline        = "cqrs-deadline"
 	hAwaited         = "cqrs-awaited"

@@ -51,6 +51,13 @@ func Transient(code string) bool {
 // serialization_failure and deadlock_detected.
 func Conflict(code string) bool { return code == "40001" || code == "40P01" }
 
+// Refused reports whether the server cannot run a statement at present, for a reason other than the statement:
+// lock_not_available, read_only_sql_transaction (as during a failover), the timeouts of a transaction, and system
+// errors (class 58).
+func Refused(code string) bool {
+	return code == "55P03" || code == "25006" || code == "25P03" || code == "25P04" || strings.HasPrefix(code, "58")
+}
+
 // Missing reports whether a table, its schema or the database does not exist: undefined_table, invalid_schema_name and
 // invalid_catalog_name.
 func Missing(code string) bool { return code == "42P01" || code == "3F000" || code == "3D000" }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -24,20 +25,40 @@ type Database struct {
 	PoolConfig *pgxpool.Config
 	// Variable is the name of the URL's setting in errors. The default is CQRSFLOW_POSTGRES_URL.
 	Variable string
+	// Connections, if set, tracks the connections.
+	Connections *Connections
 }
 
 // variable returns the name of the URL's setting, for error messages.
 func (d Database) variable() string { return cmp.Or(d.Variable, "CQRSFLOW_POSTGRES_URL") }
 
-// Config returns a configuration that the caller may change. Errors wrap event.ErrConfig.
+// Config returns a configuration that the caller may change. It accepts only a primary server. Errors wrap
+// event.ErrConfig.
 func (d Database) Config() (*pgxpool.Config, error) {
+	cfg, err := d.parse()
+	if err != nil {
+		return nil, err
+	}
+
+	cfg.ConnConfig.ConnectTimeout = cmp.Or(cfg.ConnConfig.ConnectTimeout, defaultConnectTimeout)
+	if d.Connections != nil {
+		d.Connections.track(&cfg.ConnConfig.Config)
+	} else {
+		RequirePrimary(&cfg.ConnConfig.Config, nil)
+	}
+
+	adaptToPooler(cfg)
+	return cfg, nil
+}
+
+// parse returns a copy of PoolConfig, or else the configuration that URL describes.
+func (d Database) parse() (*pgxpool.Config, error) {
 	if d.PoolConfig != nil {
 		cfg := d.PoolConfig.Copy()
 		if hasStrayPassword(cfg) {
 			return nil, fmt.Errorf("%w: the program's configuration of PostgreSQL: %s", event.ErrConfig, malformedURL)
 		}
 
-		adaptToPooler(cfg)
 		return cfg, nil
 	}
 
@@ -53,12 +74,15 @@ func (d Database) Config() (*pgxpool.Config, error) {
 	}
 
 	hideUnknownParameters(&cfg.ConnConfig.Config, d.URL)
-	adaptToPooler(cfg)
 	return cfg, nil
 }
 
 // defaultMaxConns is the size of a pool whose URL does not set pool_max_conns.
 const defaultMaxConns = 16
+
+// defaultConnectTimeout limits the attempt to connect to one host, unless the URL sets connect_timeout. Without a
+// limit, a host that drops packets would block the attempt for minutes.
+const defaultConnectTimeout = 5 * time.Second
 
 // malformedURL explains a syntax error without quoting the URL, which may contain a password.
 const malformedURL = "it must have the form postgres://user:password@host:5432/database?name=value, " +

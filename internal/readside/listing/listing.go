@@ -27,6 +27,8 @@ type List struct {
 	// SearchFields are the text fields that are searched, the most important first. If there are none, the list cannot
 	// be searched.
 	SearchFields []SearchField
+	// Deadlines are the fields of Options.Deadlines, in the same order. They belong to the state, not to its view.
+	Deadlines []Field
 	// equalRanks is true if no search field was named, so that all text fields have the same rank.
 	equalRanks bool
 	// view describes the message that callers see instead of the state (decider.View).
@@ -42,6 +44,8 @@ type Options struct {
 	// Search are the text fields to search, the most important first. They may be repeated: "title", "notes.text". Nil
 	// disables search, and an empty slice selects all text fields.
 	Search []string
+	// Deadlines are the times in the state at which commands are due.
+	Deadlines []string
 }
 
 var (
@@ -60,6 +64,10 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 
 	if err := list.addSearchFields(options.Search); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
+	}
+
+	if err := list.addDeadlines(options.Deadlines); err != nil {
+		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 
 	return list, nil

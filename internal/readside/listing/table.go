@@ -6,7 +6,7 @@ import (
 )
 
 // layoutVersion is the version of the table layout in package states. Raise it when the tables change.
-const layoutVersion = 9
+const layoutVersion = 10
 
 // SchemaVersion returns the schema version of the list. It includes the version of the aggregate type, so raising the
 // type's version rebuilds the rows.

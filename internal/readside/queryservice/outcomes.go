@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -331,7 +332,7 @@ func (s *Service) waitForHistory(ctx context.Context, position event.Position) e
 func CatchPanic[T any](f func() (T, error)) (result T, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the aggregate panicked: %v", reason)
+			err = fmt.Errorf("the aggregate panicked: %s", redact.Panic(reason))
 		}
 	}()
 	return f()

@@ -95,7 +95,9 @@ func (s *Service) CanSend(caller principal.Principal, command string) bool {
 
 // CanSendTo reports whether a principal may send a command to an existing stream in the given state. If the command
 // assigns relations, the decision depends on its body, so CanSendTo is then the same as CanSend.
-func (s *Service) CanSendTo(caller principal.Principal, command aggregates.Command, stream Stream, state any) bool {
+func (s *Service) CanSendTo(
+	caller principal.Principal, command aggregates.Command, tenant string, stream Stream, state any,
+) bool {
 	if !s.HasPolicies() || command.Assigns {
 		return s.CanSend(caller, command.Type)
 	}
@@ -105,6 +107,8 @@ func (s *Service) CanSendTo(caller principal.Principal, command aggregates.Comma
 		return s.cfg.Access.Command(&policy.Request{
 			Principal:  caller,
 			Command:    command.Type,
+			Tenant:     tenant,
+			Aggregate:  stream.Type.Name,
 			Stream:     stream.ID,
 			Exists:     true,
 			Attributes: stream.Type.Attributes(state),

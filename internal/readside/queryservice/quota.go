@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 )
 
 // callerQuota limits the concurrent reads of each caller. It is safe for concurrent use.
@@ -12,17 +13,17 @@ type callerQuota struct {
 	limit int // the number of concurrent reads per caller
 
 	mu     sync.Mutex
-	shares map[string]*share // by caller; only for callers with running or waiting reads
+	shares map[string]*callerSlots // by caller; only for callers with running or waiting reads
 }
 
-// share is the quota of one caller.
-type share struct {
+// callerSlots is the quota of one caller.
+type callerSlots struct {
 	slots chan struct{} // contains one element for each running read
 	reads int           // the number of running and waiting reads
 }
 
 func newCallerQuota(limit int) *callerQuota {
-	return &callerQuota{limit: max(1, limit), shares: map[string]*share{}}
+	return &callerQuota{limit: max(1, limit), shares: map[string]*callerSlots{}}
 }
 
 // acquire waits for a free slot of the caller that the key identifies. The empty key has no limit.
@@ -46,12 +47,12 @@ func (q *callerQuota) acquire(ctx context.Context, key string) (release func(), 
 
 // addReads changes the number of a caller's reads, and returns the caller's share. It creates the share for the first
 // read, and removes it after the last read.
-func (q *callerQuota) addReads(key string, delta int) *share {
+func (q *callerQuota) addReads(key string, delta int) *callerSlots {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	callerShare := q.shares[key]
 	if callerShare == nil {
-		callerShare = &share{slots: make(chan struct{}, q.limit)}
+		callerShare = &callerSlots{slots: make(chan struct{}, q.limit)}
 		q.shares[key] = callerShare
 	}
 
@@ -89,7 +90,7 @@ func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) 
 		return nil, err
 	}
 
-	releaseTenant, err := s.tenantReads.acquire(ctx, tenant)
+	releaseTenant, err := acquireForTenant(ctx, s.tenantReads, tenant)
 	if err != nil {
 		releaseCaller()
 		return nil, err
@@ -99,4 +100,13 @@ func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) 
 		releaseTenant()
 		releaseCaller()
 	}, nil
+}
+
+// acquireForTenant waits for one slot within a tenant's share of a pool. The empty tenant has no limit.
+func acquireForTenant(ctx context.Context, pool *share.Pool, tenant string) (release func(), err error) {
+	if tenant == "" {
+		return func() {}, nil
+	}
+
+	return pool.Acquire(ctx, share.Holder{Tenant: tenant}, 1)
 }

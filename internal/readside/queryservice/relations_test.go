@@ -10,11 +10,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -456,7 +456,8 @@ func TestUnknownRelationsHideAStream(t *testing.T) {
 		t.Errorf("got the states of %q, want none", got)
 	}
 
-	if f.CanSendTo(principal.FromContext(f.ada), f.list.Type.Commands[0], f.stream("d"), f.history.states["d"].State) {
+	state := f.history.states["d"].State
+	if f.CanSendTo(principal.FromContext(f.ada), f.list.Type.Commands[0], "", f.stream("d"), state) {
 		t.Error("a preview offers a command that the processor would deny")
 	}
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -77,7 +78,7 @@ type Service struct {
 	tenantActions map[string]bool
 	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
 	callerReads *callerQuota
-	tenantReads *tenantQuota
+	tenantReads *share.Pool
 	// waits counts the queries that are waiting for positions.
 	waits tenantWaits
 }
@@ -91,7 +92,7 @@ func New(cfg Config) *Service {
 		cfg:           cfg,
 		tenantActions: findTenantActions(cfg),
 		callerReads:   newCallerQuota(cfg.Connections / callerShareDivisor),
-		tenantReads:   newTenantQuota(cfg.Connections),
+		tenantReads:   share.NewPool(int64(cfg.Connections)),
 	}
 }
 

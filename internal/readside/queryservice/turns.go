@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 )
 
 // Turns limits the live queries that are run again at the same time. A turn is the permission for one run. Each caller
@@ -16,7 +17,7 @@ type Turns struct {
 	// all limits the total number of turns.
 	all *semaphore.Weighted
 	// tenants divides the turns among the tenants.
-	tenants *tenantQuota
+	tenants *share.Pool
 	// callers limits each caller without a tenant to all turns but one.
 	callers *callerQuota
 	// members limits each caller within a tenant to a quarter of the turns, which is half of a tenant's largest share.
@@ -30,7 +31,7 @@ const maxRest = time.Second
 func NewTurns(n int) *Turns {
 	return &Turns{
 		all:     semaphore.NewWeighted(int64(max(1, n))),
-		tenants: newTenantQuota(n),
+		tenants: share.NewPool(int64(n)),
 		callers: newCallerQuota(n - 1),
 		members: newCallerQuota(n / 4),
 	}
@@ -51,7 +52,7 @@ func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 		return nil, err
 	}
 
-	releaseTenant, err := t.tenants.acquire(ctx, tenant)
+	releaseTenant, err := acquireForTenant(ctx, t.tenants, tenant)
 	if err != nil {
 		releaseCaller()
 		return nil, err

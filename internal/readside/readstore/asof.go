@@ -65,6 +65,7 @@ func (e *EventError) Unwrap() error { return e.Err }
 //   - query.ErrNotYet if the stream had no events at that time, or has not reached the version
 //   - an *EventError if this version of the program cannot read an event
 //   - event.ErrCorrupt if a version is missing
+//   - personal.ErrErased if a subscriber asks for a state whose data a later erasure has destroyed
 func (h *History) State(
 	ctx context.Context,
 	aggregate string,
@@ -89,7 +90,8 @@ func (h *History) State(
 
 	// A state with decrypted data is not cached, because the cache would not notice an erasure.
 	cacheable := at.EffectiveAt.IsZero()
-	events := personal.Decrypter{Cipher: h.cipher, Next: func(envelope *event.Envelope) (err error) {
+	events := personal.Decrypter{Cipher: h.cipher, Purpose: personal.PurposeOf(ctx)}
+	events.Next = func(envelope *event.Envelope) (err error) {
 		if snapshot.State, err = typ.Replay(snapshot.State, envelope); err != nil {
 			return &EventError{
 				Aggregate: aggregate,
@@ -107,7 +109,7 @@ func (h *History) State(
 		}
 
 		return nil
-	}}
+	}
 
 	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
 	rows, _ := h.pool.Query(ctx, eventSelect+clause.String()+` ORDER BY version`, clause.args...)
@@ -146,6 +148,13 @@ func (h *History) State(
 	if err := events.Flush(ctx); err != nil {
 		return aggregates.Snapshot{}, err
 	}
+
+	if handling, isHandler := personal.HandlingOf(ctx); isHandler && events.HasErased && !handling.AcceptErased {
+		if err := h.checkNotErasedAfter(ctx, address, lastVersion); err != nil {
+			return aggregates.Snapshot{}, err
+		}
+	}
+
 	if snapshot.Version > 0 && snapshot.Version >= at.Version {
 		return snapshot, nil
 	}
@@ -165,4 +174,20 @@ func (h *History) State(
 	}
 
 	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
+}
+
+// checkNotErasedAfter returns personal.ErrErased if a stream has a Forgotten event after a version. It asks the read
+// model that erases the keys, because the history can be behind that read model.
+func (h *History) checkNotErasedAfter(ctx context.Context, address event.Address, version event.Version) error {
+	const sql = `SELECT EXISTS (SELECT FROM {views}.all_personal_data_forgotten ` + whereStream + `AND version > $4)`
+	var isErased bool
+	row := h.pool.QueryRow(ctx, sql, address.Aggregate, string(address.Stream), address.Tenant, int64(version))
+	if err := row.Scan(&isErased); err != nil {
+		return StoreError(ctx, "look for erasures of "+address.String(), err)
+	}
+	if isErased {
+		return fmt.Errorf("state of %s at version %d: %w", address, version, personal.ErrErased)
+	}
+
+	return nil
 }

@@ -11,9 +11,9 @@ import (
 // dead-lettered a stream. Its arguments are SQL expressions for the projection, the stream's key, and the stream's
 // aggregate type or boundary.
 const DeadLetteredSQL = `EXISTS (
-	SELECT FROM {meta}.parked k
-	JOIN {meta}.projections a ON a.projection = k.projection AND a.active_version = k.version
-	WHERE k.projection = %s AND k.stream = %s AND k.aggregate = %s)`
+	SELECT FROM {meta}.dead_letters k
+	JOIN {meta}.consumers a ON a.consumer = k.consumer AND a.active_version = k.version
+	WHERE k.consumer = %s AND k.stream = %s AND k.aggregate = %s)`
 
 var deadLetteredStreamSQL = "SELECT " + fmt.Sprintf(DeadLetteredSQL, "$1", "$2", "$3")
 

@@ -35,7 +35,8 @@ func StoreError(ctx context.Context, action string, err error) error {
 
 	// A missing table or database counts as temporary, because it may have been created by the next attempt.
 	code := pgerror.Code(err)
-	if pgerror.Unreachable(err) || pgerror.Transient(code) || pgerror.Conflict(code) || pgerror.Missing(code) {
+	isTemporary := pgerror.Transient(code) || pgerror.Conflict(code) || pgerror.Refused(code) || pgerror.Missing(code)
+	if isTemporary || pgerror.Unreachable(err) {
 		return fmt.Errorf("%s: %w: %w", action, event.ErrUnavailable, err)
 	}
 

@@ -15,7 +15,7 @@ import (
 
 // otherSchemaSQL selects the active version of a projection if its schema version is not the given one.
 const otherSchemaSQL = `SELECT version FROM {meta}.versions
-	WHERE projection = '%s' AND state = 'active' AND schema_version <> %d`
+	WHERE consumer = '%s' AND state = 'active' AND schema_version <> %d`
 
 // CheckFields returns event.ErrUnavailable if a filter uses a field that is missing or different in the active version
 // of the list. That happens while the list is rebuilt after a field was renamed. Without this check, the field would
@@ -87,12 +87,9 @@ func (s *States) checkVersion(ctx context.Context, filter StateFilter, versions 
 		return nil
 	}
 
-	// The name of an index is a checksum of the field's expression, so the names identify the version's fields.
-	schema := s.pool.Version(s.list.Name(), versions[0])
-	rows, _ := s.pool.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
-	indexes, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	indexes, err := s.indexesOf(ctx, versions[0])
 	if err != nil {
-		return s.wrapError(StoreError(ctx, "read the indexes", err))
+		return s.wrapError(err)
 	}
 
 	for _, field := range s.fieldsOf(filter) {
@@ -102,6 +99,15 @@ func (s *States) checkVersion(ctx context.Context, filter StateFilter, versions 
 	}
 
 	return nil
+}
+
+// indexesOf returns the names of the indexes of a version. The name of an index is a checksum of the field's
+// expression, so the names identify the version's fields.
+func (s *States) indexesOf(ctx context.Context, version int) ([]string, error) {
+	schema := s.pool.Version(s.list.Name(), version)
+	rows, _ := s.pool.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
+	indexes, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	return indexes, StoreError(ctx, "read the indexes", err)
 }
 
 // fieldsOf returns the fields that a filter compares, sorts by or counts.

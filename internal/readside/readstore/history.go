@@ -148,7 +148,8 @@ func (h *History) decode(ctx context.Context, events []Event) error {
 		envelopes[i] = &events[i].Envelope
 	}
 
-	if err := personal.Decrypt(ctx, h.cipher, envelopes...); err != nil {
+	erased, err := personal.DecryptFor(ctx, h.cipher, personal.PurposeOf(ctx), envelopes...)
+	if err != nil {
 		return err
 	}
 
@@ -158,6 +159,7 @@ func (h *History) decode(ctx context.Context, events []Event) error {
 			return err
 		}
 
+		events[i].Erased = erased[&events[i].Envelope]
 		events[i].Body, events[i].Err = typ.Codec.DecodeEvent(&events[i].Envelope)
 	}
 

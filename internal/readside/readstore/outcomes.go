@@ -7,11 +7,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// outcomeSelect selects the columns that scanOutcome reads. The column "parked" means dead-lettered.
+// outcomeSelect selects the columns that scanOutcome reads.
 const outcomeSelect = `
 SELECT aggregate, stream, command_id, kind, coalesce(code, ''), coalesce(message, ''), fields, version, events,
        coalesce(position, ''), replayed, coalesce(correlation_id, ''), coalesce(principal, ''), recorded_time,
-       partition, command_offset, coalesce(variant, ''), coalesce(command, ''), coalesce(origin, ''), parked, tenant,
+       partition, command_offset, coalesce(variant, ''), coalesce(command, ''), coalesce(origin, ''), dead_lettered, tenant,
        boundary
 FROM {views}.all_history_outcomes `
 

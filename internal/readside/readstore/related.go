@@ -130,9 +130,9 @@ const followedSQL = eventSelect +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
 // unsuccessfulFollowUpsSQL selects the commands that reactors have sent in response to the events $1. It leaves out
-// accepted commands (kind 1) and dead-lettered commands ("parked").
+// accepted commands (kind 1) and dead-lettered commands.
 const unsuccessfulFollowUpsSQL = outcomeSelect + `
-WHERE origin = ANY ($1) AND kind > 1 AND NOT parked ORDER BY recorded_time LIMIT $2`
+WHERE origin = ANY ($1) AND kind > 1 AND NOT dead_lettered ORDER BY recorded_time LIMIT $2`
 
 // maxFollowed limits the events, and the unsuccessful outcomes, that Followed returns.
 const maxFollowed = 100

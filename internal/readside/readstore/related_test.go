@@ -150,7 +150,7 @@ func TestFollowed(t *testing.T) {
 		t.Errorf("another caller's command with the same IDs: %+v, %v", got, err)
 	}
 
-	s.Exec(`INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, correlation_id, recorded_time, partition, command_offset, outcome_offset, origin, parked)
+	s.Exec(`INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind, version, replayed, correlation_id, recorded_time, partition, command_offset, outcome_offset, origin, dead_lettered)
 		SELECT 'order', 'more-' || n, 'c', 2, 1, false, 'request-' || n, now(), 0, n, n, 'order/o/' || n, false FROM generate_series(1000, 9999) AS n`)
 	s.Exec(`ANALYZE cqrsflow_history_v1.eventless`)
 	var plan string

@@ -41,9 +41,6 @@ type State struct {
 
 // StateFilter selects streams. The zero value selects all, sorted by ID.
 type StateFilter struct {
-	// AllTenants selects the rows of all tenants, instead of the tenant in the context. Never set it for the request of
-	// a client.
-	AllTenants bool
 	// Scope selects the rows that a caller may see; nil for all.
 	Scope *policy.Scope
 	// Except contains the IDs of streams to leave out.
@@ -126,7 +123,7 @@ func NewStates(pool pgschema.DB, definition *listing.List) *States {
 		// The names need no escaping, because they were validated when they were registered.
 		deadLettered: fmt.Sprintf(DeadLetteredSQL, "'"+definition.Name()+"'",
 			streamKeySQL(definition.Type), "'"+definition.Type.Log()+"'"),
-		hasDeadLetters: "EXISTS (SELECT FROM {meta}.parked WHERE projection = '" + definition.Name() + "')",
+		hasDeadLetters: "EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = '" + definition.Name() + "')",
 	}
 	s.otherSchema = fmt.Sprintf(otherSchemaSQL, definition.Name(), definition.SchemaVersion())
 	for _, field := range definition.Fields {
@@ -201,15 +198,9 @@ func (s *States) Tenants(ctx context.Context) ([]string, error) {
 // List returns a page of streams. The error is a *BadSortError for an unknown sort order, and ErrBadCursor for a cursor
 // from another query.
 func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
-	acrossTenants := filter.AllTenants && s.list.Type.Tenanted
 	tenant, err := s.list.Type.Tenant(ctx)
-	if err != nil && !acrossTenants {
+	if err != nil {
 		return Found{}, err
-	}
-
-	idSQL := "id"
-	if acrossTenants {
-		idSQL = "tenant || '/' || id"
 	}
 
 	clause, hashParts := s.conditions(tenant, filter)
@@ -248,21 +239,17 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 			return Found{}, err
 		}
 
-		sortOrder.addAfterCursor(after, idSQL, clause)
+		sortOrder.addAfterCursor(after, "id", clause)
 	}
 
 	limit := clause.arg(filter.Limit + 1)
-	clauses := fmt.Sprintf("%s ORDER BY %s LIMIT %s", clause, sortOrder.orderBy(idSQL), limit)
+	clauses := fmt.Sprintf("%s ORDER BY %s LIMIT %s", clause, sortOrder.orderBy("id"), limit)
 	rows, err := s.readChecked(ctx, filter, sortOrder.key, clauses, clause.args)
 	if err != nil {
 		return Found{}, err
 	}
 
 	rowPage := newPage(rows, countFitting(rows, filter.Limit), queryHash, func(row stateRow) (string, string) {
-		if acrossTenants {
-			return row.key, row.Tenant + "/" + row.ID
-		}
-
 		return row.key, row.ID
 	})
 	found.Cursor = rowPage.Cursor
@@ -297,7 +284,7 @@ func (s *States) highlight(ctx context.Context, rows []State, words []fulltext.W
 func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	clause := &where{}
 	parts := []any{s.list.Name()}
-	if s.list.Type.Tenanted && !filter.AllTenants {
+	if s.list.Type.Tenanted {
 		parts = append(parts, tenant)
 		clause.add("tenant = ?", tenant)
 	}
@@ -447,10 +434,10 @@ func (s *States) rowsSQL(sortBy sortKey, clauses string) string {
 
 	// The window so_far adds up the sizes of the rows. The first row always gets its state, however large it is.
 	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) +
-		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, parked,
+		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, dead_lettered,
 			EXISTS (` + s.otherSchema + `), ` + s.hasDeadLetters + `
 		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.deadLettered +
-		" AS parked" + s.from + clauses + `) AS found
+		" AS dead_lettered" + s.from + clauses + `) AS found
 		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`
 }
 

@@ -242,11 +242,11 @@ func (w *Waiter) readInterval() time.Duration {
 
 // checkpointsSQL selects the positions that the active version of each projection has reached.
 const checkpointsSQL = `
-SELECT c.projection, c.aggregate, c.partition, c.command_offset
+SELECT c.consumer, c.aggregate, c.partition, c.command_offset
 FROM {meta}.checkpoints c
-JOIN {meta}.projections p ON p.projection = c.projection AND p.active_version = c.version
+JOIN {meta}.consumers p ON p.consumer = c.consumer AND p.active_version = c.version
 WHERE c.source = 'events'
-ORDER BY c.projection, c.aggregate, c.partition`
+ORDER BY c.consumer, c.aggregate, c.partition`
 
 // read reads the checkpoints from PostgreSQL, and stores them or the error.
 func (w *Waiter) read(ctx context.Context) {

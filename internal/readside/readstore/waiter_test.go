@@ -120,7 +120,7 @@ func TestLostNotification(t *testing.T) {
 		_, err := w.Wait(within(t, soon), ordersModel, []event.Position{o.Position})
 		got <- err
 	}()
-	s.Exec(`UPDATE cqrsflow_meta.checkpoints SET command_offset = $1 WHERE projection = 'orders' AND aggregate = 'order'`, o.Position.Offset)
+	s.Exec(`UPDATE cqrsflow_meta.checkpoints SET command_offset = $1 WHERE consumer = 'orders' AND aggregate = 'order'`, o.Position.Offset)
 	if err := <-got; err != nil {
 		t.Error(err)
 	}
@@ -130,14 +130,14 @@ func TestLostNotification(t *testing.T) {
 func TestInactiveVersionDoesNotCount(t *testing.T) {
 	s, pool := side(t)
 	w := waiter(t, readstore.WaiterConfig{Pool: pool, Recheck: time.Millisecond})
-	s.Exec(`INSERT INTO cqrsflow_meta.checkpoints (projection, version, aggregate, source, partition, topic_id, next_offset, command_offset)
+	s.Exec(`INSERT INTO cqrsflow_meta.checkpoints (consumer, version, aggregate, source, partition, topic_id, next_offset, command_offset)
 		VALUES ('orders', 2, 'order', 'events', 3, gen_random_uuid(), 100, 50), ('orders', 1, 'order', 'outcomes', 3, gen_random_uuid(), 100, 50)`)
 	after := []event.Position{{Aggregate: "order", Partition: 3, Offset: 50}}
 	if _, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, after); !errors.Is(err, query.ErrBehind) {
 		t.Errorf("version 2 is not active: %v", err)
 	}
 
-	s.Exec(`UPDATE cqrsflow_meta.projections SET active_version = 2 WHERE projection = 'orders'`)
+	s.Exec(`UPDATE cqrsflow_meta.consumers SET active_version = 2 WHERE consumer = 'orders'`)
 	if _, err := w.Wait(within(t, soon), ordersModel, after); err != nil {
 		t.Errorf("version 2 is active: %v", err)
 	}

@@ -21,11 +21,12 @@ type Warning struct {
 // The values of Warning.Summary.
 const (
 	rollbackSummary  = "this program is older than a release that has run"
+	replacedSummary  = "this rollback may repeat work"
 	clearTextSummary = "personal data is not encrypted"
 )
 
-// Check verifies that a program with these aggregate types can read the recorded events, commands and states. It
-// changes nothing. If the program would misread them, the error wraps event.ErrConfig and names each affected field.
+// Check verifies that a program can read the recorded events, commands and states, and that it has not renamed a part
+// that has data. It changes nothing. Otherwise the error wraps event.ErrConfig and names each affected field or part.
 // Other errors wrap event.ErrUnavailable, or event.ErrCorrupt if a record of the history cannot be decoded.
 //
 // A release that has run before may lack event types and fields of later releases, so that a rollback works. Check
@@ -33,60 +34,73 @@ const (
 //
 // Check reads events only if the schemas differ incompatibly, or if a new release has marked a field as personal, to
 // find out whether any event is affected.
-func (h History) Check(ctx context.Context, types []*aggregates.Type) (warnings []Warning, err error) {
-	result, err := h.check(ctx, types)
-	return result.warnings, err
-}
-
-// Record runs the same checks as Check, and then adds the program's schemas to the history. A process must call Record
-// before it appends events.
-func (h History) Record(ctx context.Context, types []*aggregates.Type) (warnings []Warning, err error) {
-	result, err := h.check(ctx, types)
-	if err != nil || len(result.changed) == 0 {
-		return result.warnings, err
+func (h History) Check(ctx context.Context, program Program) (Result, error) {
+	recorded, err := h.read(ctx)
+	if err != nil {
+		return Result{}, err
 	}
 
-	return result.warnings, h.write(ctx, result.changed)
+	result, err := h.checkSchemas(ctx, program.Types, recorded.releases)
+	if err != nil {
+		return Result{}, err
+	}
+
+	err = h.checkInventory(ctx, program, recorded.inventories, &result)
+	return result, err
 }
 
-// checkResult is the result of a check that has passed.
-type checkResult struct {
-	warnings []Warning
-	// changed contains the releases that Record must write, by key.
-	changed map[string]*release
+// Record runs the same checks as Check, and then adds the program to the history. A process must call Record before it
+// appends events.
+func (h History) Record(ctx context.Context, program Program) (Result, error) {
+	result, err := h.Check(ctx, program)
+	if err != nil || len(result.changed) == 0 {
+		return result, err
+	}
+
+	return result, h.write(ctx, result.changed)
+}
+
+// Result is the result of a check that has passed.
+type Result struct {
+	Warnings []Warning
+	// NewLogs are the logs that the program adds to a system that has run before. None of their events is older than
+	// the program's consumers. It is empty after a rollback.
+	NewLogs []string
+	// changed contains the releases and the inventory that Record must write, by key.
+	changed map[string]any
 }
 
 // warn adds a warning for each of the details.
-func (r *checkResult) warn(summary string, details ...string) {
+func (r *Result) warn(summary string, details ...string) {
 	for _, detail := range details {
-		r.warnings = append(r.warnings, Warning{Summary: summary, Detail: detail})
+		r.Warnings = append(r.Warnings, Warning{Summary: summary, Detail: detail})
 	}
 }
 
-// check implements Check, and also collects the releases that Record must write.
-func (h History) check(ctx context.Context, types []*aggregates.Type) (checkResult, error) {
-	recorded, err := h.releases(ctx)
-	if err != nil {
-		return checkResult{}, err
-	}
-
-	result := checkResult{changed: map[string]*release{}}
+// checkSchemas compares the aggregate types with the recorded releases, and collects the releases that Record must
+// write.
+func (h History) checkSchemas(
+	ctx context.Context,
+	types []*aggregates.Type,
+	recorded map[string]*release,
+) (Result, error) {
+	result := Result{changed: map[string]any{}}
 	for _, typ := range types {
 		current, err := releaseOf(typ)
 		if err != nil {
-			return checkResult{}, err
+			return Result{}, err
 		}
 
 		conflicts, tolerated := compareWithHistory(current, recorded)
 		if err := h.checkUnused(ctx, typ, conflicts); err != nil {
-			return checkResult{}, err
+			return Result{}, err
 		}
 
 		newMarks := findNewMarks(current, recorded)
 		if _, ranBefore := recorded[current.key()]; !ranBefore {
 			var unused []finding
 			if newMarks, unused, err = h.splitUnused(ctx, typ, newMarks); err != nil {
-				return checkResult{}, err
+				return Result{}, err
 			}
 
 			conflicts = append(conflicts, unused...)
@@ -199,7 +213,7 @@ func (h History) findAffected(ctx context.Context, typ *aggregates.Type, conflic
 	}
 
 	if len(events) > 0 {
-		example, err := h.findEvent(ctx, typ, func(eventType string) bool {
+		example, err := h.findEvent(ctx, typ.Log(), typ.Name, func(eventType string) bool {
 			return events[eventType] || events[anyEvent]
 		})
 		if err != nil || example != "" {

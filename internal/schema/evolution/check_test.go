@@ -75,8 +75,15 @@ const (
 )
 
 func newSystem(t *testing.T) *system {
+	s := newEmptySystem(t)
+	s.requireStarts(firstRelease())
+	return s
+}
+
+// newEmptySystem returns a system in which no release has started.
+func newEmptySystem(t *testing.T) *system {
 	t.Parallel()
-	topics := kfake.SeedTopics(1, eventsTopic, commandsTopic, topology.SchemasTopic(""))
+	topics := kfake.SeedTopics(1, eventsTopic, commandsTopic, "cqrsflow.bank.events", topology.SchemasTopic(""))
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), topics)
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
@@ -84,13 +91,14 @@ func newSystem(t *testing.T) *system {
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 
-	s := &system{t: t, History: History{Client: client}, brokers: cluster.ListenAddrs()}
-	s.requireStarts(firstRelease())
-	return s
+	return &system{t: t, History: History{Client: client}, brokers: cluster.ListenAddrs()}
 }
 
 // appendEvent commits an event of a type.
-func (s *system) appendEvent(eventType string) {
+func (s *system) appendEvent(eventType string) { s.appendEventTo("", eventType) }
+
+// appendEventTo is like appendEvent for an account in a boundary.
+func (s *system) appendEventTo(boundary, eventType string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.TransactionalID("test"))
 	require.NoError(s.t, err)
 	defer client.Close()
@@ -99,9 +107,11 @@ func (s *system) appendEvent(eventType string) {
 		Aggregate: "account", Stream: "a", Version: 1, Type: eventType, CausationID: "c",
 		Time: time.Now(), RecordedTime: time.Now(), ContentType: record.Protobuf, LastOfCommand: true,
 	}
+	envelope.Boundary = boundary
+	topic := topology.TopicsOf("", envelope.Address().Log()).Events
 	require.NoError(s.t, client.BeginTransaction())
 	require.NoError(s.t,
-		client.ProduceSync(s.t.Context(), new(record.Encoder).Event(&envelope, eventsTopic)).FirstErr())
+		client.ProduceSync(s.t.Context(), new(record.Encoder).Event(&envelope, topic)).FirstErr())
 	require.NoError(s.t, client.EndTransaction(s.t.Context(), kgo.TryCommit))
 }
 
@@ -114,14 +124,14 @@ func (s *system) sendCommand(commandType string) {
 
 func (s *system) requireStarts(p program) (warnings []Warning) {
 	s.t.Helper()
-	warnings, err := s.Record(s.t.Context(), p.types(s.t))
+	result, err := s.Record(s.t.Context(), Program{Types: p.types(s.t)})
 	require.NoError(s.t, err)
-	return warnings
+	return result.Warnings
 }
 
 func (s *system) requireRejected(p program, want string) {
 	s.t.Helper()
-	_, err := s.Record(s.t.Context(), p.types(s.t))
+	_, err := s.Record(s.t.Context(), Program{Types: p.types(s.t)})
 	require.ErrorIs(s.t, err, event.ErrConfig)
 	require.ErrorContains(s.t, err, want)
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -31,40 +33,61 @@ type History struct {
 	Writing func(context.Context) (bool, error)
 }
 
-// releases returns the recorded releases by key. There are none if the topic does not exist.
-func (h History) releases(ctx context.Context) (map[string]*release, error) {
-	releases := map[string]*release{}
-	err := h.readTopic(ctx, topology.SchemasTopic(h.Prefix), func(r *kgo.Record) error {
-		if r.Value == nil { // an operator has deleted the release
-			delete(releases, string(r.Key))
-			return nil
-		}
-
-		var recorded release
-		if err := json.Unmarshal(r.Value, &recorded); err != nil {
-			return fmt.Errorf("%w: the record %s at offset %d is not a release: %w",
-				event.ErrCorrupt, r.Key, r.Offset, err)
-		}
-
-		if recorded.Format > releaseFormat {
-			return fmt.Errorf("%w: the record %s has format %d, but this version of cqrsflow reads only up to %d",
-				event.ErrConfig, r.Key, recorded.Format, releaseFormat)
-		}
-
-		releases[string(r.Key)] = &recorded
-		return nil
-	})
-	return releases, err
+// contents is what the history has recorded.
+type contents struct {
+	// releases are by key.
+	releases map[string]*release
+	// inventories are in the order in which they were first used.
+	inventories []*inventory
 }
 
-// write stores releases, and replaces those with the same key.
-func (h History) write(ctx context.Context, releases map[string]*release) error {
+// read returns the contents of the history, which is empty if the topic does not exist.
+func (h History) read(ctx context.Context) (contents, error) {
+	recorded := contents{releases: map[string]*release{}}
+	err := h.readTopic(ctx, topology.SchemasTopic(h.Prefix), recorded.add)
+	return recorded, err
+}
+
+// add applies a record of the topic.
+func (c *contents) add(r *kgo.Record) error {
+	key := string(r.Key)
+	hasKey := func(v *inventory) bool { return v.key() == key }
+	if r.Value == nil { // an operator has deleted the record
+		delete(c.releases, key)
+		c.inventories = slices.DeleteFunc(c.inventories, hasKey)
+		return nil
+	}
+
+	var value struct {
+		release
+		Logs      map[string]string   `json:"logs"`
+		Consumers map[string][]string `json:"consumers"`
+	}
+	if err := json.Unmarshal(r.Value, &value); err != nil {
+		return fmt.Errorf("%w: the record %s at offset %d is not a release: %w", event.ErrCorrupt, key, r.Offset, err)
+	}
+
+	switch {
+	case value.Format > releaseFormat:
+		return fmt.Errorf("%w: the record %s has format %d, but this version of cqrsflow reads only up to %d",
+			event.ErrConfig, key, value.Format, releaseFormat)
+	case !strings.HasPrefix(key, inventoryPrefix):
+		c.releases[key] = &value.release
+	case !slices.ContainsFunc(c.inventories, hasKey): // processes that start together each write the inventory
+		c.inventories = append(c.inventories, &inventory{Logs: value.Logs, Consumers: value.Consumers})
+	}
+
+	return nil
+}
+
+// write stores releases and inventories, and replaces those with the same key.
+func (h History) write(ctx context.Context, values map[string]any) error {
 	topic := topology.SchemasTopic(h.Prefix)
 	var records []*kgo.Record
-	for key, r := range releases {
-		value, err := json.Marshal(r)
+	for key, changed := range values {
+		value, err := json.Marshal(changed)
 		if err != nil {
-			return fmt.Errorf("encode the schemas of %s: %w", r.Aggregate, err)
+			return fmt.Errorf("encode the record %s: %w", key, err)
 		}
 
 		records = append(records, &kgo.Record{Topic: topic, Key: []byte(key), Value: value})
@@ -90,7 +113,7 @@ var errFound = errors.New("found")
 // such event, it reads the whole events topic and returns "".
 func (h History) findEvent(
 	ctx context.Context,
-	typ *aggregates.Type,
+	log, aggregate string,
 	isWanted func(eventType string) bool,
 ) (string, error) {
 	var (
@@ -98,9 +121,9 @@ func (h History) findEvent(
 		envelope event.Envelope
 		found    string
 	)
-	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, typ.Log()).Events, func(r *kgo.Record) error {
-		isEvent := record.ParseEvent(r, typ.Log(), &names, &envelope) == nil
-		if !isEvent || envelope.Aggregate != typ.Name || !isWanted(envelope.Type) {
+	err := h.readTopic(ctx, topology.TopicsOf(h.Prefix, log).Events, func(r *kgo.Record) error {
+		isEvent := record.ParseEvent(r, log, &names, &envelope) == nil
+		if !isEvent || envelope.Aggregate != aggregate || !isWanted(envelope.Type) {
 			return nil
 		}
 

@@ -103,3 +103,12 @@ func TestMarkOfACommandAloneWarns(t *testing.T) {
 	both.pay = commandOnly.pay
 	require.Empty(t, s.requireStarts(both))
 }
+
+// The release without the field discards it, so its snapshots and rows cannot be continued.
+func TestNewPersonalFieldOfTheStateNeedsAVersion(t *testing.T) {
+	s := newSystem(t)
+	s.appendEvent("Paid")
+	extended := firstRelease()
+	extended.state += `string name = 2` + ofStream + `;`
+	s.requireRejected(extended, "raise decider.Version")
+}

@@ -2,6 +2,7 @@ package personal
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -28,6 +29,8 @@ type Key struct {
 	Address      event.Address
 	Version      event.Version
 	RecordedTime time.Time
+	// ErasedAt is set if the key's data is erased from the start (see LostErasures). The secret is then not stored.
+	ErasedAt time.Time
 }
 
 // Cipher encrypts and decrypts the personal fields of events. It is safe for concurrent use.
@@ -39,24 +42,51 @@ type Cipher interface {
 	Encrypt(e *event.Envelope, marks *Marks) (body []byte, keys []Key, err error)
 	// StoreKeys stores new keys durably. It must succeed before their events are committed. It can be repeated.
 	StoreKeys(ctx context.Context, keys []Key) error
-	// Decrypt replaces the Data of encrypted events by new slices with the clear bodies. The fields of an erased
-	// subject are empty. If a body has been altered, the event stays encrypted, so that decoding it fails.
+	// Decrypt replaces the Data of encrypted events by new slices with the clear bodies. It returns the events in which
+	// fields stay empty, because their key is erased or lost. If a body has been altered, the event stays encrypted, so
+	// that decoding it fails.
 	//
 	// If a key cannot be read, is missing or cannot be unwrapped, the error wraps event.ErrUnavailable. The events that
 	// need such a key stay encrypted, and the caller must try them again later. The other events are decrypted.
-	Decrypt(ctx context.Context, events []*event.Envelope) error
-	// DecryptAndFindErased is like Decrypt, and also returns the events that lack fields because a key is erased or
-	// lost.
-	DecryptAndFindErased(ctx context.Context, events []*event.Envelope) (erased []*event.Envelope, err error)
+	Decrypt(ctx context.Context, purpose Purpose, events []*event.Envelope) (erased []*event.Envelope, err error)
 }
+
+// Purpose is the reason for decrypting an event. It determines whether an erased key can still be used.
+type Purpose int
+
+const (
+	// ForState is the purpose of everything that computes or shows states and events. An erasure takes effect at once.
+	ForState Purpose = iota
+	// ForEffects is the purpose of reactors, subscribers and outbound topics. An erasure must not change what an
+	// earlier event causes, so they can use an erased key until it is destroyed, at most until its event is
+	// KeyRetention old.
+	ForEffects
+)
+
+// KeyRetention is the age of an event until which its erased keys are kept for ForEffects. The event's command stays in
+// Kafka as clear text for the same time.
+const KeyRetention = 7 * 24 * time.Hour
+
+// ErrErased is the reason why a reactor, a subscriber or an outbound topic dead-letters an event with erased fields.
+var ErrErased = errors.New("personal fields of the event have been erased, so its effects could be wrong: drop the " +
+	"dead letter; or, if the handlers work without these fields, set AcceptErased in the Spec and retry it")
 
 // ErrNoCipher means that a program without the feature personaldata has met an encrypted event. That is normal during
 // the update that adds the feature, so the error wraps event.ErrUnavailable, and readers wait.
 var ErrNoCipher = fmt.Errorf(
 	"%w: it has encrypted personal data, which only a program with personaldata.Part() can read", event.ErrUnavailable)
 
-// Decrypt calls cipher.Decrypt for the events that are encrypted. cipher is nil in a program without personal data.
+// Decrypt calls DecryptFor with the purpose ForState.
 func Decrypt(ctx context.Context, cipher Cipher, events ...*event.Envelope) error {
+	_, err := DecryptFor(ctx, cipher, ForState, events...)
+	return err
+}
+
+// DecryptFor calls cipher.Decrypt for the events that are encrypted, and returns the set of events with erased fields.
+// cipher is nil in a program without personal data.
+func DecryptFor(
+	ctx context.Context, cipher Cipher, purpose Purpose, events ...*event.Envelope,
+) (erased map[*event.Envelope]bool, err error) {
 	var encrypted []*event.Envelope
 	for _, e := range events {
 		if IsEncrypted(e.Data) {
@@ -64,12 +94,18 @@ func Decrypt(ctx context.Context, cipher Cipher, events ...*event.Envelope) erro
 		}
 	}
 
-	switch {
-	case len(encrypted) == 0:
-		return nil
-	case cipher == nil:
-		return fmt.Errorf("event %s of %s: %w", encrypted[0].ID(), encrypted[0].Aggregate, ErrNoCipher)
-	default:
-		return cipher.Decrypt(ctx, encrypted)
+	if len(encrypted) == 0 {
+		return nil, nil
 	}
+	if cipher == nil {
+		return nil, fmt.Errorf("event %s of %s: %w", encrypted[0].ID(), encrypted[0].Aggregate, ErrNoCipher)
+	}
+
+	incomplete, err := cipher.Decrypt(ctx, purpose, encrypted)
+	erased = make(map[*event.Envelope]bool, len(incomplete))
+	for _, e := range incomplete {
+		erased[e] = true
+	}
+
+	return erased, err
 }

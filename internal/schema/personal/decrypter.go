@@ -19,8 +19,13 @@ const (
 type Decrypter struct {
 	// Cipher is nil in a program without personal data.
 	Cipher Cipher
+	// Purpose is the reason for decrypting.
+	Purpose Purpose
 	// Next receives the events. It must not retain them. An error is returned by Add or Flush.
 	Next func(*event.Envelope) error
+
+	// HasErased is set once an event has been passed on with fields that are empty because of an erased or lost key.
+	HasErased bool
 
 	pending      []*event.Envelope
 	pendingBytes int
@@ -48,10 +53,12 @@ func (d *Decrypter) Flush(ctx context.Context) error {
 	events := d.pending
 	d.pending = nil
 	d.pendingBytes = 0
-	if err := Decrypt(ctx, d.Cipher, events...); err != nil {
+	erased, err := DecryptFor(ctx, d.Cipher, d.Purpose, events...)
+	if err != nil {
 		return err
 	}
 
+	d.HasErased = d.HasErased || len(erased) > 0
 	for _, e := range events {
 		if err := d.Next(e); err != nil {
 			return err

@@ -1,6 +1,8 @@
 package personal
 
 import (
+	"cmp"
+
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -37,8 +39,9 @@ func ForStream(forgotten *cqrsflowv1.Forgotten, stream event.StreamID) *cqrsflow
 	}
 }
 
-// Clear clears the personal fields of a message that an erasure covers.
+// Clear clears the personal fields of a message that an erasure covers, also inside a google.protobuf.Any.
 func Clear(message proto.Message, forgotten *cqrsflowv1.Forgotten) {
+	eachPacked(message.ProtoReflect(), func(content proto.Message) { Clear(content, forgotten) })
 	Each(message, func(parent protoreflect.Message, mark Mark) {
 		if forgotten.Covers(mark.SubjectIn(parent)) {
 			parent.Clear(mark.Field)
@@ -53,6 +56,11 @@ func (m Mark) SubjectIn(parent protoreflect.Message) string {
 	}
 
 	return parent.Get(m.Subject).String()
+}
+
+// subjectOrStream returns the ID of the field's subject in a message of a stream.
+func (m Mark) subjectOrStream(parent protoreflect.Message, stream event.StreamID) string {
+	return cmp.Or(m.SubjectIn(parent), string(stream))
 }
 
 // Each calls visit for each personal field that is set in a message, at any depth. visit may change that field.

@@ -31,10 +31,36 @@ func CheckHandler(eventType protoreflect.MessageType, apply func(e proto.Message
 	return nil
 }
 
+// CheckUpcaster is like [CheckHandler] for an old event type. upcast returns the current form of its argument, which it
+// must not modify, or nil if it fails or skips the event.
+//
+// An upcaster may copy an unmarked text into a personal field, because an erasure reports such events as unencrypted.
+func CheckUpcaster(oldType protoreflect.MessageType, upcast func(old proto.Message) proto.Message) error {
+	for _, sample := range Samples(oldType) {
+		current := tryApply(upcast, sample)
+		if current == nil {
+			continue
+		}
+
+		targets := Leaves("", current)
+		for _, source := range Leaves("", sample) {
+			for _, target := range targets {
+				if source.Marked && isCopy(source, target) && (!target.Marked || target.Subject != source.Subject) {
+					return fmt.Errorf("the upcaster of %s copies the personal field %s into %s, which has no mark or "+
+						"another subject, so an erasure would miss it: give both fields the same mark, and copy the "+
+						"ID of the subject unchanged", oldType.Descriptor().FullName(), source.Place(), target.Place())
+				}
+			}
+		}
+	}
+
+	return nil
+}
+
 // tryApply returns the result of apply, or nil if it panics.
-func tryApply(apply func(proto.Message) proto.Message, e proto.Message) proto.Message {
+func tryApply[T any](apply func(T) proto.Message, input T) proto.Message {
 	defer func() { _ = recover() }()
-	return apply(e)
+	return apply(input)
 }
 
 // appliedSample contains the leaves of a sample event, and of the state after that event. The subject of a leaf is

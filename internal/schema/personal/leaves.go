@@ -104,7 +104,7 @@ func (c *leafCollector) subjectOf(message protoreflect.Message, field protorefle
 
 	for _, mark := range marks.Fields {
 		if mark.Field == field {
-			return cmp.Or(mark.SubjectIn(message), string(c.stream)), true
+			return mark.subjectOrStream(message, c.stream), true
 		}
 	}
 

@@ -125,13 +125,15 @@ type prefixCipher struct {
 	err   error
 }
 
-func (c *prefixCipher) Decrypt(_ context.Context, events []*event.Envelope) error {
+func (c *prefixCipher) Decrypt(
+	_ context.Context, _ personal.Purpose, events []*event.Envelope,
+) ([]*event.Envelope, error) {
 	c.calls++
 	for _, e := range events {
 		e.Data = e.Data[len(personal.EncryptedPrefix):]
 	}
 
-	return c.err
+	return nil, c.err
 }
 
 // decryptAll passes bodies through a Decrypter, in one reused buffer as the readers of the log do.

@@ -14,7 +14,8 @@ import (
 // MaxSubject is the maximum length of a subject's ID in bytes.
 const MaxSubject = 256
 
-// CodeInvalidSubject is the code of the rejections of [CheckSubjects]. Package producer exports it.
+// CodeInvalidSubject rejects a decision with personal data that the erasure of its subject would miss. Package producer
+// exports it.
 const CodeInvalidSubject = "invalid_data_subject"
 
 // CheckSubject returns an error that wraps event.ErrInvalid if id cannot identify a subject. The error does not quote

@@ -206,6 +206,10 @@ func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
 		return err
 	}
 
+	if err := s.vocabulary.checkHolds(policy); err != nil {
+		return err
+	}
+
 	validated, err := s.vocabulary.forValidation(policy)
 	if err != nil {
 		return err
@@ -218,6 +222,14 @@ func (s *Set) add(id cedar.PolicyID, policy *cedar.Policy) error {
 	evaluated, err := s.vocabulary.forEvaluation(policy)
 	if err != nil {
 		return err
+	}
+
+	namesStream, err := s.vocabulary.namesPersonalStream(policy)
+	if err != nil {
+		return err
+	}
+	if namesStream && policy.Effect() == cedar.Forbid {
+		s.holds = append(s.holds, namedPolicy{id, evaluated})
 	}
 
 	s.policies = append(s.policies, namedPolicy{id, evaluated})

@@ -14,9 +14,12 @@ import (
 type Request struct {
 	// Principal is the zero value if the command is not signed.
 	Principal principal.Principal
-	// Command is the command's type, such as "order.v1.PayOrder". It implies the aggregate.
+	// Command is the command's type, such as "order.v1.PayOrder".
 	Command string
-	Stream  event.StreamID
+	// Tenant, Aggregate and Stream identify the stream. Tenant is empty if the stream belongs to no tenant.
+	Tenant    string
+	Aggregate string
+	Stream    event.StreamID
 	// Exists reports whether the stream has events. Attributes are the attributes of the stream's state, as returned by
 	// the aggregate's registration.
 	Exists     bool
@@ -59,6 +62,13 @@ func (v *Vocabulary) commandEvaluation(request *Request, anonymousRoles []string
 		return nil, fmt.Errorf("%w: there is no command %q", event.ErrUnknownType, request.Command)
 	}
 
+	return v.streamEvaluation(request, aggregate, anonymousRoles)
+}
+
+// streamEvaluation implements commandEvaluation for a resource of the given aggregate.
+func (v *Vocabulary) streamEvaluation(
+	request *Request, aggregate string, anonymousRoles []string,
+) (*evaluation, error) {
 	declared := v.resources[aggregate]
 	attributes := cedar.RecordMap{attrExists: cedar.Boolean(request.Exists)}
 	for name, typ := range declared.attributes {
@@ -71,7 +81,10 @@ func (v *Vocabulary) commandEvaluation(request *Request, anonymousRoles []string
 		attributes[cedar.String(name)] = value
 	}
 
-	context := cedar.RecordMap{attrBackdated: cedar.Boolean(request.Backdated)}
+	context := cedar.RecordMap{
+		attrBackdated: cedar.Boolean(request.Backdated),
+		attrTenant:    cedar.String(request.Tenant),
+	}
 	for _, relation := range declared.relations {
 		v.setRelation(attributes, relation, request.Members[relation])
 		if users, isAssigned := request.Assigned[relation]; isAssigned {
@@ -79,7 +92,12 @@ func (v *Vocabulary) commandEvaluation(request *Request, anonymousRoles []string
 		}
 	}
 
-	stream := cedar.Entity{UID: uid(declared.typ, string(request.Stream)), Attributes: cedar.NewRecord(attributes)}
+	id := string(request.Stream)
+	if declared.typ == typePersonalData {
+		id = event.Address{Tenant: request.Tenant, Aggregate: request.Aggregate, Stream: request.Stream}.String()
+	}
+
+	stream := cedar.Entity{UID: uid(declared.typ, id), Attributes: cedar.NewRecord(attributes)}
 	return v.newEvaluation(request.Principal, anonymousRoles, request.Command, stream, context), nil
 }
 

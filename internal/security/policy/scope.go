@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 )
 
 // Scope is the set of a read model's rows that a principal may see. A row is in the scope if it matches at least one of
@@ -64,7 +65,7 @@ func (s Scope) ContainsStream(typ *aggregates.Type, id event.StreamID, state any
 
 	defer func() {
 		if reason := recover(); reason != nil {
-			err = fmt.Errorf("a relation of %s/%s panicked: %v", typ.Name, id, reason)
+			err = fmt.Errorf("a relation of %s/%s panicked: %s", typ.Name, id, redact.Panic(reason))
 		}
 	}()
 	return s.Contains(typ.MembersOf(id, state)), nil

@@ -25,6 +25,8 @@ type Set struct {
 	// possible contains the permit policies, with their conditions and resource constraints removed. Possible evaluates
 	// them.
 	possible []namedPolicy
+	// holds contains the forbid policies that name a stream with personal fields. findHold evaluates them.
+	holds []namedPolicy
 	// tested maps each query to the relations that the policies test for it.
 	tested map[string][]string
 	// anonymous contains the roles of anonymous principals.
@@ -99,6 +101,10 @@ type Decision struct {
 
 // Command authorizes a command.
 func (s *Set) Command(r *Request) Decision {
+	if denial, isHeld := s.findHold(r); isHeld {
+		return denial
+	}
+
 	eval, err := s.vocabulary.commandEvaluation(r, s.anonymous)
 	if err != nil {
 		return Decision{Policy: DefaultDeny, Err: err}

@@ -24,6 +24,8 @@ const (
 	typeAnonymous = "Anonymous"
 	typeReadModel = "ReadModel"
 	typeAction    = "Action"
+	// typePersonalData is the personal data in a stream of any aggregate. Its IDs are addresses (event.Address.String).
+	typePersonalData = "PersonalData"
 
 	// groupCommands and the following constants are groups of actions.
 	groupCommands = "commands"
@@ -31,14 +33,19 @@ const (
 	groupRead     = "read"
 	groupHistory  = "history"
 	groupRepair   = "repair"
+	groupControl  = "control"
 
 	// pipeline is the resource for the status and repair of everything between commands and read models.
 	pipeline = "pipeline"
 
-	// attrExists is an attribute of streams, and attrBackdated an attribute of the context of commands.
+	// attrExists is an attribute of streams. attrBackdated and attrTenant belong to the context of commands.
 	attrExists    = "exists"
 	attrBackdated = "backdated"
+	attrTenant    = "tenant"
 )
+
+// commandContext declares the attributes that the context of every command has.
+const commandContext = attrBackdated + ": Bool, " + attrTenant + ": String"
 
 // Vocabulary contains everything that policies can refer to: principals, actions, resources and their attributes. It is
 // immutable, and safe for concurrent use.
@@ -56,6 +63,8 @@ type Vocabulary struct {
 	queries map[string]ReadModel
 	// relations contains the names of all relations. The value reports whether the relation can have several users.
 	relations map[string]bool
+	// personalTypes are the aggregates with personal fields.
+	personalTypes []*aggregates.Type
 }
 
 // ReadModel describes a read model for policies.
@@ -109,9 +118,12 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 
 		vocabulary.resources[t.Name] = r
 		vocabulary.declareAggregate(&text, t, r)
+		if t.Personal {
+			vocabulary.personalTypes = append(vocabulary.personalTypes, t)
+		}
 	}
 
-	if slices.ContainsFunc(types, func(t *aggregates.Type) bool { return t.Personal }) {
+	if len(vocabulary.personalTypes) > 0 {
 		vocabulary.declareErasure(&text)
 	}
 
@@ -121,9 +133,12 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 	}
 
 	fmt.Fprint(&text, "\n// The pipeline between commands and read models. To repair is to retry or to rebuild.\n")
+	fmt.Fprint(&text, "// To control is to pause, resume, move or forget a consumer.\n")
 	vocabulary.declareGroup(&text, groupRepair)
+	vocabulary.declareGroup(&text, groupControl)
 	vocabulary.declareQuery(&text, ReadModel{Name: pipeline}, groupRead)
 	vocabulary.declareQuery(&text, ReadModel{Name: pipeline}, groupRepair)
+	vocabulary.declareQuery(&text, ReadModel{Name: pipeline}, groupControl)
 	vocabulary.text = text.String()
 
 	var parsed schema.Schema
@@ -174,8 +189,8 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 		v.commands[c.Type] = aggregate.Name
 		v.declareAction(schemaText, c.Type, allCommands)
 		fmt.Fprintf(schemaText,
-			" appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s%s: Bool}\n};\n",
-			typeUser, typeService, typeAnonymous, res.typ, context, attrBackdated)
+			" appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s%s}\n};\n",
+			typeUser, typeService, typeAnonymous, res.typ, context, commandContext)
 	}
 
 	model := ReadModel{Name: aggregate.Plural, Relations: res.relations}
@@ -187,13 +202,13 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 // the actions of erasing and exporting a subject. These actions are in no group. An erasure cannot be undone, and an
 // export ignores relations, so a permission for all commands or all queries must not include them.
 func (v *Vocabulary) declareErasure(schemaText *strings.Builder) {
-	const entity = "PersonalData"
+	const entity = typePersonalData
 	v.resources[entity] = resource{typ: entity}
 	v.commands[personal.ForgetType] = entity
 	fmt.Fprintf(schemaText, "\n// The personal data in a stream.\nentity %s = {\n  %s: Bool,\n};\n", entity, attrExists)
 	v.declareAction(schemaText, personal.ForgetType)
-	fmt.Fprintf(schemaText, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s: Bool}\n};\n",
-		typeUser, typeService, typeAnonymous, entity, attrBackdated)
+	fmt.Fprintf(schemaText, " appliesTo {\n  principal: [%s, %s, %s], resource: [%s], context: {%s}\n};\n",
+		typeUser, typeService, typeAnonymous, entity, commandContext)
 	v.declareModelAction(schemaText, personal.EraseAction, ReadModel{Name: personal.Resource})
 	v.declareModelAction(schemaText, personal.ExportAction, ReadModel{Name: personal.Resource})
 }

@@ -3,7 +3,6 @@ package token
 import (
 	"context"
 	"crypto"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -268,7 +268,7 @@ func (r *Remote) discover(ctx context.Context, metadata *Metadata) error {
 		return err
 	}
 
-	if err := json.Unmarshal(doc, metadata); err != nil {
+	if err := strictjson.DecodeForeign(doc, metadata); err != nil {
 		return fmt.Errorf("the discovery document is not JSON: %w", err)
 	}
 	if metadata.Issuer != r.cfg.Issuer { // the keys belong to another issuer, or the setting is wrong

@@ -25,6 +25,8 @@ type Cipher struct {
 
 	// Unavailable makes Decrypt fail.
 	Unavailable atomic.Bool
+	// Erased makes Decrypt report all events as erased. Their fields keep their values.
+	Erased atomic.Bool
 	// Failures counts the calls that have failed.
 	Failures atomic.Int64
 }
@@ -37,17 +39,21 @@ func NewUnavailable() *Cipher {
 }
 
 // Decrypt implements personal.Cipher.
-func (c *Cipher) Decrypt(_ context.Context, events []*event.Envelope) error {
+func (c *Cipher) Decrypt(_ context.Context, _ personal.Purpose, events []*event.Envelope) ([]*event.Envelope, error) {
 	if c.Unavailable.Load() {
 		c.Failures.Add(1)
-		return fmt.Errorf("%w: the key is missing", event.ErrUnavailable)
+		return nil, fmt.Errorf("%w: the key is missing", event.ErrUnavailable)
 	}
 
 	for _, e := range events {
 		e.Data = bytes.TrimPrefix(e.Data, []byte(intactPrefix))
 	}
 
-	return nil
+	if c.Erased.Load() {
+		return events, nil
+	}
+
+	return nil, nil
 }
 
 // AwaitFailures waits until Decrypt has failed three more times, which shows that its caller keeps trying.

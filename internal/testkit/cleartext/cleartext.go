@@ -19,10 +19,7 @@ func (Cipher) Encrypt(e *event.Envelope, _ *personal.Marks) ([]byte, []personal.
 // StoreKeys does nothing.
 func (Cipher) StoreKeys(context.Context, []personal.Key) error { return nil }
 
-// Decrypt does nothing.
-func (Cipher) Decrypt(context.Context, []*event.Envelope) error { return nil }
-
-// DecryptAndFindErased does nothing, and finds no events.
-func (Cipher) DecryptAndFindErased(context.Context, []*event.Envelope) ([]*event.Envelope, error) {
+// Decrypt does nothing, and finds no erased events.
+func (Cipher) Decrypt(context.Context, personal.Purpose, []*event.Envelope) ([]*event.Envelope, error) {
 	return nil, nil
 }

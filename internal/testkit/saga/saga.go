@@ -4,6 +4,7 @@ package saga
 
 import (
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -20,7 +21,12 @@ const (
 // Parts returns the parts of the program. The options apply to the aggregate "purse". A credit to a purse that is not
 // open is rejected. Opening a purse again does nothing.
 func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
-	purses := decider.New[*schoolv1.Wallet]("purse", append(options,
+	return PartsNamed("purse", faulty, options...)
+}
+
+// PartsNamed is like Parts, but gives the aggregate type another name.
+func PartsNamed(name string, faulty bool, options ...decider.Option) []cqrsflow.Part {
+	purses := decider.New[*schoolv1.Wallet](name, append(options,
 		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
 			if c.Version > 0 {
 				return nil, nil
@@ -47,7 +53,7 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 		decider.Ignore[*schoolv1.Transfer]())...)
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(purses),
-		cqrsflow.Reactor(reactor.Spec{Name: "credits", First: reactor.Start, On: []reactor.Handler{
+		cqrsflow.Reactor(reactor.Spec{Name: "credits", First: consumers.Start, On: []reactor.Handler{
 			reactor.On(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
 				if faulty && t.Amount == PoisonEventAmount {
 					panic("a fault")

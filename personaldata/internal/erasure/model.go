@@ -1,9 +1,9 @@
-// Package erasure contains the read model "personal_data", which destroys data keys, and the queries that find the data
+// Package erasure contains the read model "personal_data", which erases data keys, and the queries that find the data
 // of a subject.
 //
-// For each Forgotten event, the read model destroys the keys of the earlier events of that stream and subject. Its
+// For each Forgotten event, the read model erases the keys of the earlier events of that stream and subject. Its
 // checkpoint is in the same database as the keys. If the database is restored to an earlier time, the read model
-// therefore destroys the restored keys again. Applying an event twice changes nothing, so a rebuild is harmless.
+// therefore erases the restored keys again. Applying an event twice changes nothing, so a rebuild is harmless.
 //
 // The table of keys is the index of a subject's streams. It lacks the events from before a field was marked, and the
 // events whose keys are missing, for example after the database was restored. The read model indexes both kinds, so
@@ -13,16 +13,15 @@ package erasure
 import (
 	"context"
 	"embed"
-	"fmt"
 	"io/fs"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
@@ -121,13 +120,7 @@ func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Bat
 	return nil
 }
 
-// destroySQL is the format of the statement that destroys the keys that the rows f of the table "forgotten" cover. Its
-// arguments are the table of keys, and the table of Forgotten events.
-const destroySQL = `
-	UPDATE %s k SET wrapped = NULL, wrapping_key = NULL, erased_at = f.recorded_time
-	FROM %s f WHERE ` + keystore.IsCovered
-
-// queueForgotten adds the statements that record a Forgotten event and destroy its keys.
+// queueForgotten adds the statements that record a Forgotten event and erase its keys.
 func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
 	var forgotten cqrsflowv1.Forgotten
 	if err := schemas.Unmarshal(e.ContentType, e.Data, &forgotten); err != nil {
@@ -147,7 +140,8 @@ func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
 		INSERT INTO forgotten (stream, aggregate, tenant, version, subject, recorded_time, partition, event_offset)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING`,
 		string(e.Stream), e.Aggregate, e.Tenant, int64(e.Version), subject, e.RecordedTime, e.Partition, e.Offset)
-	statements.Queue(fmt.Sprintf(destroySQL, keystore.KeysTable(m.names), "forgotten")+`
+	statements.Queue(`UPDATE `+keystore.KeysTable(m.names)+` k SET `+keystore.SetErased("f.recorded_time")+`
+		FROM forgotten f WHERE `+keystore.IsCovered+`
 		AND (f.stream, f.aggregate, f.tenant, f.version) = ($1, $2, $3, $4)`,
 		string(e.Stream), e.Aggregate, e.Tenant, int64(e.Version))
 	return nil
@@ -168,6 +162,7 @@ func ApplyAgain(ctx context.Context, tx pgx.Tx, names pgschema.Names) (destroyed
 		return 0, err
 	}
 
-	tag, err := tx.Exec(ctx, fmt.Sprintf(destroySQL, keystore.KeysTable(names), view))
+	tag, err := tx.Exec(ctx, `UPDATE `+keystore.KeysTable(names)+` k SET `+keystore.SetDestroyed("f.recorded_time")+`
+		FROM `+view+` f WHERE `+keystore.IsCovered)
 	return tag.RowsAffected(), err
 }

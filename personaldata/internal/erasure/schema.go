@@ -6,10 +6,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -60,7 +62,7 @@ func isOld(typ *aggregates.Type, name string) bool { return !slices.Contains(typ
 // marksOf returns markedType.marks for some event types of an aggregate type.
 func marksOf(typ *aggregates.Type, eventTypes []string) (names []string) {
 	for _, eventType := range eventTypes {
-		for _, field := range personal.Fields(typ.Messages[eventType].Descriptor()) {
+		for _, field := range possibleFields(typ.Messages[eventType].Descriptor()) {
 			siblings := personal.MarksOf(field.ContainingMessage()).Fields
 			mark := siblings[slices.IndexFunc(siblings, func(m personal.Mark) bool { return m.Field == field })]
 			name := string(field.FullName())
@@ -74,6 +76,34 @@ func marksOf(typ *aggregates.Type, eventTypes []string) (names []string) {
 
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// possibleFields returns the personal fields that an event type can contain. With a google.protobuf.Any, these are the
+// personal fields of all message types in the program.
+func possibleFields(message protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
+	fields := personal.Fields(message)
+	if personal.HasAny(message) {
+		fields = append(fields, allPersonalFields()...)
+	}
+
+	return fields
+}
+
+// allPersonalFields returns the personal fields of all message types in the program, with duplicates.
+var allPersonalFields = sync.OnceValue(func() (fields []protoreflect.FieldDescriptor) {
+	for _, message := range slices.Collect(protoregistry.GlobalTypes.RangeMessages) {
+		fields = append(fields, personal.Fields(message.Descriptor())...)
+	}
+
+	return fields
+})
+
+// lostItsMark reports whether an element of markedType.marks names a field that this release has, but without a mark.
+func lostItsMark(mark string) (name string, lost bool) {
+	name, _, _ = strings.Cut(mark, "=")
+	descriptor, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
+	field, exists := descriptor.(protoreflect.FieldDescriptor)
+	return name, exists && !personal.Is(field)
 }
 
 // queueMarks adds the statements that record the marks with which some event types were indexed.
@@ -115,15 +145,20 @@ func (s schema) unencryptedSubjects(e event.Envelope) (subjects []string) {
 		return []string{string(e.Stream)}
 	}
 
-	for _, body := range bodies {
-		personal.Each(body, func(parent protoreflect.Message, mark personal.Mark) {
-			subject := mark.SubjectIn(parent)
-			if personal.CheckSubject(subject) != nil {
-				subject = string(e.Stream)
-			}
+	add := func(subject string) {
+		if personal.CheckSubject(subject) != nil {
+			subject = string(e.Stream)
+		}
 
-			subjects = append(subjects, subject)
-		})
+		subjects = append(subjects, subject)
+	}
+	for _, body := range bodies {
+		personal.Each(body, func(parent protoreflect.Message, mark personal.Mark) { add(mark.SubjectIn(parent)) })
+
+		// The processor rejects such events, but they can be older than the mark, or come from another store.
+		for _, packed := range personal.FindUnprotected(e.Stream, body) {
+			add(packed.Subject)
+		}
 	}
 
 	slices.Sort(subjects)

@@ -32,6 +32,10 @@ type Stream struct {
 	// Keys are the keys that are not erased. ErasedKeys counts the others.
 	Keys       []encryption.KeyID
 	ErasedKeys int
+	// RetainedKeys are the erased keys that have not been destroyed yet. LastRetained is the recorded time of the
+	// latest event among theirs, or nil.
+	RetainedKeys []encryption.KeyID
+	LastRetained *time.Time
 	// Unencrypted counts the events whose personal fields are clear text in the log. MissingKeys counts the keys that
 	// events refer to, but that have no row. Unforgotten counts the events of both kinds that no Forgotten event
 	// follows.
@@ -51,21 +55,33 @@ func (s Stream) NeedsForget() bool { return len(s.Keys) > 0 || s.Unforgotten > 0
 // Store queries the read model and the table of keys. It is safe for concurrent use.
 type Store struct{ DB pgschema.DB }
 
+// Identify returns a text that changes when the server restarts or fails over, or when the database is created again.
+func (s Store) Identify(ctx context.Context) (identity string, err error) {
+	err = s.DB.QueryRow(ctx, `
+		SELECT oid || ' since ' || extract(epoch FROM pg_postmaster_start_time())
+		FROM pg_database WHERE datname = current_database()`).Scan(&identity)
+	return identity, readstore.StoreError(ctx, "identify the database", err)
+}
+
 // Streams returns the streams that have or had personal data of a target, ordered by aggregate type and ID.
 func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 	selected := `tenant = $1 AND subject = $2`
 	forTarget := `(f.subject IS NULL OR f.subject = $2)`
+	wholeStream := `false`
 	args := []any{target.Tenant, target.Subject}
 	if target.Subject == "" {
 		selected = `tenant = $1 AND aggregate = $2 AND stream = $3`
 		forTarget = `true`
+		wholeStream = selected
 		args = []any{target.Tenant, target.Aggregate, string(target.Stream)}
 	}
 
 	rows, _ := s.DB.Query(ctx, `
 		WITH keys AS (
 			SELECT aggregate, stream, array_agg(id) FILTER (WHERE erased_at IS NULL) AS ids,
-				count(erased_at) AS erased, max(erased_at) AS erased_at
+				count(erased_at) AS erased, max(erased_at) AS erased_at,
+				array_agg(id) FILTER (WHERE `+keystore.IsRetained+`) AS retained,
+				max(recorded_time) FILTER (WHERE `+keystore.IsRetained+`) AS last_retained
 			FROM `+keystore.KeysTable(s.DB.Names)+` WHERE `+selected+`
 			GROUP BY aggregate, stream
 		), keyless AS (
@@ -87,12 +103,17 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 				count(*) FILTER (WHERE is_encrypted) AS missing,
 				count(DISTINCT version) FILTER (WHERE forgotten_at IS NULL) AS unforgotten
 			FROM keyless_events GROUP BY aggregate, stream
+		), erased_streams AS (
+			SELECT aggregate, stream, max(recorded_time) AS stream_erased_at
+			FROM {views}.all_personal_data_forgotten WHERE `+wholeStream+` AND subject IS NULL
+			GROUP BY aggregate, stream
 		), streams AS (
 			SELECT * FROM keys FULL JOIN keyless_streams USING (aggregate, stream)
+				FULL JOIN erased_streams USING (aggregate, stream)
 		)
-		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0),
+		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0), s.retained, s.last_retained,
 			coalesce(s.unencrypted, 0), coalesce(s.missing, 0), coalesce(s.unforgotten, 0),
-			greatest(s.erased_at, s.forgotten_at),
+			greatest(s.erased_at, s.forgotten_at, s.stream_erased_at),
 			coalesce(latest.version, 0), coalesce(latest.partition, 0), coalesce(latest.event_offset, 0)
 		FROM streams s LEFT JOIN LATERAL (
 			SELECT * FROM {views}.all_personal_data_forgotten f
@@ -103,12 +124,20 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 	return streams, readstore.StoreError(ctx, "find the streams with personal data", err)
 }
 
-// Destroy destroys the given keys, unless they are erased already.
-func (s Store) Destroy(ctx context.Context, keys []encryption.KeyID, erasedAt time.Time) error {
+// Erase erases the given keys, unless they are erased already.
+func (s Store) Erase(ctx context.Context, keys []encryption.KeyID, erasedAt time.Time) error {
 	var batch pgx.Batch
 	batch.Queue(keystore.Durable)
-	batch.Queue(`UPDATE `+keystore.KeysTable(s.DB.Names)+` SET wrapped = NULL, wrapping_key = NULL, erased_at = $2
+	batch.Queue(`UPDATE `+keystore.KeysTable(s.DB.Names)+` k SET `+keystore.SetErased("$2::timestamptz")+`
 		WHERE id = ANY ($1::uuid[]) AND erased_at IS NULL`, keys, erasedAt)
+	return readstore.StoreError(ctx, "erase keys of personal data", s.DB.SendBatch(ctx, &batch).Close())
+}
+
+// DestroyRetained destroys the retained keys among the given keys.
+func (s Store) DestroyRetained(ctx context.Context, keys []encryption.KeyID) error {
+	var batch pgx.Batch
+	batch.Queue(keystore.Durable)
+	batch.Queue(keystore.DestroyRetainedSQL(keystore.KeysTable(s.DB.Names), `id = ANY ($1::uuid[])`), keys)
 	return readstore.StoreError(ctx, "destroy keys of personal data", s.DB.SendBatch(ctx, &batch).Close())
 }
 
@@ -127,6 +156,21 @@ func (s Store) HasOutdatedMarks(ctx context.Context, types []*aggregates.Type) (
 	return outdated, readstore.StoreError(ctx, "compare the personal fields with those of the read model", err)
 }
 
+// LostMarks returns the sorted names of the fields that another release has marked as personal, and that this release
+// has without a mark. That happens after a rollback. This release neither encrypts nor clears these fields.
+func (s Store) LostMarks(ctx context.Context) (fields []string, err error) {
+	var mark string
+	rows, _ := s.DB.Query(ctx, `SELECT DISTINCT unnest(marks) FROM {views}.all_personal_data_marks ORDER BY 1`)
+	_, err = pgx.ForEachRow(rows, []any{&mark}, func() error {
+		if field, lost := lostItsMark(mark); lost {
+			fields = append(fields, field)
+		}
+
+		return nil
+	})
+	return fields, readstore.StoreError(ctx, "compare the personal fields with those of other releases", err)
+}
+
 // DroppedEvent is a dead letter that an operator has dropped, so that a projection has never applied the event.
 type DroppedEvent struct {
 	Projection string
@@ -136,11 +180,10 @@ type DroppedEvent struct {
 	Offset int64
 }
 
-// DroppedEvents returns the dropped events of all versions that are active or being built. A projection remembers such
-// an event only until it has applied a later event of the same stream.
+// DroppedEvents returns the dropped events of all versions that are active or being built.
 func (s Store) DroppedEvents(ctx context.Context) ([]DroppedEvent, error) {
 	rows, _ := s.DB.Query(ctx, `
-		SELECT projection, aggregate, stream, "offset" FROM {meta}.dropped JOIN {meta}.versions USING (projection, version)
+		SELECT consumer, aggregate, stream, "offset" FROM {meta}.dropped JOIN {meta}.versions USING (consumer, version)
 		WHERE source = 'events' AND state IN ('active', 'building')`)
 	dropped, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DroppedEvent])
 	return dropped, readstore.StoreError(ctx, "list the dropped dead letters", err)

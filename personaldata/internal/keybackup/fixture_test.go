@@ -64,6 +64,7 @@ var members = decider.New[*hotelv1.Guest]("member",
 // programs contains the parts of each program, without personaldata.Part.
 var programs = map[string][]cqrsflow.Part{
 	"hotel":   hotel.Parts(),
+	"portal":  hotel.Parts(portal),
 	"tenants": hotel.Parts(cqrsflow.Tenants()),
 	"members": {cqrsflow.Aggregate(members)},
 }
@@ -393,7 +394,8 @@ func assertOnlyFile(t *testing.T, path string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
-	require.Len(t, entries, 1)
+	isIgnoreList := func(entry os.DirEntry) bool { return entry.Name() == ".gitignore" }
+	require.Len(t, slices.DeleteFunc(entries, isIgnoreList), 1)
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	assert.Equal(t, fs.FileMode(0o600), info.Mode())

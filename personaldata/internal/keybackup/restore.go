@@ -31,11 +31,16 @@ type restorer struct {
 	lost int64
 	// store is nil before Import.
 	store *keystore.Store
+	// from is the input of the restore, and later indexes its field LaterErasures.
+	from  app.KeySource
+	later laterErasures
 }
 
 // Restore implements app.KeyBackup.Restore.
 func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyRestorer, err error) {
 	r := &restorer{Target: target, keys: source{place: from.Place}, migration: newMigration(target.BackupSystem)}
+	r.from = from
+	r.later = newLaterErasures(from.LaterErasures)
 	if from.Path != "" {
 		if r.keys.File, err = keyfile.Open(from.Path); err != nil {
 			return nil, err
@@ -125,17 +130,26 @@ func (r *restorer) Summary() (encrypted int64, notes []string) {
 }
 
 // Import implements app.KeyRestorer.
-func (r *restorer) Import(ctx context.Context) (err error) {
+func (r *restorer) Import(ctx context.Context) (notes []string, err error) {
 	if r.store, err = r.OpenStore(r.Settings); err != nil {
-		return err
+		return nil, err
 	}
 
-	if err := prepareTables(ctx, r.BackupSystem, r.store); err != nil || r.keys.File == nil {
-		return err
+	if err := prepareTables(ctx, r.BackupSystem, r.store); err != nil {
+		return nil, err
 	}
 
-	_, err = r.keys.importInto(ctx, r.BackupSystem, r.store)
-	return err
+	if r.keys.File != nil {
+		if _, err := r.keys.importInto(ctx, r.BackupSystem, r.store); err != nil {
+			return nil, err
+		}
+	}
+
+	if r.from.Taken.IsZero() {
+		return nil, nil
+	}
+
+	return recordLostErasures(ctx, r.BackupSystem, r.from.Taken, r.from.LaterErasures)
 }
 
 // Prepare implements app.KeyRestorer.
@@ -165,6 +179,10 @@ func (r *restorer) Prepare(ctx context.Context, events []*event.Envelope) error 
 	}
 
 	if err := r.migration.encrypt(ctx, r.store, events); err != nil {
+		return err
+	}
+
+	if err := r.later.addTo(&erasures, events); err != nil {
 		return err
 	}
 

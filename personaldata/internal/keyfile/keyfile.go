@@ -4,6 +4,7 @@ package keyfile
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -57,6 +58,19 @@ type keyLine struct {
 	WrappingKey  string         `json:"wrappingKey,omitempty"`
 	Wrapped      []byte         `json:"wrapped,omitempty"`
 	ErasedAt     time.Time      `json:"erasedAt,omitzero"`
+}
+
+// MarshalRow returns a row as the JSON of its line in a key file.
+func MarshalRow(row *keystore.Row) ([]byte, error) { return json.Marshal(lineOf(row)) }
+
+// UnmarshalRow reverses MarshalRow.
+func UnmarshalRow(data []byte) (keystore.Row, error) {
+	var line keyLine
+	if err := json.Unmarshal(data, &line); err != nil {
+		return keystore.Row{}, err
+	}
+
+	return line.row()
 }
 
 func lineOf(row *keystore.Row) keyLine {

@@ -86,7 +86,11 @@ func TestFailedReplaceKeepsTheOldFile(t *testing.T) {
 
 	entries, err := os.ReadDir(filepath.Dir(path))
 	require.NoError(t, err)
-	assert.Len(t, entries, 1)
+	assert.Len(t, entries, 2, "the key file and .gitignore")
+
+	ignored, err := os.ReadFile(filepath.Join(filepath.Dir(path), ".gitignore"))
+	require.NoError(t, err)
+	assert.Contains(t, string(ignored), "/"+filepath.Base(path)+"\n")
 }
 
 func TestEveryTruncationIsDetected(t *testing.T) {

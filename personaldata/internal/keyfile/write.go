@@ -13,6 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
 
@@ -22,13 +23,17 @@ const temporarySuffix = ".cqrsflow-unfinished"
 
 // Replace creates or replaces a key file, atomically and durably, with the mode 0600. The rows must be in the order of
 // their IDs. If the sequence has an error, Replace returns that error and leaves the old file unchanged. Calls for the
-// same path must not be concurrent.
+// same path must not be concurrent. A .gitignore next to the file keeps it out of Git.
 func Replace(path string, header Header, rows iter.Seq2[keystore.Row, error]) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 
 	temporary := path + temporarySuffix
+	if err := gitignore.Entries(filepath.Dir(path), filepath.Base(path), filepath.Base(temporary)); err != nil {
+		return err
+	}
+
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

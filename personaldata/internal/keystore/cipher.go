@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,7 +24,8 @@ const (
 )
 
 // errMissing is the reason why a key without a row cannot be used.
-var errMissing = errors.New("it is not in PostgreSQL; if the database was restored, see docs/runbook/missing-keys.md")
+var errMissing = errors.New(
+	"it is not in PostgreSQL; unless it is recovered within a minute, see docs/runbook/missing-keys.md")
 
 var _ personal.Cipher = (*Store)(nil)
 
@@ -35,7 +37,7 @@ func (*Store) Encrypt(e *event.Envelope, marks *personal.Marks) ([]byte, []perso
 // StoreKeys implements personal.Cipher. Errors wrap event.ErrUnavailable.
 func (s *Store) StoreKeys(ctx context.Context, keys []personal.Key) error {
 	for chunk := range slices.Chunk(keys, keysPerStatement) {
-		err := s.insert(ctx, chunk)
+		err := s.storeRows(ctx, s.rowsOf(chunk))
 		s.health.recordWrite(ctx, err)
 		if err != nil {
 			return fmt.Errorf("store the keys of personal data: %w: %w", event.ErrUnavailable, err)
@@ -45,51 +47,49 @@ func (s *Store) StoreKeys(ctx context.Context, keys []personal.Key) error {
 	return nil
 }
 
-// insert wraps new keys, and inserts them with one statement.
-func (s *Store) insert(ctx context.Context, keys []personal.Key) error {
-	count := len(keys)
-	ids := make([]encryption.KeyID, count)
-	versions := make([]int64, count)
-	times := make([]time.Time, count)
-	tenants := make([]string, count)
-	aggregates := make([]string, count)
-	streams := make([]string, count)
-	subjects := make([]string, count)
-	wrapped := make([][]byte, count)
+// rowsOf wraps new keys. A key with ErasedAt gets a row without its secret.
+func (s *Store) rowsOf(keys []personal.Key) []Row {
+	rows := make([]Row, len(keys))
 	for i, key := range keys {
-		ids[i] = key.ID
-		versions[i] = int64(key.Version)
-		times[i] = key.RecordedTime
-		tenants[i] = key.Address.Tenant
-		aggregates[i] = key.Address.Aggregate
-		streams[i] = string(key.Address.Stream)
-		subjects[i] = key.Subject
-		wrapped[i] = s.wrapper.Wrap(key.ID, key.Secret.Reveal())
+		rows[i] = Row{
+			ID:           key.ID,
+			Address:      key.Address,
+			Version:      key.Version,
+			RecordedTime: key.RecordedTime,
+			Subject:      key.Subject,
+			ErasedAt:     key.ErasedAt,
+		}
+		if key.ErasedAt.IsZero() {
+			rows[i].WrappingKey = s.wrapper.Current()
+			rows[i].Wrapped = s.wrapper.Wrap(key.ID, key.Secret.Reveal())
+		}
+	}
+
+	return rows
+}
+
+// storeRows inserts new rows, and writes their copies at the same time.
+func (s *Store) storeRows(ctx context.Context, rows []Row) error {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+
+	var copyErr error
+	var copying sync.WaitGroup
+	if s.CopyKeys != nil {
+		copying.Go(func() { copyErr = s.CopyKeys(ctx, rows) })
 	}
 
 	var batch pgx.Batch
 	batch.Queue(Durable)
-	batch.Queue(`
-		INSERT INTO `+s.keys+` (id, version, recorded_time, tenant, aggregate, stream, subject, wrapped, wrapping_key)
-		SELECT *, $9::text FROM unnest($1::uuid[], $2::bigint[], $3::timestamptz[], $4::text[], $5::text[], $6::text[],
-			$7::text[], $8::bytea[])
-		ON CONFLICT DO NOTHING`,
-		ids, versions, times, tenants, aggregates, streams, subjects, wrapped, s.wrapper.Current())
-
-	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
-	defer cancel()
-	return s.pool.SendBatch(ctx, &batch).Close()
+	batch.Queue(s.insertSQL()+` ON CONFLICT DO NOTHING`, columnsOf(rows)...)
+	err := s.pool.SendBatch(ctx, &batch).Close()
+	copying.Wait()
+	return errors.Join(err, copyErr)
 }
 
 // Decrypt implements personal.Cipher.
-func (s *Store) Decrypt(ctx context.Context, events []*event.Envelope) error {
-	_, err := s.DecryptAndFindErased(ctx, events)
-	return err
-}
-
-// DecryptAndFindErased implements personal.Cipher.
-func (s *Store) DecryptAndFindErased(
-	ctx context.Context, events []*event.Envelope,
+func (s *Store) Decrypt(
+	ctx context.Context, purpose personal.Purpose, events []*event.Envelope,
 ) (erased []*event.Envelope, err error) {
 	bodies := make([]encryption.Body, len(events))
 	ids := make([]encryption.KeyID, 0, len(events))
@@ -102,7 +102,7 @@ func (s *Store) DecryptAndFindErased(
 
 	ring := keyring{keys: make(map[encryption.KeyID][]byte, len(ids)), unusable: map[encryption.KeyID]error{}}
 	for chunk := range slices.Chunk(ids, keysPerStatement) {
-		if err := s.fetch(ctx, chunk, ring); err != nil {
+		if err := s.fetch(ctx, purpose, chunk, ring); err != nil {
 			s.health.countServerError(ctx)
 			return nil, fmt.Errorf("read the keys of personal data: %w: %w", event.ErrUnavailable, err)
 		}
@@ -160,12 +160,13 @@ func (r keyring) lacksErasedKey(body encryption.Body) bool {
 }
 
 // fetch reads keys with one statement, and adds them to the keyring.
-func (s *Store) fetch(ctx context.Context, ids []encryption.KeyID, ring keyring) error {
+func (s *Store) fetch(ctx context.Context, purpose personal.Purpose, ids []encryption.KeyID, ring keyring) error {
 	var id encryption.KeyID
 	var wrappingKey string
 	var wrapped []byte
+	var isErased bool
 	add := func() error {
-		if wrapped == nil {
+		if wrapped == nil || (isErased && purpose != personal.ForEffects) {
 			ring.keys[id] = nil
 			return nil
 		}
@@ -182,9 +183,10 @@ func (s *Store) fetch(ctx context.Context, ids []encryption.KeyID, ring keyring)
 	var batch pgx.Batch
 	// PostgreSQL would keep using a plan that it created while the table was nearly empty.
 	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
-	batch.Queue(`SELECT id, coalesce(wrapping_key, ''), wrapped FROM `+s.keys+` WHERE id = ANY ($1::uuid[])`, ids).
+	batch.Queue(`SELECT id, coalesce(wrapping_key, ''), wrapped, erased_at IS NOT NULL
+		FROM `+s.keys+` WHERE id = ANY ($1::uuid[])`, ids).
 		Query(func(rows pgx.Rows) error {
-			_, err := pgx.ForEachRow(rows, []any{&id, &wrappingKey, &wrapped}, add)
+			_, err := pgx.ForEachRow(rows, []any{&id, &wrappingKey, &wrapped, &isErased}, add)
 			return err
 		})
 

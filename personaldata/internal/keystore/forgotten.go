@@ -15,7 +15,7 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
-// IsCovered is the SQL condition that the Forgotten event f has to destroy the key k. The subject of f is null if the
+// IsCovered is the SQL condition that the Forgotten event f has to erase the key k. The subject of f is null if the
 // event covers all subjects.
 //
 // The version alone would miss the keys of aborted transactions, and of events that a restored log lacks. The time
@@ -68,7 +68,7 @@ func (b *Erasures) columns() []any {
 	return []any{b.tenants, b.aggregates, b.streams, b.subjects, b.versions, b.times}
 }
 
-// FindCovered adds the keys that erasures cover, but that have not been destroyed yet, to a set.
+// FindCovered adds the keys that erasures cover, but that have not been erased yet, to a set.
 func (r *Reader) FindCovered(ctx context.Context, erasures *Erasures, set map[encryption.KeyID]bool) error {
 	if !r.hasTables || erasures.Len() == 0 {
 		return nil
@@ -78,7 +78,7 @@ func (r *Reader) FindCovered(ctx context.Context, erasures *Erasures, set map[en
 	return selectIDs(ctx, r.conn, set, sql, erasures.columns()...)
 }
 
-// DestroyCovered destroys the keys that erasures cover, as the read model does when it applies these events.
+// DestroyCovered destroys the keys that erasures cover. Unlike the read model, it retains none of them.
 func (s *Store) DestroyCovered(ctx context.Context, erasures *Erasures) error {
 	if erasures.Len() == 0 {
 		return nil
@@ -87,7 +87,7 @@ func (s *Store) DestroyCovered(ctx context.Context, erasures *Erasures) error {
 	var batch pgx.Batch
 	batch.Queue(Durable)
 	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`) // see Store.fetch
-	batch.Queue(`UPDATE `+s.keys+` k SET wrapped = NULL, wrapping_key = NULL, erased_at = f.recorded_time
+	batch.Queue(`UPDATE `+s.keys+` k SET `+SetDestroyed("f.recorded_time")+`
 		FROM `+erasuresTable+` WHERE `+IsCovered, erasures.columns()...)
 	return readstore.StoreError(ctx, "destroy keys of personal data", s.pool.SendBatch(ctx, &batch).Close())
 }

@@ -77,12 +77,7 @@ func (s *Store) Reindex(ctx context.Context, rows []Row) error {
 
 // upsert inserts rows durably. update is the part of the statement that changes an existing row, whose alias is "old".
 func (s *Store) upsert(ctx context.Context, db batchSender, rows []Row, update string) (changed int64, err error) {
-	sql := `
-		INSERT INTO ` + s.keys + ` AS old
-			(id, version, recorded_time, erased_at, tenant, aggregate, stream, subject, wrapping_key, wrapped)
-		SELECT DISTINCT ON (1) * FROM unnest($1::uuid[], $2::bigint[], $3::timestamptz[], $4::timestamptz[], $5::text[],
-			$6::text[], $7::text[], $8::text[], $9::text[], $10::bytea[])
-		ON CONFLICT (id) DO UPDATE ` + update
+	sql := s.insertSQL() + ` ON CONFLICT (id) DO UPDATE ` + update
 	for chunk := range slices.Chunk(rows, keysPerStatement) {
 		var batch pgx.Batch
 		batch.Queue(Durable)
@@ -98,7 +93,16 @@ func (s *Store) upsert(ctx context.Context, db batchSender, rows []Row, update s
 	return changed, nil
 }
 
-// columnsOf returns the arguments of the statement in upsert.
+// insertSQL returns the beginning of a statement that inserts rows. The table has the alias "old".
+func (s *Store) insertSQL() string {
+	return `
+		INSERT INTO ` + s.keys + ` AS old
+			(id, version, recorded_time, erased_at, tenant, aggregate, stream, subject, wrapping_key, wrapped)
+		SELECT DISTINCT ON (1) * FROM unnest($1::uuid[], $2::bigint[], $3::timestamptz[], $4::timestamptz[], $5::text[],
+			$6::text[], $7::text[], $8::text[], $9::text[], $10::bytea[])`
+}
+
+// columnsOf returns the arguments of insertSQL.
 func columnsOf(rows []Row) []any {
 	count := len(rows)
 	ids := make([]encryption.KeyID, count)
@@ -134,7 +138,7 @@ func columnsOf(rows []Row) []any {
 	}
 }
 
-// Erased returns the keys among ids that have been destroyed.
+// Erased returns the keys among ids that have been erased.
 func (s *Store) Erased(ctx context.Context, ids []encryption.KeyID) (map[encryption.KeyID]bool, error) {
 	erased := map[encryption.KeyID]bool{}
 	sql := `SELECT id FROM ` + s.keys + ` WHERE id = ANY ($1::uuid[]) AND erased_at IS NOT NULL`

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 )
 
@@ -33,7 +34,7 @@ func (s *Store) FindMissing(ctx context.Context, references []Reference) (missin
 		}
 
 		ring := keyring{keys: map[encryption.KeyID][]byte{}, unusable: map[encryption.KeyID]error{}}
-		if err := s.fetch(ctx, ids, ring); err != nil {
+		if err := s.fetch(ctx, personal.ForState, ids, ring); err != nil {
 			return nil, readstore.StoreError(ctx, "look for missing keys", err)
 		}
 

@@ -103,7 +103,7 @@ func (g *registeredGuests) readable(t *testing.T, store *Store) (count int) {
 		events = append(events, &e)
 	}
 
-	require.NoError(t, store.Decrypt(t.Context(), events))
+	require.NoError(t, personal.Decrypt(t.Context(), store, events...))
 	for _, e := range events {
 		count += bytes.Count(e.Data, []byte(guestName))
 	}
@@ -218,7 +218,7 @@ func TestFaultsLeaveEventsEncrypted(t *testing.T) {
 
 			store := storeWith(t, cmp.Or(tc.url, g.url), tc.wrappingKey)
 			e := g.events[0]
-			err := store.Decrypt(t.Context(), []*event.Envelope{&e})
+			err := personal.Decrypt(t.Context(), store, &e)
 			require.ErrorIs(t, err, event.ErrUnavailable)
 			require.ErrorContains(t, err, tc.message)
 			require.Equal(t, g.events[0].Data, e.Data)

@@ -93,7 +93,8 @@ func selectIDs(ctx context.Context, db batchSender, set map[encryption.KeyID]boo
 type Snapshot struct {
 	// Fingerprints contains the fingerprint of each wrapping key, by ID.
 	Fingerprints map[string][]byte
-	// Rows reads the rows from the server, in the order of their IDs. An error ends the sequence.
+	// Rows reads the rows from the server, in the order of their IDs. Retained keys appear as destroyed. An
+	// error ends the sequence.
 	Rows iter.Seq2[Row, error]
 }
 
@@ -155,7 +156,7 @@ func (r *Reader) allRows(ctx context.Context, tx pgx.Tx) iter.Seq2[Row, error] {
 			}
 
 			if erasedAt != nil {
-				row.ErasedAt = *erasedAt
+				row.Erase(*erasedAt) // a copy of a retained key would outlive its retention
 			}
 			if !yield(row, nil) {
 				return

@@ -30,7 +30,7 @@ func LostRow(id encryption.KeyID, subject string, e *event.Envelope) Row {
 // IsLive reports whether the row contains its key.
 func (r *Row) IsLive() bool { return len(r.Wrapped) > 0 }
 
-// IsErased reports whether the key has been destroyed.
+// IsErased reports whether the key has been erased.
 func (r *Row) IsErased() bool { return !r.ErasedAt.IsZero() }
 
 // Erase removes the key from the row.

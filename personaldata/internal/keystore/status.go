@@ -15,6 +15,8 @@ type Status struct {
 	Live   int64 `json:"live"`
 	Erased int64 `json:"erased"`
 	Lost   int64 `json:"lost"`
+	// Retained counts the erased keys that have not been destroyed yet.
+	Retained int64 `json:"retained"`
 	// WrappingKeys contains the configured wrapping keys in their order, and then all others that are still needed.
 	WrappingKeys []WrappingKeyStatus `json:"wrappingKeys"`
 }
@@ -22,7 +24,7 @@ type Status struct {
 // WrappingKeyStatus describes a wrapping key.
 type WrappingKeyStatus struct {
 	ID string `json:"id"`
-	// Keys is the number of live data keys that need this wrapping key.
+	// Keys is the number of live and retained data keys that need this wrapping key.
 	Keys int64 `json:"keys"`
 	// Configured is true if the setting contains the key. Current is true for the first key in the setting.
 	Configured bool `json:"configured"`
@@ -32,18 +34,24 @@ type WrappingKeyStatus struct {
 // Status reads the whole table, and counts its rows.
 func (s *Store) Status(ctx context.Context) (Status, error) {
 	var status Status
-	liveByWrappingKey := map[string]int64{}
+	byWrappingKey := map[string]int64{}
 	var wrappingKey *string
 	var erased bool
 	var count int64
 	rows, _ := s.pool.Query(ctx, `SELECT wrapping_key, erased_at IS NOT NULL, count(*) FROM `+s.keys+` GROUP BY 1, 2`)
 	_, err := pgx.ForEachRow(rows, []any{&wrappingKey, &erased, &count}, func() error {
+		if wrappingKey != nil {
+			byWrappingKey[*wrappingKey] += count
+		}
+
 		switch {
+		case erased && wrappingKey != nil:
+			status.Erased += count
+			status.Retained += count
+		case erased:
+			status.Erased += count
 		case wrappingKey != nil:
 			status.Live += count
-			liveByWrappingKey[*wrappingKey] = count
-		case erased:
-			status.Erased = count
 		default:
 			status.Lost = count
 		}
@@ -56,12 +64,12 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 
 	for i, id := range s.wrapper.ids {
 		status.WrappingKeys = append(status.WrappingKeys,
-			WrappingKeyStatus{ID: id, Keys: liveByWrappingKey[id], Configured: true, Current: i == 0})
-		delete(liveByWrappingKey, id)
+			WrappingKeyStatus{ID: id, Keys: byWrappingKey[id], Configured: true, Current: i == 0})
+		delete(byWrappingKey, id)
 	}
 
-	for _, id := range slices.Sorted(maps.Keys(liveByWrappingKey)) {
-		status.WrappingKeys = append(status.WrappingKeys, WrappingKeyStatus{ID: id, Keys: liveByWrappingKey[id]})
+	for _, id := range slices.Sorted(maps.Keys(byWrappingKey)) {
+		status.WrappingKeys = append(status.WrappingKeys, WrappingKeyStatus{ID: id, Keys: byWrappingKey[id]})
 	}
 
 	return status, nil
@@ -71,14 +79,13 @@ func (s *Store) Status(ctx context.Context) (Status, error) {
 type Server struct {
 	// HasTables is false until a process has created the tables.
 	HasTables bool
-	// Fsync is true if commits wait for the disk. SynchronousStandby is true if they also wait for a standby.
-	Fsync, SynchronousStandby bool
+	// Fsync is true if commits wait for the disk.
+	Fsync bool
 }
 
 // Server describes the server. Unlike the other methods, it works without the tables.
 func (s *Store) Server(ctx context.Context) (server Server, err error) {
-	row := s.pool.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL, current_setting('fsync') = 'on',
-		current_setting('synchronous_standby_names') <> ''`, s.keys)
-	err = row.Scan(&server.HasTables, &server.Fsync, &server.SynchronousStandby)
+	row := s.pool.QueryRow(ctx, `SELECT to_regclass($1) IS NOT NULL, current_setting('fsync') = 'on'`, s.keys)
+	err = row.Scan(&server.HasTables, &server.Fsync)
 	return server, readstore.StoreError(ctx, "look for the table "+s.keys, err)
 }

@@ -1,9 +1,10 @@
 // Package keystore keeps the data keys of personal fields in PostgreSQL, and implements personal.Cipher with them.
 //
-// Each key encrypts the fields of one subject in one event. Its row is in one of three states:
+// Each key encrypts the fields of one subject in one event. Its row is in one of four states:
 //
 //   - live: the column "wrapped" contains the key, encrypted with a wrapping key.
-//   - erased: the key has been destroyed, and "erased_at" is set. The fields read as empty.
+//   - retained: "erased_at" is set, and the fields read as empty, except for the purpose personal.ForEffects.
+//   - destroyed: "erased_at" is set, and "wrapped" is null. Retained and destroyed keys are both called erased.
 //   - lost: an operator has declared that the key cannot be recovered. The fields read as empty, but the stream's state
 //     may still contain the data, so the row counts for erasures like a live row.
 //
@@ -14,7 +15,6 @@ package keystore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"embed"
 	"fmt"
@@ -24,8 +24,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -43,8 +43,6 @@ const (
 	maxConnections = 4
 	// pingTimeout limits the check of whether an idle connection still works.
 	pingTimeout = time.Second
-	// connectTimeout limits the time to open a connection, unless the URL sets connect_timeout.
-	connectTimeout = 5 * time.Second
 )
 
 // Durable is a statement that makes its transaction wait for the disk, and for synchronous standbys, even if the
@@ -64,6 +62,9 @@ type Config struct {
 
 // Store reads and writes data keys. It is safe for concurrent use.
 type Store struct {
+	// CopyKeys, if set, durably stores a second copy of new keys. Set it before the first use of the Store.
+	CopyKeys func(context.Context, []Row) error
+
 	pool    *pgxpool.Pool
 	wrapper *Wrapper
 	health  *Health
@@ -103,7 +104,6 @@ func Open(cfg Config) (*Store, error) {
 	poolConfig.MinConns = 0
 	poolConfig.MinIdleConns = 0
 	poolConfig.PingTimeout = pingTimeout
-	poolConfig.ConnConfig.ConnectTimeout = cmp.Or(poolConfig.ConnConfig.ConnectTimeout, connectTimeout)
 	poolConfig.ConnConfig.RuntimeParams["application_name"] = "cqrsflow-personal-data"
 	pgstore.ReleaseIdle(poolConfig)
 	pool, err := pgxpool.NewWithConfig(context.Background(), poolConfig)

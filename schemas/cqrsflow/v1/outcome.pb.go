@@ -122,7 +122,7 @@ type Outcome struct {
 	// being decided again.
 	Signature []byte `protobuf:"bytes,13,opt,name=signature,proto3" json:"signature,omitempty"`
 	// True if a reactor sent the command and the command was dead-lettered, so that it can be sent again.
-	Parked bool `protobuf:"varint,14,opt,name=parked,proto3" json:"parked,omitempty"`
+	DeadLettered bool `protobuf:"varint,14,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
 	// The other streams to which a transaction sent commands. Set only if the transaction requested the state.
 	Streams       []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -250,9 +250,9 @@ func (x *Outcome) GetSignature() []byte {
 	return nil
 }
 
-func (x *Outcome) GetParked() bool {
+func (x *Outcome) GetDeadLettered() bool {
 	if x != nil {
-		return x.Parked
+		return x.DeadLettered
 	}
 	return false
 }
@@ -524,7 +524,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xf4\x04\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\x81\x05\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -539,8 +539,8 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	" \x01(\fR\x06digest\x12\x18\n" +
 	"\acommand\x18\v \x01(\tR\acommand\x12.\n" +
 	"\x06bodies\x18\f \x03(\v2\x16.cqrsflow.v1.EventBodyR\x06bodies\x12\x1c\n" +
-	"\tsignature\x18\r \x01(\fR\tsignature\x12\x16\n" +
-	"\x06parked\x18\x0e \x01(\bR\x06parked\x122\n" +
+	"\tsignature\x18\r \x01(\fR\tsignature\x12#\n" +
+	"\rdead_lettered\x18\x0e \x01(\bR\fdeadLettered\x122\n" +
 	"\astreams\x18\x0f \x03(\v2\x18.cqrsflow.v1.StreamStateR\astreams\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +

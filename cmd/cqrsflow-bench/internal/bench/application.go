@@ -117,13 +117,14 @@ func (c Shop) createTopics(ctx context.Context, env *environment, parts []cqrsfl
 		Prefix:      env.prefix,
 		Partitions:  shopPartitions,
 		Replication: c.Replication,
+		Personal:    program.PersonalLogs(),
 	}, program.Names())
 	plan, err := topics.Plan(ctx)
 	if err != nil {
 		return err
 	}
 
-	if err := topics.PlanSchemasTopic(ctx, &plan); err != nil {
+	if err := topics.PlanSharedTopics(ctx, &plan); err != nil {
 		return err
 	}
 

@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/inbound"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -96,7 +97,7 @@ func RunInbound(ctx context.Context, cfg Shop) (*Report, error) {
 	cfg.Run = db.Run
 	prefix := Name("-")
 	b := &inboundBench{db: db, topic: prefix + "-foreign", count: orders.Count}
-	spec := inbound.Spec{Name: "foreign", Topic: b.topic, First: inbound.Start, On: inbound.JSON(placeForeignOrder)}
+	spec := inbound.Spec{Name: "foreign", Topic: b.topic, First: consumers.Start, On: inbound.JSON(placeForeignOrder)}
 	parts := []cqrsflow.Part{cqrsflow.Aggregate(shoporder.Aggregate), inbound.Part(spec)}
 	b.application, err = cfg.startApplication(ctx, db, prefix, []string{"command", "api"}, parts, b.topic)
 	defer b.stop()

@@ -207,7 +207,7 @@ func historyWaiter(db pgschema.DB) func(ctx context.Context, events int64) error
 			var applied int64
 			err := db.QueryRow(ctx,
 				`SELECT coalesce(sum(last + 1), 0) FROM (SELECT max(command_offset) AS last FROM {meta}.checkpoints
-				WHERE projection = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`).
+				WHERE consumer = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`).
 				Scan(&applied)
 			if err != nil || applied >= events {
 				return err

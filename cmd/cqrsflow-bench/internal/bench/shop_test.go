@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/experiments"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 // What an everyday load costs is the number of small things. A slow machine makes batches larger, so these numbers do
@@ -46,9 +46,9 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 			busy.Requests, busy.Transactions)
 	}
 
-	// The processor's two workers make 32 of them, for the sake of short takeovers.
-	if idle.Requests <= 0 || idle.Requests > 45 {
-		t.Errorf("%v requests a second without load; at most 45 are allowed", idle.Requests)
+	// The processor's two workers make 32 of them, for the sake of short takeovers. One looks for pauses.
+	if idle.Requests <= 0 || idle.Requests > 47 {
+		t.Errorf("%v requests a second without load; at most 47 are allowed", idle.Requests)
 	}
 	if bare := r.Loads[0].Bare; bare.Requests < 2 || bare.Transactions <= 0 || bare.P50Ms <= 0 {
 		t.Errorf("the bare pipeline has %+v", bare)

@@ -11,10 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -53,7 +53,7 @@ func (d *Database) throughput(ctx context.Context) (*Report, error) {
 		}
 	}
 
-	model := states.Model{List: d.List}
+	model := lists.Model{List: d.List}
 	sink, err := d.Store.Sink(model, 1)
 	if err != nil {
 		return nil, err
@@ -169,7 +169,7 @@ func (c SQL) Open(ctx context.Context) (db *Database, err error) {
 	db.name = database
 	databaseURL.Path = "/" + database
 	db.URL = databaseURL.String()
-	if err := pgstore.Migrate(ctx, pgstore.Config{URL: db.URL}, states.Model{List: db.List}); err != nil {
+	if err := pgstore.Migrate(ctx, pgstore.Config{URL: db.URL}, lists.Model{List: db.List}); err != nil {
 		db.Close()
 		return nil, err
 	}

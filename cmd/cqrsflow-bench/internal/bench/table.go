@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -52,7 +52,7 @@ func newTable(ctx context.Context, d *Database) (http.Handler, error) {
 // createStates creates a schema with a table "states" that has the columns and indexes of the shop's list.
 func (d *Database) createStates(ctx context.Context, schema string) error {
 	sql := strings.ReplaceAll(bareTable, " bare", " "+schema)
-	for _, index := range (states.Model{List: d.List}).Indexes() {
+	for _, index := range (lists.Model{List: d.List}).Indexes() {
 		sql += "; CREATE INDEX ON " + schema + "." + index
 	}
 

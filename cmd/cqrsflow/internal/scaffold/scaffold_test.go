@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -92,6 +93,26 @@ func TestInitIsDocumented(t *testing.T) {
 		help := field.Tag.Get("help")
 		if !regexp.MustCompile("`(<|--)" + name + `\b.*` + regexp.QuoteMeta(help)).MatchString(section) {
 			t.Errorf("got the section\n%s\nwant %s with the description %q", section, name, help)
+		}
+	}
+}
+
+func TestSecretsOfTheGuidesAreIgnored(t *testing.T) {
+	dir := t.TempDir()
+	if err := (project{Dir: dir}).write(); err != nil {
+		t.Fatal(err)
+	}
+
+	if out, err := exec.CommandContext(t.Context(), "git", "init", dir).CombinedOutput(); err != nil {
+		t.Fatalf("git init: %v: %s", err, out)
+	}
+
+	for _, path := range []string{
+		"keys/principal-keys", "keys/token-keys/2026-01.pem", "keys/shop.keys", "school.keys", "wrapping-key",
+		"postgres-url", ".env", "backups/shop/000001/manifest.json", ".cqrsflow/dev.json",
+	} {
+		if err := exec.CommandContext(t.Context(), "git", "-C", dir, "check-ignore", path).Run(); err != nil {
+			t.Errorf("want Git to ignore %s, got %v", path, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package desk
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 
@@ -9,7 +10,7 @@ import (
 
 // Replacements is a reactor that closes a ticket when a new ticket replaces it. It ignores events from before its first
 // start.
-var Replacements = reactor.Spec{Name: "replacements", First: reactor.End, On: []reactor.Handler{
+var Replacements = reactor.Spec{Name: "replacements", First: consumers.End, On: []reactor.Handler{
 	reactor.On(func(_ *event.Recorded, opened *ticketv1.Opened) (event.StreamID, *ticketv1.Close) {
 		return event.StreamID(opened.GetReplaces()), &ticketv1.Close{} // without an ID, nothing is sent
 	}),

@@ -1,6 +1,7 @@
 package desk
 
 import (
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 
@@ -9,7 +10,7 @@ import (
 
 // Serials is a reactor that keeps serial numbers unique. It claims the number of a new device, and withdraws the
 // device if another device already has the number.
-var Serials = reactor.Spec{Name: "serial_numbers", First: reactor.Start, On: []reactor.Handler{
+var Serials = reactor.Spec{Name: "serial_numbers", First: consumers.Start, On: []reactor.Handler{
 	reactor.On(func(e *event.Recorded, registered *devicev1.Registered) (event.StreamID, *devicev1.Claim) {
 		return event.StreamID(registered.GetSerialNumber()), &devicev1.Claim{Device: string(e.Stream)}
 	}),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // Surveys is a subscriber that sends a survey when a ticket is closed.
-var Surveys = subscribe.Spec{Name: "surveys", On: []subscribe.Handler{
+var Surveys = subscribe.Spec{Name: "surveys", First: consumers.End, On: []subscribe.Handler{
 	subscribe.On(func(ctx context.Context, e *event.Recorded, _ *ticketv1.Closed) error {
 		key := e.Address().Origin(e.Version)
 		return Send(ctx, key, "How did we do with ticket "+string(e.Stream)+"?")

@@ -52,6 +52,7 @@ const (
 	CodeNotYet           = "not_yet"
 	CodeMethod           = "method_not_allowed"
 	CodeNotAcceptable    = "not_acceptable"
+	CodeRateLimited      = "rate_limited"
 	CodeTooLarge         = "request_too_large"
 	CodeMediaType        = "unsupported_media_type"
 	CodeConflict         = "version_conflict"
@@ -81,7 +82,7 @@ const (
 )
 
 // GatewayCodes are the codes that a gateway in front of the API may return for any request.
-var GatewayCodes = []string{"cross_origin", CodeRequestTimeout, "rate_limited", "bad_gateway", CodeTimeout}
+var GatewayCodes = []string{"cross_origin", CodeRequestTimeout, CodeRateLimited, "bad_gateway", CodeTimeout}
 
 // ProblemKind documents a code; see ProblemKinds.
 type ProblemKind struct {
@@ -192,7 +193,7 @@ var ProblemKinds = []ProblemKind{
 	},
 	{CodeReused, 422, "Command ID reused", "The idempotency key has already been used for another command."},
 	{
-		"rate_limited",
+		CodeRateLimited,
 		429,
 		"Too many requests",
 		"There were too many requests, or the caller has too many live queries. The header Retry-After contains the " +

@@ -40,6 +40,5 @@ func (h FreshnessHeaders) Reached(positions []event.Position) {
 	}
 }
 
-// Stale sets Cqrs-Stale, which shows that the result lacks dead-lettered events. "parked" is the API's fixed value
-// for dead-lettered.
-func (h FreshnessHeaders) Stale() { http.Header(h).Set("Cqrs-Stale", "parked") }
+// Stale sets Cqrs-Stale, which shows that the result lacks dead-lettered events.
+func (h FreshnessHeaders) Stale() { http.Header(h).Set("Cqrs-Stale", "dead-letters") }

@@ -8,7 +8,10 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
@@ -48,6 +51,8 @@ type Call struct {
 	NoCredentials bool
 	// anonymous is set if NoCredentials is set, or if Authenticate has returned the anonymous principal.
 	anonymous bool
+	// proxies are trusted to report the address of the caller.
+	proxies httpserver.Proxies
 
 	Writer http.ResponseWriter
 	// Conn is the server's own ResponseWriter, which http.MaxBytesReader needs to close the connection after a body
@@ -207,4 +212,16 @@ func (c *Call) Origin() queryservice.Origin {
 // PathStream returns the stream that the request's path names.
 func (c *Call) PathStream() queryservice.Stream {
 	return queryservice.Stream{Type: c.Aggregate, ID: c.Stream}
+}
+
+// Holder returns who the request counts for in a shared limit. Anonymous callers are counted by their network.
+func (c *Call) Holder() share.Holder {
+	ctx := c.Request.Context()
+	caller := principal.FromContext(ctx)
+	holder := share.HolderOf(caller, principal.Tenant(ctx))
+	if caller.Kind == principal.Anonymous {
+		holder.Caller = httpserver.Network(c.proxies.SourceOf(c.Request)).String()
+	}
+
+	return holder
 }

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
@@ -19,7 +20,7 @@ import (
 // problems, and logs the request at debug level.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
-	call := &Call{Conn: w, Trace: trace.Of(r.Header)}
+	call := &Call{Conn: w, Trace: trace.Of(r.Header), proxies: s.cfg.Proxies}
 	call.span = call.Trace.Begin(s.cfg.Tracer, r, "api")
 	out := &recorder{ResponseWriter: w}
 	call.Writer, call.Request = out, r
@@ -134,7 +135,7 @@ func (s *Server) writeProblem(call *Call, out *recorder, err error) {
 // handlePanic logs a panic with its stack, responds with an internal error, and returns that error.
 func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
-		"traceId", c.Trace.TraceID, "panic", recovered, "stack", string(debug.Stack()))
+		"traceId", c.Trace.TraceID, "panic", redact.Panic(recovered), "stack", string(debug.Stack()))
 	err := NewProblem(CodeInternal, "Something went wrong in the server.")
 	s.writeProblem(c, out, err)
 	return err

@@ -12,6 +12,7 @@ import (
 	oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
@@ -20,6 +21,7 @@ type Config struct {
 	Aggregates   []*aggregates.Type
 	Authenticate Authenticate
 	ForeignLogin bool
+	Proxies      httpserver.Proxies
 	Tracer       oteltrace.Tracer
 	Logger       *slog.Logger
 }

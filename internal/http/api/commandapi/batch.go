@@ -283,7 +283,7 @@ func (h *Handler) readLine(
 		return sub, err
 	}
 
-	sub.contentType, sub.body, err = h.encodeCommand(typ, commandType, input.Data)
+	sub.contentType, sub.body, err = h.encodeCommand(call, typ, commandType, input.Data)
 	if err != nil {
 		return sub, err
 	}

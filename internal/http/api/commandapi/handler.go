@@ -9,11 +9,10 @@ import (
 	"context"
 	"log/slog"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -40,7 +39,8 @@ type Handler struct {
 	cfg     Config
 	service *queryservice.Service
 	// bodyMemory limits the memory of large request bodies, in bytes.
-	bodyMemory *semaphore.Weighted
+	bodyMemory *share.Pool
+	subjects   subjectLimiter
 }
 
 // New returns a Handler that uses the service for permissions and reads.
@@ -48,7 +48,7 @@ func New(cfg Config, service *queryservice.Service) *Handler {
 	return &Handler{
 		cfg:        cfg,
 		service:    service,
-		bodyMemory: semaphore.NewWeighted(LargeBodies * cfg.MaxBatchBody),
+		bodyMemory: share.NewPool(LargeBodies * cfg.MaxBatchBody),
 	}
 }
 

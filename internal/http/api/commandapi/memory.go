@@ -19,8 +19,8 @@ const (
 )
 
 // reserveMemory limits the total memory of large bodies, regardless of how many callers send them and how slowly. It
-// waits until enough memory is free. The memory is released when the response has been written. If the size is unknown
-// (-1), maxSize bytes are reserved.
+// waits until enough memory is free within the caller's share. The memory is released when the response has been
+// written. If the size is unknown (-1), maxSize bytes are reserved.
 func (h *Handler) reserveMemory(call *apicore.Call, size, maxSize int64) error {
 	if size < 0 {
 		size = maxSize
@@ -31,7 +31,8 @@ func (h *Handler) reserveMemory(call *apicore.Call, size, maxSize int64) error {
 
 	ctx, cancel := context.WithTimeout(call.Request.Context(), memoryWait)
 	defer cancel()
-	if err := h.bodyMemory.Acquire(ctx, size); err != nil {
+	release, err := h.bodyMemory.Acquire(ctx, call.Holder(), size)
+	if err != nil {
 		problem := apicore.NewProblem(apicore.CodeUnavailable,
 			"Too many large requests are in progress; nothing was done.")
 		return &apicore.CausedProblem{
@@ -40,6 +41,6 @@ func (h *Handler) reserveMemory(call *apicore.Call, size, maxSize int64) error {
 		}
 	}
 
-	call.ReleaseMemory = func() { h.bodyMemory.Release(size) }
+	call.ReleaseMemory = release
 	return nil
 }

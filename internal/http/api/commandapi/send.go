@@ -252,7 +252,7 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 		return sub, err
 	}
 
-	sub.contentType, sub.body, err = h.encodeCommand(typ, commandType, data)
+	sub.contentType, sub.body, err = h.encodeCommand(call, typ, commandType, data)
 	if err != nil {
 		return sub, err
 	}
@@ -319,6 +319,7 @@ func (h *Handler) newCommand(
 // encodeCommand parses a JSON body. It encodes the body again as protobuf, so that the bytes of a command do not depend
 // on the formatting of its JSON.
 func (h *Handler) encodeCommand(
+	call *apicore.Call,
 	typ *aggregates.Type,
 	commandType aggregates.Command,
 	data []byte,
@@ -343,6 +344,10 @@ func (h *Handler) encodeCommand(
 	}
 	if len(body) > maxRecord {
 		return "", nil, apicore.TooLarge(maxRecord)
+	}
+
+	if err := h.limitSubjects(call, decoded.(proto.Message)); err != nil {
+		return "", nil, err
 	}
 
 	return schemas.ContentTypeProtobuf, body, nil

@@ -145,8 +145,8 @@ func DescribePipeline(builder *Builder, route *apicore.Route) {
 	builder.addOperation(op, apicore.CodeUnavailable)
 }
 
-// DescribeRepair describes an operation that repairs a consumer.
-func DescribeRepair(id, summary, about string) func(*Builder, *apicore.Route) {
+// DescribeConsumerOperation describes an operation on consumers, whose response has the type T.
+func DescribeConsumerOperation[T any](id, summary, about string) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
 		op := &huma.Operation{
 			Method:      route.Method,
@@ -155,8 +155,11 @@ func DescribeRepair(id, summary, about string) func(*Builder, *apicore.Route) {
 			Tags:        []string{"pipeline"},
 			Summary:     summary,
 			Description: about,
-			Parameters:  []*huma.Param{pathParam("consumer", "The name of the read model, reactor or subscriber.")},
 		}
+		if strings.Contains(route.Path, "{consumer}") {
+			op.Parameters = append(op.Parameters, pathParam("consumer", "The name of the consumer."))
+		}
+
 		for _, p := range route.Query {
 			op.Parameters = append(op.Parameters, &huma.Param{
 				Name:        p.Name,
@@ -167,7 +170,7 @@ func DescribeRepair(id, summary, about string) func(*Builder, *apicore.Route) {
 		}
 
 		op.Responses = map[string]*huma.Response{
-			"200": {Description: "OK", Content: jsonBody(dtoOf[pipelineapi.Repair](builder))},
+			"200": {Description: "OK", Content: jsonBody(dtoOf[T](builder))},
 		}
 		builder.addOperation(op, apicore.CodeNotFound, apicore.CodeUnavailable)
 	}

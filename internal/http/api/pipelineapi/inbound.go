@@ -6,7 +6,6 @@ import "time"
 type InboundTopic struct {
 	Partitions []FlowPartition `json:"partitions" nullable:"false"`
 	Read       int64           `json:"read" doc:"Sum of the offsets at which the consumer continues."`
-	Waiting    int             `json:"waiting" doc:"Number of records that wait for a retry, or for an earlier record of their key."`
 	Records    []InboundRecord `json:"records" doc:"The first dead letters, and the first waiting records." nullable:"false"`
 }
 
@@ -22,13 +21,15 @@ type InboundRecord struct {
 	Since     time.Time `json:"since"`
 }
 
-// hideRecords removes all data about individual records from the status of an inbound topic. A problem can quote a
-// record, too.
-func (c *Consumer) hideRecords() {
-	topic := *c.Inbound // copied, because other callers get the same status
-	topic.Records = []InboundRecord{}
-	c.Inbound = &topic
+// hideDetails removes all data about individual records from a status. A problem can quote a record or name a stream.
+func (c *Consumer) hideDetails() {
+	if c.Inbound != nil {
+		topic := *c.Inbound // copied, because other callers get the same status
+		topic.Records = []InboundRecord{}
+		c.Inbound = &topic
+	}
+
 	if c.Problem != "" {
-		c.Problem = "the subcommand `inbound status` shows the reason"
+		c.Problem = "the subcommand `consumer list` shows the reason"
 	}
 }

@@ -9,7 +9,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
 // Pipeline reports the status of the processors and consumers in all processes, and repairs consumers. It is safe for
@@ -25,13 +27,23 @@ type Pipeline interface {
 	// Rebuild starts to build a new version of a read model from the log, and returns the number of that version.
 	// Queries use the old version until the new version has caught up.
 	Rebuild(ctx context.Context, consumer string) (int, error)
+	// Consumers measures all consumers, including the removed ones. If a stream of a log is given, it measures the
+	// consumers of that log, and lists only that stream.
+	Consumers(ctx context.Context, log string, stream event.StreamKey) ([]Consumer, error)
+	// Pause stops a consumer in all processes, in the name of the principal in ctx. Resume lets it continue.
+	Pause(ctx context.Context, consumer, reason string) error
+	Resume(ctx context.Context, consumer string) error
+	// Seek moves a paused consumer, or only plans that.
+	Seek(ctx context.Context, request SeekRequest) (seek.Plan, error)
+	// Forget deletes the state of a consumer that was removed from the program.
+	Forget(ctx context.Context, consumer string) error
 }
 
 // PipelineStatus is the state of the pipeline. Rates cover the last ten seconds, and percentiles cover the last minute.
 type PipelineStatus struct {
 	Time       time.Time       `json:"time" doc:"When the status was measured. It can be a few seconds old."`
 	Aggregates []AggregateFlow `json:"aggregates" nullable:"false"`
-	Consumers  []Consumer      `json:"consumers" doc:"The consumers of events: projections, search indexes, reactors, subscribers and outbound topics." nullable:"false"`
+	Consumers  []Consumer      `json:"consumers" doc:"The consumers of all kinds." nullable:"false"`
 }
 
 // AggregateFlow contains the command processing statistics of an aggregate type.
@@ -55,10 +67,22 @@ type FlowPartition struct {
 	Lag       int64  `json:"lag" doc:"Number of records that have not been processed yet."`
 }
 
-// Consumer is the status of a projection, search index, reactor, subscriber, or an inbound or outbound topic.
+// The values of Consumer.State.
+const (
+	StateRunning = "running"
+	StateFailing = "failing"
+	StateStopped = "stopped"
+	StatePausing = "pausing"
+	StatePaused  = "paused"
+	StateRemoved = "removed"
+)
+
+// Consumer is the status of a consumer of any kind.
 type Consumer struct {
 	Name         string               `json:"name" example:"orders"`
-	Kind         string               `json:"kind" enum:"rows,index,reactor,subscriber,outbound,inbound"`
+	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline,schedule"`
+	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
+	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator has paused the consumer."`
 	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
 	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
 	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`
@@ -67,8 +91,9 @@ type Consumer struct {
 	Rate         float64              `json:"rate" doc:"Records processed per second."`
 	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
 	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
-	DeadLettered int                  `json:"parked" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
-	Streams      []DeadLetteredStream `json:"streams" doc:"The first dead-lettered streams." nullable:"false"`
+	Waiting      int                  `json:"waiting" doc:"Number of events, foreign records, due streams or occurrences that wait for a call or a retry."`
+	DeadLettered int                  `json:"deadLetters" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
+	Streams      []BlockedStream      `json:"streams" doc:"The first streams that are dead-lettered, and the first that wait for a retry." nullable:"false"`
 	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
 	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
 	Inbound      *InboundTopic        `json:"inbound,omitempty" doc:"The progress in the foreign topic. Absent unless the kind is inbound."`
@@ -81,14 +106,22 @@ type ConsumerOf struct {
 	Partitions []FlowPartition `json:"partitions" nullable:"false"`
 }
 
-// DeadLetteredStream is a stream that is blocked, because a consumer could not apply one of its events.
-type DeadLetteredStream struct {
+// BlockedStream is a stream that does not advance, because a consumer could not handle one of its events.
+type BlockedStream struct {
 	Aggregate string    `json:"aggregate"`
 	Stream    string    `json:"stream"`
-	Events    int       `json:"events" doc:"Number of dead letters: the event that could not be applied, and the later events of the stream."`
+	Events    int       `json:"events" doc:"Number of events: the one that could not be handled, and the later events of the stream."`
 	Reason    string    `json:"reason"`
 	Since     time.Time `json:"since"`
 	Retry     bool      `json:"retry" doc:"Whether a retry has been requested."`
+	Waiting   *Wait     `json:"waiting,omitempty" doc:"Present if the events are retried automatically. Otherwise they are dead letters."`
+}
+
+// Wait describes the automatic retries of a subscriber for a stream.
+type Wait struct {
+	Key      string     `json:"key" doc:"The key whose events wait together."`
+	Attempts int        `json:"attempts" doc:"Number of failed calls for the stream's first waiting event."`
+	RetryAt  *time.Time `json:"retryAt,omitempty" doc:"When the next call is made. Absent if that call is due, or waits for another event of the key."`
 }
 
 // Rebuild is a version of a read model that is being built.
@@ -140,14 +173,14 @@ func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *P
 		}
 	}
 
-	// A foreign record can concern any aggregate type and any tenant.
-	seesRecords := !slices.Contains(slices.Collect(maps.Values(visible)), false)
-	isHidden := func(stream DeadLetteredStream) bool { return !visible[stream.Aggregate] }
+	// A foreign record or a problem can concern any aggregate type and any tenant.
+	seesAll := !slices.Contains(slices.Collect(maps.Values(visible)), false)
+	isHidden := func(stream BlockedStream) bool { return !visible[stream.Aggregate] }
 	for i := range out.Consumers {
 		consumer := &out.Consumers[i]
 		consumer.Streams = slices.DeleteFunc(slices.Clone(consumer.Streams), isHidden)
-		if consumer.Inbound != nil && !seesRecords {
-			consumer.hideRecords()
+		if !seesAll {
+			consumer.hideDetails()
 		}
 	}
 
@@ -168,6 +201,10 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 	}
 
 	for _, consumer := range status.Consumers {
+		for _, input := range consumer.Reads {
+			visible[input.Aggregate] = mayRepair
+		}
+
 		for _, stream := range consumer.Streams {
 			visible[stream.Aggregate] = mayRepair
 		}
@@ -189,18 +226,7 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 
 // Retry is POST /v1/pipeline/{consumer}/retry.
 func (h *Handler) Retry(call *apicore.Call) error {
-	aggregate := call.Params.Text("aggregate")
-	stream := call.Params.Text("stream")
-	if stream != "" {
-		if err := event.StreamKey(stream).In(aggregate).Check(); err != nil {
-			call.Params.Fail("stream", apicore.ValidationMessage(err))
-		}
-	}
-
-	if (aggregate == "") != (stream == "") {
-		call.Params.Fail("stream", "aggregate and stream can only be given together")
-	}
-
+	aggregate, stream := streamParams(call)
 	record, isNumber := apicore.ParseNatural(call.Params.Text("record"))
 	if call.Params.Has("record") && (!isNumber || record == 0 || stream != "") {
 		call.Params.Fail("record", "must be the ID of a record, and cannot be given together with stream")
@@ -216,7 +242,7 @@ func (h *Handler) Retry(call *apicore.Call) error {
 			return r, err
 		}
 
-		r.Events, err = h.cfg.Pipeline.Retry(ctx, consumer, aggregate, event.StreamKey(stream))
+		r.Events, err = h.cfg.Pipeline.Retry(ctx, consumer, aggregate, stream)
 		return r, err
 	})
 }
@@ -237,7 +263,7 @@ func (h *Handler) repair(call *apicore.Call, start func(context.Context, string)
 
 	started, err := start(call.Request.Context(), call.Vars["consumer"])
 	if err != nil {
-		return err
+		return operatorProblem(err)
 	}
 
 	return call.WriteJSON(http.StatusOK, started)

@@ -39,7 +39,7 @@ func (h *Handler) Preview(call *apicore.Call) error {
 	tenant, _ := call.Aggregate.Tenant(call.Request.Context()) // cannot fail: CurrentState has checked the tenant
 	list := PreviewList{Items: []Preview{}}
 	for _, commandType := range call.Aggregate.Commands {
-		if !commandType.Public || !h.service.CanSendTo(caller, commandType, call.PathStream(), snapshot.State) {
+		if !commandType.Public || !h.service.CanSendTo(caller, commandType, tenant, call.PathStream(), snapshot.State) {
 			continue
 		}
 

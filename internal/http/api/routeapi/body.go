@@ -23,8 +23,15 @@ const (
 // bufferedBody is the complete body of a request.
 type bufferedBody struct {
 	data []byte
-	// reserved is the number of bytes that must be released to Handler.bodyMemory when the data is no longer used.
-	reserved int64
+	// releaseMemory is nil unless the body counts against Handler.bodyMemory.
+	releaseMemory func()
+}
+
+// release must be called when the data is no longer used.
+func (b bufferedBody) release() {
+	if b.releaseMemory != nil {
+		b.releaseMemory()
+	}
 }
 
 // readBody reads the whole body before the handler starts, so that a slow client does not use up the handler's time.
@@ -52,17 +59,18 @@ func (h *Handler) readBody(call *apicore.Call) (bufferedBody, error) {
 		size = h.route.MaxBody
 	}
 
-	if !h.bodyMemory.TryAcquire(size) {
-		return bufferedBody{}, overloaded("This route has too many large requests in progress.")
+	release, err := h.bodyMemory.TryAcquire(call.Holder(), size)
+	if err != nil {
+		return bufferedBody{}, overloaded(err, "large requests")
 	}
 
 	data, err := io.ReadAll(io.MultiReader(bytes.NewReader(beginning), source))
 	if err != nil {
-		h.bodyMemory.Release(size)
+		release()
 		return bufferedBody{}, h.bodyProblem(err)
 	}
 
-	return bufferedBody{data: data, reserved: size}, nil
+	return bufferedBody{data: data, releaseMemory: release}, nil
 }
 
 // bodyProblem returns the problem for an error while a body was read.

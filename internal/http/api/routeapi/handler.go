@@ -11,10 +11,10 @@ import (
 	"unicode"
 
 	oteltrace "go.opentelemetry.io/otel/trace"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/base/panics"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
@@ -39,10 +39,10 @@ type Handler struct {
 	route Route
 	cfg   Config
 	log   *slog.Logger
-	// running contains one element for each call of the application's handler that has not returned.
-	running chan struct{}
+	// running counts the calls of the application's handler that have not returned.
+	running *share.Pool
 	// bodyMemory limits the memory of large bodies, in bytes.
-	bodyMemory *semaphore.Weighted
+	bodyMemory *share.Pool
 }
 
 // New returns the Handler of one of the routes in cfg.
@@ -51,8 +51,8 @@ func New(route Route, cfg Config, log *slog.Logger) *Handler {
 		route:      route,
 		cfg:        cfg,
 		log:        log.With("route", route.Pattern()),
-		running:    make(chan struct{}, maxRunning),
-		bodyMemory: semaphore.NewWeighted(max(minBodyMemory, largeBodies*route.MaxBody)),
+		running:    share.NewPool(maxRunning),
+		bodyMemory: share.NewPool(max(minBodyMemory, largeBodies*route.MaxBody)),
 	}
 }
 
@@ -102,7 +102,7 @@ func (h *Handler) respond(call *apicore.Call) (*bufferedResponse, error) {
 		request.SetPathValue(name, value)
 	}
 
-	return h.run(request, body, call.Trace.TraceID)
+	return h.run(call, request, body)
 }
 
 // actor returns the principal that the handler acts as.
@@ -137,29 +137,29 @@ func isPlainSegment(value string) bool {
 
 // run calls the application's handler in a separate goroutine, and waits until it returns or the request's context
 // ends. A handler that ignores its context is left behind. The body's memory is reserved until the handler returns.
-func (h *Handler) run(request *http.Request, body bufferedBody, traceID string) (*bufferedResponse, error) {
-	select {
-	case h.running <- struct{}{}:
-	default:
-		h.bodyMemory.Release(body.reserved)
-		return nil, overloaded("This route has too many requests in progress.")
+func (h *Handler) run(call *apicore.Call, request *http.Request, body bufferedBody) (*bufferedResponse, error) {
+	endCall, err := h.running.TryAcquire(call.Holder(), 1)
+	if err != nil {
+		body.release()
+		return nil, overloaded(err, "requests")
 	}
 
+	traceID := call.Trace.TraceID
 	ctx := request.Context()
 	request.Body = io.NopCloser(bytes.NewReader(body.data))
 	response := &bufferedResponse{header: http.Header{}}
 	returned := make(chan error, 1)
 	go func() {
-		defer func() { <-h.running }()
-		defer h.bodyMemory.Release(body.reserved)
-		err := panics.Catch(func() error { return h.route.Handle(response, request) })
+		defer endCall()
+		defer body.release()
+		err := usercode.Catch(func() error { return h.route.Handle(response, request) })
 		// net/http removes the temporary files of a form only from the original request.
 		if form := request.MultipartForm; form != nil {
 			_ = form.RemoveAll() // the handler may have moved them
 		}
 
 		// The panic is logged here, because the request may have ended by now.
-		if stack := panics.Stack(err); stack.Key != "" {
+		if stack := usercode.Stack(err); stack.Key != "" {
 			h.log.Error("the handler of a route panicked", "traceId", traceID, "error", err, stack)
 		}
 

@@ -3,6 +3,7 @@ package routeapi_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"mime/multipart"
@@ -12,8 +13,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
@@ -94,27 +100,85 @@ func TestLargeBodiesShareAMemoryLimit(t *testing.T) {
 		return err
 	})
 	// A body of unknown length counts with the largest size.
-	post := func(path string, size int) *httptest.ResponseRecorder {
+	post := func(sender int, path string, size int) *httptest.ResponseRecorder {
 		request := httptest.NewRequest(http.MethodPost, path, strings.NewReader(strings.Repeat("x", size)))
 		request.ContentLength = -1
+		request.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", sender)
 		return serve(handler, request)
 	}
 
 	var waiting sync.WaitGroup
-	for range 4 {
-		waiting.Go(func() { post("/wait", large) })
+	hold := func(sender int) {
+		waiting.Go(func() { post(sender, "/wait", large) })
 		<-entered
 	}
 
-	if got := post("/", large).Code; got != http.StatusServiceUnavailable {
+	hold(1)
+	hold(1)
+	if got := post(1, "/", large).Code; got != http.StatusTooManyRequests {
+		t.Errorf("a third large body of one sender: got %d, want 429", got)
+	}
+
+	hold(2)
+	hold(3)
+	if got := post(4, "/", large).Code; got != http.StatusServiceUnavailable {
 		t.Errorf("a fifth large body: got %d, want 503", got)
 	}
 
-	if got := post("/", 100).Code; got != http.StatusOK {
+	if got := post(1, "/", 100).Code; got != http.StatusOK {
 		t.Errorf("a small body: got %d, want 200", got)
 	}
 
 	close(release)
 	waiting.Wait()
-	logtest.Until(t, "a large body arrives completely", func() bool { return post("/", large).Body.Len() == large })
+	logtest.Until(t, "a large body arrives completely", func() bool {
+		return post(1, "/", large).Body.Len() == large
+	})
+}
+
+func TestOneCallerCannotHoldAllCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		defer close(release)
+		handler := newHandler(func(_ http.ResponseWriter, r *http.Request) error {
+			if r.URL.Path == "/wait" {
+				<-release
+			}
+
+			return nil
+		})
+		get := func(user, tenant, path string) int {
+			caller := principal.Principal{Kind: principal.User, ID: user, Tenant: tenant}
+			ctx := principal.NewContext(t.Context(), caller)
+			return serve(handler, httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)).Code
+		}
+
+		for range 300 {
+			go get("mallory", "acme", "/wait")
+		}
+
+		synctest.Wait()
+		require.Equal(t, http.StatusOK, get("ada", "globex", "/"), "a user of another tenant")
+		require.Equal(t, http.StatusOK, get("bob", "acme", "/"), "another user of the same tenant")
+		require.Equal(t, http.StatusTooManyRequests, get("mallory", "acme", "/"), "the same user")
+	})
+}
+
+func TestErrorsQuoteNoValues(t *testing.T) {
+	_, parseErr := time.Parse(time.DateOnly, "Quirinal")
+	for name, handle := range map[string]func(http.ResponseWriter, *http.Request) error{
+		"error": func(http.ResponseWriter, *http.Request) error { return parseErr },
+		"panic": func(http.ResponseWriter, *http.Request) error { panic(parseErr) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			err := newHandler(handle).Serve(&apicore.Call{Request: httptest.NewRequest(http.MethodGet, "/", nil)})
+			require.ErrorContains(t, err, "parsing time")
+			require.NotContains(t, err.Error(), "Quirinal")
+		})
+	}
+}
+
+func TestABrokenConnectionIsAnOutage(t *testing.T) {
+	handler := newHandler(func(http.ResponseWriter, *http.Request) error { return &pgconn.PgError{Code: "57P01"} })
+	require.Equal(t, http.StatusServiceUnavailable, serve(handler, httptest.NewRequest(http.MethodGet, "/", nil)).Code)
 }

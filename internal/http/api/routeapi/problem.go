@@ -6,9 +6,14 @@ import (
 	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/outage"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 )
+
+const unavailableDetail = "A required server is unavailable. Try again."
 
 // NewProblem returns an error that becomes a problem with a status and a code of the application.
 func NewProblem(status int, code, detail string) error {
@@ -28,12 +33,20 @@ func NewProblem(status int, code, detail string) error {
 }
 
 // overloaded returns the problem for a request that has not reached the handler, because of a limit of its route.
-func overloaded(detail string) error {
-	return apicore.NewProblem(apicore.CodeUnavailable, detail).WithHeader("Retry-After", "1")
+// cause is the error of a share.Pool, and limited names what the pool limits.
+func overloaded(cause error, limited string) error {
+	problem := apicore.NewProblem(apicore.CodeUnavailable, "This route has too many "+limited+" in progress.")
+	if errors.Is(cause, share.ErrOverShare) {
+		problem = apicore.NewProblem(apicore.CodeRateLimited,
+			"You or your tenant have too many "+limited+" to this route in progress.")
+	}
+
+	return problem.WithHeader("Retry-After", "1")
 }
 
 // problemOf returns the problem for an error of the application's handler, together with the cause for the log.
 func (h *Handler) problemOf(err error, traceID string) error {
+	err = redact.Error(err) // the error may be logged, and a parser may have quoted the request
 	if chosen, ok := errors.AsType[*apicore.Problem](err); ok {
 		return &apicore.CausedProblem{Problem: chosen, Cause: err}
 	}
@@ -46,9 +59,11 @@ func (h *Handler) problemOf(err error, traceID string) error {
 		problem = commandapi.ProblemOfRejection(rejection)
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = apicore.NewProblem(apicore.CodeUnknownOutcome, "A command was sent, but there is no outcome yet.")
+	case problem.Code == apicore.CodeInternal && outage.Is(err):
+		problem = apicore.NewProblem(apicore.CodeUnavailable, unavailableDetail).WithHeader("Retry-After", "1")
 	case problem.Code == apicore.CodeUnavailable:
 		// The usual text promises that nothing was changed, but the handler may have sent other commands before.
-		problem.Detail = "A required server is unavailable. Try again."
+		problem.Detail = unavailableDetail
 	case problem.Code == apicore.CodeInternal && isInvalid:
 		// The text of the error was not written for callers, and the server logs only its own failures.
 		h.log.Warn("a request to a route contains an invalid value", "traceId", traceID, "error", err)

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: v1/leaks.proto
 
-// The messages of aggregates that leak personal data on purpose, for the tests of package decidertest.
+// The messages of aggregates that leak personal data on purpose, for the tests of the checks.
 
 package hotelv1
 
@@ -12,6 +12,7 @@ import (
 	_ "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	anypb "google.golang.org/protobuf/types/known/anypb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -175,11 +176,231 @@ func (x *Commented) GetVotes() map[string]int32 {
 	return nil
 }
 
+// Link is the command for Linked.
+type Link struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	GuestId       string                 `protobuf:"bytes,1,opt,name=guest_id,json=guestId,proto3" json:"guest_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Link) Reset() {
+	*x = Link{}
+	mi := &file_v1_leaks_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Link) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Link) ProtoMessage() {}
+
+func (x *Link) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_leaks_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Link.ProtoReflect.Descriptor instead.
+func (*Link) Descriptor() ([]byte, []int) {
+	return file_v1_leaks_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Link) GetGuestId() string {
+	if x != nil {
+		return x.GuestId
+	}
+	return ""
+}
+
+// Linked gives a booking another guest.
+type Linked struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	GuestId       string                 `protobuf:"bytes,1,opt,name=guest_id,json=guestId,proto3" json:"guest_id,omitempty"`
+	Contact       *Contact               `protobuf:"bytes,2,opt,name=contact,proto3" json:"contact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Linked) Reset() {
+	*x = Linked{}
+	mi := &file_v1_leaks_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Linked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Linked) ProtoMessage() {}
+
+func (x *Linked) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_leaks_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Linked.ProtoReflect.Descriptor instead.
+func (*Linked) Descriptor() ([]byte, []int) {
+	return file_v1_leaks_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Linked) GetGuestId() string {
+	if x != nil {
+		return x.GuestId
+	}
+	return ""
+}
+
+func (x *Linked) GetContact() *Contact {
+	if x != nil {
+		return x.Contact
+	}
+	return nil
+}
+
+// Attached has messages of any type.
+type Attached struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	GuestId       string                 `protobuf:"bytes,1,opt,name=guest_id,json=guestId,proto3" json:"guest_id,omitempty"`
+	PrivateDetail *anypb.Any             `protobuf:"bytes,2,opt,name=private_detail,json=privateDetail,proto3" json:"private_detail,omitempty"`
+	Attachments   *Attachments           `protobuf:"bytes,3,opt,name=attachments,proto3" json:"attachments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attached) Reset() {
+	*x = Attached{}
+	mi := &file_v1_leaks_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attached) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attached) ProtoMessage() {}
+
+func (x *Attached) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_leaks_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attached.ProtoReflect.Descriptor instead.
+func (*Attached) Descriptor() ([]byte, []int) {
+	return file_v1_leaks_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Attached) GetGuestId() string {
+	if x != nil {
+		return x.GuestId
+	}
+	return ""
+}
+
+func (x *Attached) GetPrivateDetail() *anypb.Any {
+	if x != nil {
+		return x.PrivateDetail
+	}
+	return nil
+}
+
+func (x *Attached) GetAttachments() *Attachments {
+	if x != nil {
+		return x.Attachments
+	}
+	return nil
+}
+
+// Attachments has no marks.
+type Attachments struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Single        *anypb.Any             `protobuf:"bytes,1,opt,name=single,proto3" json:"single,omitempty"`
+	List          []*anypb.Any           `protobuf:"bytes,2,rep,name=list,proto3" json:"list,omitempty"`
+	ByName        map[string]*anypb.Any  `protobuf:"bytes,3,rep,name=by_name,json=byName,proto3" json:"by_name,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attachments) Reset() {
+	*x = Attachments{}
+	mi := &file_v1_leaks_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attachments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attachments) ProtoMessage() {}
+
+func (x *Attachments) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_leaks_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
+func (*Attachments) Descriptor() ([]byte, []int) {
+	return file_v1_leaks_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Attachments) GetSingle() *anypb.Any {
+	if x != nil {
+		return x.Single
+	}
+	return nil
+}
+
+func (x *Attachments) GetList() []*anypb.Any {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *Attachments) GetByName() map[string]*anypb.Any {
+	if x != nil {
+		return x.ByName
+	}
+	return nil
+}
+
 var File_v1_leaks_proto protoreflect.FileDescriptor
 
 const file_v1_leaks_proto_rawDesc = "" +
 	"\n" +
-	"\x0ev1/leaks.proto\x12\bhotel.v1\x1a\x19cqrsflow/v1/options.proto\"\x1e\n" +
+	"\x0ev1/leaks.proto\x12\bhotel.v1\x1a\x19cqrsflow/v1/options.proto\x1a\x19google/protobuf/any.proto\x1a\x0ev1/hotel.proto\"\x1e\n" +
 	"\bSignedUp\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"=\n" +
 	"\aArrived\x12\x18\n" +
@@ -191,7 +412,27 @@ const file_v1_leaks_proto_rawDesc = "" +
 	"\n" +
 	"VotesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01B@Z>github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1;hotelv1b\x06proto3"
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"!\n" +
+	"\x04Link\x12\x19\n" +
+	"\bguest_id\x18\x01 \x01(\tR\aguestId\"`\n" +
+	"\x06Linked\x12\x19\n" +
+	"\bguest_id\x18\x01 \x01(\tR\aguestId\x12;\n" +
+	"\acontact\x18\x02 \x01(\v2\x11.hotel.v1.ContactB\x0e\xb2\xdf%\n" +
+	"\n" +
+	"\bguest_idR\acontact\"\xab\x01\n" +
+	"\bAttached\x12\x19\n" +
+	"\bguest_id\x18\x01 \x01(\tR\aguestId\x12K\n" +
+	"\x0eprivate_detail\x18\x02 \x01(\v2\x14.google.protobuf.AnyB\x0e\xb2\xdf%\n" +
+	"\n" +
+	"\bguest_idR\rprivateDetail\x127\n" +
+	"\vattachments\x18\x03 \x01(\v2\x15.hotel.v1.AttachmentsR\vattachments\"\xf2\x01\n" +
+	"\vAttachments\x12,\n" +
+	"\x06single\x18\x01 \x01(\v2\x14.google.protobuf.AnyR\x06single\x12(\n" +
+	"\x04list\x18\x02 \x03(\v2\x14.google.protobuf.AnyR\x04list\x12:\n" +
+	"\aby_name\x18\x03 \x03(\v2!.hotel.v1.Attachments.ByNameEntryR\x06byName\x1aO\n" +
+	"\vByNameEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12*\n" +
+	"\x05value\x18\x02 \x01(\v2\x14.google.protobuf.AnyR\x05value:\x028\x01B@Z>github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1;hotelv1b\x06proto3"
 
 var (
 	file_v1_leaks_proto_rawDescOnce sync.Once
@@ -205,20 +446,34 @@ func file_v1_leaks_proto_rawDescGZIP() []byte {
 	return file_v1_leaks_proto_rawDescData
 }
 
-var file_v1_leaks_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_v1_leaks_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_v1_leaks_proto_goTypes = []any{
-	(*SignedUp)(nil),  // 0: hotel.v1.SignedUp
-	(*Arrived)(nil),   // 1: hotel.v1.Arrived
-	(*Commented)(nil), // 2: hotel.v1.Commented
-	nil,               // 3: hotel.v1.Commented.VotesEntry
+	(*SignedUp)(nil),    // 0: hotel.v1.SignedUp
+	(*Arrived)(nil),     // 1: hotel.v1.Arrived
+	(*Commented)(nil),   // 2: hotel.v1.Commented
+	(*Link)(nil),        // 3: hotel.v1.Link
+	(*Linked)(nil),      // 4: hotel.v1.Linked
+	(*Attached)(nil),    // 5: hotel.v1.Attached
+	(*Attachments)(nil), // 6: hotel.v1.Attachments
+	nil,                 // 7: hotel.v1.Commented.VotesEntry
+	nil,                 // 8: hotel.v1.Attachments.ByNameEntry
+	(*Contact)(nil),     // 9: hotel.v1.Contact
+	(*anypb.Any)(nil),   // 10: google.protobuf.Any
 }
 var file_v1_leaks_proto_depIdxs = []int32{
-	3, // 0: hotel.v1.Commented.votes:type_name -> hotel.v1.Commented.VotesEntry
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	7,  // 0: hotel.v1.Commented.votes:type_name -> hotel.v1.Commented.VotesEntry
+	9,  // 1: hotel.v1.Linked.contact:type_name -> hotel.v1.Contact
+	10, // 2: hotel.v1.Attached.private_detail:type_name -> google.protobuf.Any
+	6,  // 3: hotel.v1.Attached.attachments:type_name -> hotel.v1.Attachments
+	10, // 4: hotel.v1.Attachments.single:type_name -> google.protobuf.Any
+	10, // 5: hotel.v1.Attachments.list:type_name -> google.protobuf.Any
+	8,  // 6: hotel.v1.Attachments.by_name:type_name -> hotel.v1.Attachments.ByNameEntry
+	10, // 7: hotel.v1.Attachments.ByNameEntry.value:type_name -> google.protobuf.Any
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_v1_leaks_proto_init() }
@@ -226,13 +481,14 @@ func file_v1_leaks_proto_init() {
 	if File_v1_leaks_proto != nil {
 		return
 	}
+	file_v1_hotel_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_leaks_proto_rawDesc), len(file_v1_leaks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -9,8 +9,18 @@ import (
 // pebbleLog logs Pebble's information at debug level. Pebble's errors also reach the caller as errors.
 type pebbleLog struct{ log *slog.Logger }
 
-func (l pebbleLog) Infof(format string, args ...any)  { l.print(slog.LevelDebug, format, args) }
-func (l pebbleLog) Errorf(format string, args ...any) { l.print(slog.LevelError, format, args) }
+func (l pebbleLog) Infof(format string, args ...any) { l.print(slog.LevelDebug, format, args) }
+
+// Errorf omits errors about a full disk, which Pool.OnDiskFull reports once for all stores.
+func (l pebbleLog) Errorf(format string, args ...any) {
+	for _, arg := range args {
+		if err, isError := arg.(error); isError && IsDiskFull(err) {
+			return
+		}
+	}
+
+	l.print(slog.LevelError, format, args)
+}
 
 // Fatalf is called if Pebble cannot continue. Nothing is lost if the process ends, because the log has everything.
 func (l pebbleLog) Fatalf(format string, args ...any) {

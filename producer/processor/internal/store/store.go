@@ -19,6 +19,11 @@ import (
 // Pool holds the resources that the stores of a process share: the block cache, and the throttle for their background
 // work. It is safe for concurrent use.
 type Pool struct {
+	// FS is the file system of the stores. OnDiskFull is called if a store finds it full. It must not block, and must
+	// cause that store to be closed soon. Both fields can be changed before the first store is opened.
+	FS         vfs.FS
+	OnDiskFull func(error)
+
 	cache    *pebble.Cache
 	throttle throttle
 	window   Window
@@ -27,7 +32,13 @@ type Pool struct {
 
 // NewPool returns a pool with a block cache of cacheBytes bytes. Close the pool after its stores.
 func NewPool(cacheBytes int64, window Window, log *slog.Logger) *Pool {
-	return &Pool{cache: pebble.NewCache(cacheBytes), window: window, log: pebbleLog{log}}
+	return &Pool{
+		FS:         vfs.Default,
+		OnDiskFull: func(error) {},
+		cache:      pebble.NewCache(cacheBytes),
+		window:     window,
+		log:        pebbleLog{log},
+	}
 }
 
 // Close releases the block cache.
@@ -43,6 +54,7 @@ type Store struct {
 
 	db     *pebble.DB
 	fs     *throttledFS
+	disk   *fallbackFS
 	dir    string
 	opts   *pebble.Options
 	window Window
@@ -87,7 +99,7 @@ func (s *Store) FlushDue(now time.Time) time.Duration {
 }
 
 // Flush begins to write the changes to disk. It does nothing while the previous flush is still running, which can take
-// long if the disk is full. Further flushes would fill Pebble's memory, and Pebble would then block.
+// long on a slow disk. Further flushes would fill Pebble's memory, and Pebble would then block.
 func (s *Store) Flush() error {
 	if s.flushed != nil {
 		select {
@@ -116,7 +128,8 @@ const bloomBitsPerKey = 10
 
 // Open opens or creates the store in dir. Before using the store, call Resume, or replace its contents with a loader.
 func (p *Pool) Open(dir string) (*Store, error) {
-	fs := newThrottledFS(vfs.Default, &p.throttle)
+	disk := newFallbackFS(p.FS, p.OnDiskFull)
+	fs := newThrottledFS(disk, &p.throttle)
 	fs.compensation.cache = p.cache
 	opts := &pebble.Options{
 		FS:                          fs,
@@ -141,7 +154,15 @@ func (p *Pool) Open(dir string) (*Store, error) {
 	}
 
 	fs.db.Store(db)
-	return &Store{db: db, fs: fs, dir: dir, opts: opts, window: p.window, filter: newFilter(p.window.Count)}, nil
+	return &Store{
+		db:     db,
+		fs:     fs,
+		disk:   disk,
+		dir:    dir,
+		opts:   opts,
+		window: p.window,
+		filter: newFilter(p.window.Count),
+	}, nil
 }
 
 // Close writes all changes to disk, and closes the store.
@@ -184,7 +205,13 @@ func (s *Store) SetNote(n Note, value []byte) error {
 func (s *Store) DeleteNote(n Note) error { return s.db.Delete([]byte{byte(n)}, pebble.NoSync) }
 
 // Sync returns when all changes are on disk.
-func (s *Store) Sync() error { return s.db.Flush() }
+func (s *Store) Sync() error {
+	if err := s.db.Flush(); err != nil {
+		return err
+	}
+
+	return s.disk.err()
+}
 
 // get calls f with the value if it exists. f must not retain it.
 func (s *Store) get(key []byte, f func([]byte) error) (bool, error) {

@@ -48,7 +48,7 @@ func (t *tableWriter) Set(key, value []byte, _ *pebble.WriteOptions) error {
 	if t.open[kind] == nil {
 		path := filepath.Join(t.dir, strconv.Itoa(t.count)+".sst")
 		t.count++
-		file, err := vfs.Default.Create(path, vfs.WriteCategoryUnspecified)
+		file, err := t.store.disk.FS.Create(path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return fmt.Errorf("write a table: %w", err)
 		}

@@ -12,12 +12,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/pgstore"
-	"github.com/cqrsflow/cqrsflow/consumers/runner/states"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
 // Command returns the grammar of `cqrsflow-bench search`, for bench.Grammar.
@@ -66,7 +66,7 @@ func measure(ctx context.Context, cfg bench.SQL, server mirror.ClientConfig) (*b
 		return nil, err
 	}
 	defer db.Close()
-	listSink, err := db.Store.Sink(states.Model{List: db.List}, 1)
+	listSink, err := db.Store.Sink(lists.Model{List: db.List}, 1)
 	if err != nil {
 		return nil, err
 	}

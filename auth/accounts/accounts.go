@@ -1,0 +1,102 @@
+// Package accounts adds user authentication to an application. In the "identity" role, users register, log in with a
+// password and a second factor (MFA, by TOTP), and receive sessions and JWTs that carry their roles. Failed attempts
+// are tracked and throttled, and users can be erased (GDPR).
+//
+// The package also adds the subcommand `user`, and the aggregate "user", whose events let reactors follow
+// registrations, role changes and erasures. See docs/guides/accounts.md.
+//
+// Omit this package if another system authenticates requests: see package oidc and cqrsflow.Config.Authenticate.
+package accounts
+
+import (
+	_ "embed"
+	"path/filepath"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
+)
+
+var (
+	//go:embed routes.yaml
+	routes string
+	//go:embed identity.cedar
+	policies []byte
+)
+
+const (
+	// role is the name of the process role that serves accounts.
+	role = "identity"
+
+	// The key directory and the key file are named after the settings that use them.
+	tokenKeysDir = "token-keys"
+	keysFile     = "identity-keys"
+)
+
+// Part adds the accounts feature, with the default configuration.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is like the function [Part], but uses this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
+		Name: "accounts",
+		Settings: config.Section{
+			Title:  "Accounts",
+			Struct: c,
+			About: "The role 'identity' (accounts.Part), where users log in: docs/guides/accounts.md. 'cqrsflow dev' " +
+				"creates the keys in its data directory and writes mails to its outbox.",
+		},
+		Role: config.Role{
+			Name:         role,
+			RequiredKeys: []string{"kafka.brokers", "postgres.url"},
+			Public:       true,
+			Signs:        true,
+		},
+		Check:  checkSettings,
+		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
+		Consumers: func(_ []*aggregates.Type, _ []*listing.List, s *config.Settings) []app.Consumer {
+			return []app.Consumer{
+				{
+					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),
+					Kind:         consumeradmin.Projection,
+					Unverifiable: true,
+				},
+			}
+		},
+		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},
+		Routes:   routes,
+		Commands: func(*app.Program) []app.Command {
+			return []app.Command{
+				{
+					Name:    "user",
+					Group:   "Security",
+					Help:    "Manage users: create, list, lock and erase them, and change their roles.",
+					Grammar: new(newUserCmd()),
+				},
+			}
+		},
+		Keys:   createKeys,
+		Start:  start,
+		Doctor: doctor,
+	})
+}
+
+// createKeys creates the keys of the "identity" role in dir, and returns their paths. The argument id becomes the ID of
+// each new key.
+func createKeys(dir, id string) ([]string, error) {
+	tokens := filepath.Join(dir, tokenKeysDir)
+	if err := token.EnsureKey(tokens, id); err != nil {
+		return nil, err
+	}
+
+	paths, err := app.MakeKey(dir, keysFile, id)
+	return append(paths, tokens), err
+}

@@ -1,0 +1,217 @@
+package accounts
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+)
+
+// userCmd groups the subcommands that manage users. They call the operations port of a process with the "identity"
+// role.
+type userCmd struct {
+	Create      userCreateCmd      `cmd:"" help:"Create a user, such as the first administrator. The e-mail address does not have to be confirmed."`
+	List        userListCmd        `cmd:"" help:"List users, latest first."`
+	Roles       userRolesCmd       `cmd:"" help:"Replace the roles of a user, effective immediately."`
+	Lock        userLockCmd        `cmd:"" help:"Lock a user and end all sessions of the user."`
+	Unlock      userUnlockCmd      `cmd:"" help:"Unlock a user who was locked or has no login attempts left."`
+	ResetFactor userResetFactorCmd `cmd:"" help:"Remove a user's lost second factor and its recovery codes, and end all sessions of the user. The user is notified by mail."`
+	Forget      userForgetCmd      `cmd:"" help:"Delete a user and all personal data permanently. Prints a receipt."`
+}
+
+// newUserCmd returns the "user" subcommands, with their shared flags initialized.
+func newUserCmd() userCmd {
+	opsFlags := func() subcommand.OpsFlags {
+		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
+	}
+	userFlags := func() oneUserFlags { return oneUserFlags{OpsFlags: opsFlags()} }
+	return userCmd{
+		Create:      userCreateCmd{OpsFlags: opsFlags()},
+		List:        userListCmd{OpsFlags: opsFlags()},
+		Roles:       userRolesCmd{oneUserFlags: userFlags()},
+		Lock:        userLockCmd{oneUserFlags: userFlags()},
+		Unlock:      userUnlockCmd{oneUserFlags: userFlags()},
+		ResetFactor: userResetFactorCmd{oneUserFlags: userFlags()},
+		Forget:      userForgetCmd{oneUserFlags: userFlags()},
+	}
+}
+
+// oneUserFlags are the flags of the subcommands that act on a single user.
+type oneUserFlags struct {
+	subcommand.OpsFlags
+	User string `arg:"" help:"The user's ID, as in 'user list', or e-mail address."`
+}
+
+// postAction requests an action, such as "lock", on the user, and sends body with the request. If the user is given by
+// e-mail address, it looks up the ID first. If result is nil, postAction prints a confirmation. Otherwise it decodes
+// the response into result.
+func (f *oneUserFlags) postAction(env *subcommand.Env, action string, body, result any) error {
+	byAddress := strings.Contains(f.User, "@")
+	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
+		return subcommand.UsageError{
+			Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User),
+		}
+	}
+
+	api, err := f.Ops(env, "user "+action)
+	if err != nil {
+		return err
+	}
+
+	if byAddress {
+		var found identity.Users
+		if err := api.Call(env.Ctx, http.MethodGet, "/users", url.Values{"email": {f.User}}, nil, &found); err != nil {
+			return err
+		}
+		if len(found.Items) == 0 {
+			return fmt.Errorf("%w: no user with the address %s", event.ErrNotFound, f.User)
+		}
+
+		f.User = found.Items[0].ID
+	}
+
+	if err := api.Post(env.Ctx, "/users/"+url.PathEscape(f.User)+"/"+action, body, result); err != nil {
+		return err
+	}
+	if result != nil {
+		return nil
+	}
+
+	return f.Print(env, map[string]string{"user": f.User, "done": action}, func(w io.Writer) {
+		fmt.Fprintf(w, "%s: done\n", f.User)
+	})
+}
+
+// maxStdinPassword is the maximum number of bytes that --password-stdin reads.
+const maxStdinPassword = 64 << 10
+
+type userCreateCmd struct {
+	subcommand.OpsFlags
+	Email         string   `arg:"" help:"E-mail address of the user."`
+	Name          string   `required:"" help:"Name of the user."`
+	Roles         []string `help:"Roles of the user: admin, auditor, clerk, customer, and those in identity.roles."`
+	PasswordStdin bool     `name:"password-stdin" help:"Read the password from standard input. Otherwise a password is generated and printed."`
+}
+
+func (c *userCreateCmd) Run(env *subcommand.Env) error {
+	api, err := c.Ops(env, "user create")
+	if err != nil {
+		return err
+	}
+
+	created := struct {
+		ID       string `json:"id"`
+		Password string `json:"password,omitempty"`
+	}{Password: rand.Text()}
+	password := created.Password
+	if c.PasswordStdin {
+		input, err := io.ReadAll(io.LimitReader(env.Stdin, maxStdinPassword))
+		if err != nil {
+			return fmt.Errorf("read the password: %w", err)
+		}
+
+		password = strings.TrimRight(string(input), "\r\n")
+		created.Password = ""
+		if password == "" {
+			return subcommand.UsageError{Err: errors.New("no password on standard input")}
+		}
+	}
+
+	in := map[string]any{"email": c.Email, "name": c.Name, "password": password, "roles": c.Roles}
+	if err := api.Post(env.Ctx, "/users", in, &created); err != nil {
+		return err
+	}
+
+	return c.Print(env, created, func(w io.Writer) {
+		fmt.Fprintf(w, "user\t%s\n", created.ID)
+		if created.Password != "" {
+			fmt.Fprintf(w, "password\t%s\n", created.Password)
+		}
+	})
+}
+
+type userListCmd struct {
+	subcommand.OpsFlags
+}
+
+func (c *userListCmd) Run(e *subcommand.Env) error {
+	api, err := c.Ops(e, "user list")
+	if err != nil {
+		return err
+	}
+
+	all, err := subcommand.AllPages[identity.User](e.Ctx, api, "/users", url.Values{"limit": {"200"}})
+	if err != nil {
+		return err
+	}
+
+	return c.Print(e, all, func(w io.Writer) {
+		fmt.Fprintln(w, "USER\tE-MAIL\tSTATUS\tROLES\tTOTP\tREGISTERED")
+		for _, u := range all {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%t\t%s\n", u.ID, u.Email, u.Status, strings.Join(u.Roles, ","), u.TOTP,
+				u.RegisteredAt.UTC().Format("2006-01-02T15:04:05Z"))
+		}
+	})
+}
+
+type userRolesCmd struct {
+	oneUserFlags
+	Roles []string `arg:"" optional:"" help:"The new roles: admin, auditor, clerk, customer, and those in identity.roles; without any, all roles are removed."`
+}
+
+func (c *userRolesCmd) Run(e *subcommand.Env) error {
+	return c.postAction(e, "roles", map[string]any{"roles": append([]string{}, c.Roles...)}, nil)
+}
+
+type userLockCmd struct {
+	oneUserFlags
+	Reason string `default:"locked_by_operator" help:"The reason, as one word such as reported_stolen."`
+}
+
+func (c *userLockCmd) Run(e *subcommand.Env) error {
+	return c.postAction(e, "lock", map[string]string{"reason": c.Reason}, nil)
+}
+
+type userUnlockCmd struct{ oneUserFlags }
+
+func (c *userUnlockCmd) Run(e *subcommand.Env) error {
+	return c.postAction(e, "unlock", struct{}{}, nil)
+}
+
+type userResetFactorCmd struct{ oneUserFlags }
+
+func (c *userResetFactorCmd) Run(e *subcommand.Env) error {
+	return c.postAction(e, "reset-factor", struct{}{}, nil)
+}
+
+type userForgetCmd struct {
+	oneUserFlags
+	Yes bool `help:"Confirm that the user is erased. This cannot be undone."`
+}
+
+func (c *userForgetCmd) Run(e *subcommand.Env) error {
+	if !c.Yes {
+		return subcommand.UsageError{
+			Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User),
+		}
+	}
+
+	var r identity.Receipt
+	if err := c.postAction(e, "forget", struct{}{}, &r); err != nil {
+		return err
+	}
+
+	return c.Print(e, r, func(w io.Writer) {
+		fmt.Fprintf(w, "user\t%s\nerased\t%s\n", r.User, r.ErasedAt.Format("2006-01-02T15:04:05.000Z"))
+		if r.Again {
+			fmt.Fprintln(w, "The user had already been erased.")
+		}
+	})
+}

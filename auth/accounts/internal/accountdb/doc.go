@@ -1,0 +1,10 @@
+// Package accountdb stores users, their sessions and the sources (network addresses) of their logins as rows in
+// PostgreSQL, and runs the deciders of auth/accounts/internal/domain on these rows. Each command is one transaction on
+// one row: lock the row, read the clock, decide, and store the result. Nothing else may run inside the transaction,
+// especially not password hashing.
+//
+// The same transaction writes two other tables. The table audit records each change and its actor. The table outbox
+// holds the changes that have not been published to Kafka yet.
+//
+// All reads go to the primary server and nothing is cached, so a change takes effect with the next request.
+package accountdb

@@ -1,0 +1,142 @@
+package accountdb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/session"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// ByEmail returns the user with a normalised address. The row's Version is 0 if there is no such user.
+func (s *Store) ByEmail(ctx context.Context, email string) (Row[*userv1.UserState], error) {
+	return s.Users.queryFirst(ctx, "", "WHERE email = $1", email)
+}
+
+// List returns at most limit users, newest first. If afterID is not empty, List returns only the users who registered
+// before the user with that ID.
+func (s *Store) List(ctx context.Context, limit int, afterID string) ([]Row[*userv1.UserState], error) {
+	// IDs start with a timestamp, so they sort by registration time.
+	return s.Users.queryRows(ctx, "WHERE $1 = '' OR id < $1 ORDER BY id DESC LIMIT $2", afterID, limit)
+}
+
+// SessionsOf returns at most 1,000 sessions of a user that have not ended, the latest first.
+func (s *Store) SessionsOf(
+	ctx context.Context,
+	userID string,
+	userState *userv1.UserState,
+) ([]Row[*sessionv1.SessionState], error) {
+	rows, err := s.Sessions.queryRows(ctx,
+		`WHERE user_id = $1 AND state->>'status' = 'SESSION_STATUS_ACTIVE'
+			AND (state->>'idleExpiresAt')::timestamptz > $2
+		ORDER BY id DESC LIMIT 1000`, userID, s.decisionTime(time.Now(), time.Time{}))
+	live := rows[:0]
+	for _, row := range rows {
+		if checkSessionValid(userState, row.ID, row.State, row.At) == nil {
+			live = append(live, row)
+		}
+	}
+
+	return live, err
+}
+
+// EndOtherSessions ends all sessions of a user except one, however many there are.
+func (s *Store) EndOtherSessions(ctx context.Context, userID, keptSessionID string) error {
+	actor, _ := ctx.Value(actorKey{}).(string)
+	_, err := s.exec(ctx, `WITH ended AS (
+			DELETE FROM {accounts}.sessions
+			WHERE user_id = $1 AND id <> $2 AND state->>'status' = 'SESSION_STATUS_ACTIVE'
+			RETURNING id, user_id)
+		INSERT INTO {accounts}.audit (at, user_id, session_id, event, changed_by)
+		SELECT clock_timestamp(), user_id, id, 'SessionRevoked', $3::text FROM ended`,
+		userID, keptSessionID, actor)
+	return classifyError(err)
+}
+
+// callerTimeout limits the query of Caller, which every authenticated request waits for.
+const callerTimeout = 5 * time.Second
+
+// Caller returns the current states of a session and its user, with one query. If the session or the user is no longer
+// valid, the error wraps event.ErrNotFound. If the database does not respond within five seconds, the error is
+// context.DeadlineExceeded.
+func (s *Store) Caller(
+	ctx context.Context,
+	userID, sessionID string,
+) (*userv1.UserState, *sessionv1.SessionState, error) {
+	ctx, cancel := context.WithTimeout(ctx, callerTimeout)
+	defer cancel()
+
+	// ForEachRow returns the error of Query.
+	rows, _ := s.pool.Query(ctx,
+		`SELECT u.state, s.state, clock_timestamp()
+		FROM {accounts}.sessions s JOIN {accounts}.users u ON u.id = s.user_id
+		WHERE s.id = $1 AND s.user_id = $2`, sessionID, userID)
+
+	userState := &userv1.UserState{}
+	sessionState := &sessionv1.SessionState{}
+	var userJSON, sessionJSON []byte
+	var now time.Time
+	_, err := pgx.ForEachRow(rows, []any{&userJSON, &sessionJSON, &now}, func() error {
+		if err := decodeState(userJSON, userState); err != nil {
+			return err
+		}
+
+		return decodeState(sessionJSON, sessionState)
+	})
+	if err != nil {
+		return userState, sessionState, classifyError(err)
+	}
+
+	// If there was no row, both states are empty, and the check rejects the session as not found.
+	err = checkSessionValid(userState, sessionID, sessionState, s.decisionTime(now, time.Time{}))
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
+		return nil, nil, fmt.Errorf("%w: user %s, session %s: %s", event.ErrNotFound, userID, sessionID, rejection.Code)
+	}
+
+	return userState, sessionState, classifyError(err)
+}
+
+// Roles returns the current roles of a session's user. If the session or the user is no longer valid, the error wraps
+// event.ErrNotFound.
+func (s *Store) Roles(ctx context.Context, userID, sessionID string) ([]string, error) {
+	userState, _, err := s.Caller(ctx, userID, sessionID)
+	return userState.GetRoles(), err
+}
+
+// checkSessionValid rejects a session that has ended, either individually or together with all sessions of its user. It
+// also rejects a session whose user is locked.
+func checkSessionValid(
+	userState *userv1.UserState,
+	sessionID string,
+	sessionState *sessionv1.SessionState,
+	now time.Time,
+) error {
+	sessionCommand := decider.Command{Stream: event.StreamID(sessionID), RecordedTime: now}
+	if _, err := session.Aggregate.Decide(sessionCommand, sessionState, &sessionv1.CheckSession{}); err != nil {
+		return err
+	}
+
+	userCommand := decider.Command{Stream: event.StreamID(sessionState.GetUser()), RecordedTime: now}
+	if _, err := user.Aggregate.Decide(userCommand, userState, &userv1.CheckUser{}); err != nil {
+		return err
+	}
+
+	endedAt := userState.GetSessionsEndedAt()
+	if endedAt == nil || userState.GetSessionKept() == sessionID {
+		return nil
+	}
+
+	if !sessionState.GetAuthenticatedAt().AsTime().After(endedAt.AsTime()) {
+		return event.Reject(session.CodeRevoked, "all sessions of the user were ended")
+	}
+
+	return nil
+}

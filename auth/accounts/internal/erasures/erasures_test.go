@@ -1,0 +1,51 @@
+package erasures_test
+
+import (
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
+)
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
+
+// If restoring a backup has brought an erased user back, the user is erased again and all sessions end. The erasure of
+// a user who has no row changes no accounts.
+func TestErasuresAreRepeated(t *testing.T) {
+	testmode.RequireServers(t)
+	m := postgrestest.Given(t, erasures.Spec(pgschema.Names{}))
+	if err := accountdb.Migrate(t.Context(), pgschema.Database{URL: m.Pool().Config().ConnString()}, ""); err != nil {
+		t.Fatal(err)
+	}
+
+	insert(t, m.Pool(), "ada", "bob")
+	m.When("eve", &userv1.UserRegistered{AccountVersion: 1}, &userv1.UserErased{AccountVersion: 2}).
+		Then("SELECT count(*) FROM cqrsflow_accounts.users", "2").
+		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "2")
+	m.When("ada", &userv1.UserErased{AccountVersion: 9}).
+		Then("SELECT id FROM cqrsflow_accounts.users", "bob").
+		Then("SELECT count(*) FROM cqrsflow_accounts.sessions", "0").
+		Then("SELECT user_id FROM cqrsflow_views.erasures ORDER BY user_id", "ada", "eve")
+}
+
+func insert(t *testing.T, pool *pgxpool.Pool, users ...string) {
+	t.Helper()
+	for _, id := range users {
+		for _, sql := range []string{
+			`INSERT INTO cqrsflow_accounts.users (id, version, changed_at, state) VALUES ($1, 1, now(), jsonb_build_object('email', $1::text))`,
+			`INSERT INTO cqrsflow_accounts.sessions (id, version, changed_at, state) VALUES ($1, 1, now(), jsonb_build_object('user', $1::text))`,
+		} {
+			if _, err := pool.Exec(t.Context(), sql, id); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}

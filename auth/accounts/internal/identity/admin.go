@@ -1,0 +1,315 @@
+package identity
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// OperatorPaths are the prefixes and paths that Operator serves.
+var OperatorPaths = []string{"/users", "/users/"}
+
+// Operator returns a handler that lets operators manage users as administrators do, but without having an account. This
+// is how the first user is created. The handler does not authenticate requests, so the code that mounts the handler
+// must authenticate them.
+func (s *Service) Operator() http.Handler {
+	routes := []route{
+		{method: http.MethodGet, path: "/users", handle: s.listUsers},
+		{method: http.MethodPost, path: "/users", handle: s.createUser},
+		{method: http.MethodGet, path: "/users/{id}", handle: s.getUser},
+		{method: http.MethodPost, path: "/users/{id}/roles", handle: s.setRoles},
+		{method: http.MethodPost, path: "/users/{id}/lock", handle: s.lockUser},
+		{method: http.MethodPost, path: "/users/{id}/unlock", handle: s.unlockUser},
+		{method: http.MethodPost, path: "/users/{id}/forget", handle: s.forgetUser},
+		{method: http.MethodPost, path: "/users/{id}/reset-factor", handle: s.resetFactor},
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = r.WithContext(accountdb.WithActor(r.Context(), "operator"))
+		s.serveRoute(w, r, matchRoute(routes, r))
+	})
+}
+
+// User is a user as shown to administrators.
+type User struct {
+	ID string `json:"id"`
+	// Status is active or locked. Reason is why a user is locked.
+	Status       string     `json:"status"`
+	Reason       string     `json:"reason,omitempty"`
+	Email        string     `json:"email"`
+	Name         string     `json:"name"`
+	Roles        []string   `json:"roles"`
+	TOTP         bool       `json:"totp"`
+	RegisteredAt time.Time  `json:"registeredAt"`
+	LastLoginAt  *time.Time `json:"lastLoginAt,omitempty"`
+}
+
+// Users is a page of users.
+type Users struct {
+	Items []User `json:"items"`
+	// Cursor requests the next page. It is empty on the last page.
+	Cursor string `json:"cursor,omitempty"`
+	// Roles are the roles that users can have.
+	Roles []string `json:"roles"`
+}
+
+const (
+	defaultPageSize = 50
+	maxPageSize     = 200
+)
+
+// listUsers handles GET /v1/users. The latest users come first.
+func (s *Service) listUsers(c *call) error {
+	query := c.r.URL.Query()
+	for name := range query {
+		if name != "limit" && name != "cursor" && name != "email" {
+			return httpproblem.Malformed("The request has an unknown parameter.", event.FieldError{
+				Field:   name,
+				Message: "there is no such parameter; there are limit, cursor and email",
+			})
+		}
+	}
+
+	if query.Has("email") {
+		return s.findUser(c, query.Get("email"))
+	}
+
+	limit := defaultPageSize
+	if text := query.Get("limit"); text != "" {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 || n > maxPageSize {
+			return httpproblem.Malformed("The limit is invalid.", event.FieldError{
+				Field:   "limit",
+				Message: "must be from 1 to " + strconv.Itoa(maxPageSize),
+			})
+		}
+
+		limit = n
+	}
+
+	cursor := query.Get("cursor")
+	if cursor != "" && uuid.Validate(cursor) != nil {
+		return httpproblem.Malformed("The cursor does not belong to this list.", event.FieldError{
+			Field:   "cursor",
+			Message: "must be the cursor of the previous page",
+		})
+	}
+
+	// Read one extra row to find out whether there is another page.
+	rows, err := s.cfg.Accounts.List(c.ctx, limit+1, cursor)
+	if err != nil {
+		return err
+	}
+
+	page := Users{Items: []User{}, Roles: s.cfg.Roles}
+	if len(rows) > limit {
+		rows = rows[:limit]
+		page.Cursor = rows[limit-1].ID
+	}
+
+	for _, row := range rows {
+		page.Items = append(page.Items, newUserResponse(row.ID, row.State))
+	}
+
+	return c.writeJSON(http.StatusOK, page)
+}
+
+// findUser responds with the user who has the e-mail address. Users who contact support know their address, but not
+// their ID.
+func (s *Service) findUser(c *call, text string) error {
+	email, err := normaliseEmail(text)
+	if err != nil {
+		return httpproblem.Malformed("The address is invalid.", invalidEmailField)
+	}
+
+	acct, err := s.findAccount(c.ctx, email)
+	if err != nil {
+		return err
+	}
+
+	page := Users{Items: []User{}, Roles: s.cfg.Roles}
+	if acct.exists {
+		page.Items = append(page.Items, newUserResponse(acct.id, acct.state))
+	}
+
+	return c.writeJSON(http.StatusOK, page)
+}
+
+// getUser handles GET /v1/users/{id}.
+func (s *Service) getUser(c *call) error {
+	id := c.r.PathValue("id")
+	if event.CheckStreamID(id) != nil {
+		return userNotFound()
+	}
+
+	row, err := s.cfg.Accounts.Users.Get(c.ctx, id)
+	switch {
+	case err != nil:
+		return err
+	case row.Version == 0:
+		return userNotFound()
+	}
+
+	return c.writeJSON(http.StatusOK, newUserResponse(row.ID, row.State))
+}
+
+// newUserResponse converts a user's state to the form that administrators see.
+func newUserResponse(id string, state *userv1.UserState) User {
+	response := User{
+		ID:           id,
+		Status:       schemas.Word(state.GetStatus()),
+		Reason:       state.GetReason(),
+		Email:        state.GetEmail(),
+		Name:         state.GetName(),
+		Roles:        append([]string{}, state.GetRoles()...),
+		TOTP:         state.GetTotp().GetActive(),
+		RegisteredAt: state.GetRegisteredAt().AsTime(),
+	}
+	if last := state.GetLastLoginAt(); last != nil {
+		at := last.AsTime()
+		response.LastLoginAt = &at
+	}
+
+	return response
+}
+
+// createUser creates a user whose address needs no confirmation.
+func (s *Service) createUser(c *call) error {
+	var in struct {
+		Email, Name, Password string
+		Roles                 []string
+	}
+	if err := c.readJSON(&in); err != nil {
+		return err
+	}
+
+	registration := Registration{
+		Email:    in.Email,
+		Name:     strings.TrimSpace(in.Name),
+		Password: secret.Of(in.Password),
+		Roles:    in.Roles,
+	}
+	if err := s.checkRegistration(&registration); err != nil {
+		return err
+	}
+
+	if err := s.checkRoles(registration.Roles); err != nil {
+		return err
+	}
+
+	id, existed, err := s.CreateUser(c.ctx, registration)
+	switch {
+	case err != nil:
+		return err
+	case existed:
+		return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
+			"The address belongs to user "+id+".")
+	}
+
+	s.logAdminAction(c, "created", id, "roles", registration.Roles)
+	return c.writeJSON(http.StatusCreated, map[string]string{"id": id})
+}
+
+// setRoles handles POST /v1/users/{id}/roles. The roles apply immediately, also in existing sessions.
+func (s *Service) setRoles(c *call) error {
+	var in RolesForm
+	if err := c.readJSON(&in); err != nil {
+		return err
+	}
+
+	if in.Roles == nil { // The field was probably omitted by mistake.
+		return invalidRequest(event.FieldError{
+			Field:   "roles",
+			Message: "must be a list; an empty one removes all roles",
+		})
+	}
+
+	if err := s.checkRoles(in.Roles); err != nil {
+		return err
+	}
+
+	if err := s.administer(c, "roles set", &userv1.SetRoles{Roles: in.Roles}, "roles", in.Roles); err != nil {
+		return err
+	}
+
+	s.publishChangesLater(c.r.PathValue("id"))
+	return nil
+}
+
+// lockUser handles POST /v1/users/{id}/lock. It ends all sessions.
+func (s *Service) lockUser(c *call) error {
+	var in ReasonForm
+	if err := c.readJSON(&in); err != nil {
+		return err
+	}
+
+	if !isWord(in.Reason) {
+		return invalidRequest(event.FieldError{
+			Field:   "reason",
+			Message: "must be a word such as reported_stolen: 1 to 64 of the characters a-z 0-9 _",
+		})
+	}
+
+	return s.administer(c, "locked", &userv1.LockUser{Reason: in.Reason}, "reason", in.Reason)
+}
+
+// maxWordLength is the maximum length, in bytes, of a word such as the reason for a lock.
+const maxWordLength = 64
+
+// isWord reports whether s consists of 1 to maxWordLength of the characters a-z, 0-9 and _.
+func isWord(s string) bool {
+	return s != "" && len(s) <= maxWordLength && strings.Trim(s, "abcdefghijklmnopqrstuvwxyz0123456789_") == ""
+}
+
+// unlockUser handles POST /v1/users/{id}/unlock. It also clears failed attempts.
+func (s *Service) unlockUser(c *call) error {
+	return s.administer(c, "unlocked", &userv1.UnlockUser{})
+}
+
+// administer runs a command on the user in the request path, logs the action, and writes the response.
+func (s *Service) administer(c *call, action string, command proto.Message, logArgs ...any) error {
+	id := c.r.PathValue("id")
+	if event.CheckStreamID(id) != nil {
+		return userNotFound()
+	}
+
+	if _, err := s.cfg.Accounts.Users.Do(c.ctx, id, command); err != nil {
+		return adminError(err)
+	}
+
+	s.logAdminAction(c, action, id, logArgs...)
+	return c.writeNoContent()
+}
+
+// logAdminAction logs an administrative action, the affected user, and the administrator or operator.
+func (s *Service) logAdminAction(c *call, action, user string, logArgs ...any) {
+	actor := []any{"by", "operator"}
+	if c.caller != nil {
+		actor = []any{"by", c.caller.User, "session", c.caller.Session}
+	}
+
+	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", action, "user", user}, actor, logArgs)...)
+}
+
+// adminError converts the rejection user_not_found to a 404 response. Only administrators may learn that a user does
+// not exist.
+func adminError(err error) error {
+	if rejectionCode(err) == codeUserNotFound {
+		return userNotFound()
+	}
+
+	return err
+}
+
+func userNotFound() *problem { return httpproblem.NotFound("There is no such user.") }

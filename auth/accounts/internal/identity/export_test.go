@@ -1,0 +1,36 @@
+package identity
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
+)
+
+// Routes returns the methods and paths that are served.
+func Routes() (out []string) {
+	for _, r := range (&Service{}).routeTable() {
+		out = append(out, r.method+" "+r.path)
+	}
+
+	return out
+}
+
+// CleanUp calls cleanUp, as Run does at its start and every hour.
+func (s *Service) CleanUp(ctx context.Context) error { return s.cleanUp(ctx) }
+
+// PublishChanges publishes all pending changes, as Run does every ten seconds.
+func (s *Service) PublishChanges(ctx context.Context) error { return s.publishChanges(ctx, "") }
+
+// Reset looks up the account of an address, calls then, and returns the mail that resets the account's password.
+func (s *Service) Reset(ctx context.Context, email string, then func()) (mail.Message, error) {
+	who, err := s.findAccount(ctx, email)
+	if err != nil {
+		return mail.Message{}, err
+	}
+
+	then()
+	return s.prepareResetMail(ctx, who, nil)
+}
+
+// NormaliseEmail exports normaliseEmail for tests.
+var NormaliseEmail = normaliseEmail

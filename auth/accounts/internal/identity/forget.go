@@ -1,0 +1,89 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
+	"github.com/cqrsflow/cqrsflow/event"
+	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+)
+
+// Receipt confirms that a user was erased, and when. Only the user's ID remains, in the log and in the audit table.
+type Receipt struct {
+	User     string    `json:"user"`
+	ErasedAt time.Time `json:"erasedAt"`
+	// Again reports that the user had already been erased.
+	Again bool `json:"again"`
+}
+
+// forgetUser handles POST /v1/users/{id}/forget.
+func (s *Service) forgetUser(c *call) error {
+	id := c.r.PathValue("id")
+	if event.CheckStreamID(id) != nil {
+		return userNotFound()
+	}
+
+	receipt, err := s.Forget(c.ctx, id)
+	if err != nil {
+		return adminError(err)
+	}
+
+	s.logAdminAction(c, "forgotten", id)
+	return c.writeJSON(http.StatusOK, receipt)
+}
+
+// forgetMe handles DELETE /v1/me.
+func (s *Service) forgetMe(c *call) error {
+	user := c.caller.User
+	row, err := s.cfg.Accounts.Users.Do(c.ctx, user, &userv1.ForgetUser{Authentication: c.caller.authentication()})
+	if err != nil {
+		return err
+	}
+
+	s.cfg.Logger.Info("user erased at their own request", "user", user, "session", c.caller.Session)
+	s.notifyFormerAddress(c.caller.user.GetEmail(), mail.AccountDeleted)
+	// The account is gone, so the client could not retry after an error. If publishing fails here, Service.Run
+	// publishes the erasure later.
+	if err := s.publishChanges(c.ctx, user); err != nil {
+		s.cfg.Logger.Warn("an erasure has no receipt yet, because it has not reached Kafka", "user", user, "error", err)
+		return c.writeAccepted()
+	}
+
+	return c.writeJSON(http.StatusOK, Receipt{User: user, ErasedAt: row.At})
+}
+
+// Forget erases a user and all sessions of the user. It returns after the erasure has also been recorded in Kafka. If a
+// database backup is restored later, that record erases the user again. After an error that wraps event.ErrUnavailable,
+// call Forget again. If the user never existed, the error is an *event.Rejection with user_not_found.
+func (s *Service) Forget(ctx context.Context, user string) (Receipt, error) {
+	receipt, err := s.erase(ctx, user)
+	if err != nil {
+		return Receipt{}, err
+	}
+
+	return receipt, s.publishChanges(ctx, user)
+}
+
+// erase deletes a user from the database. If the user was erased earlier, it returns the receipt of that erasure.
+func (s *Service) erase(ctx context.Context, user string) (Receipt, error) {
+	row, err := s.cfg.Accounts.Users.Do(ctx, user, &userv1.ForgetUser{})
+	if err == nil {
+		return Receipt{User: user, ErasedAt: row.At}, nil
+	}
+	if rejectionCode(err) != codeUserNotFound {
+		return Receipt{}, err
+	}
+
+	erasedAt, lookupErr := s.cfg.Accounts.ErasedAt(ctx, user)
+	if errors.Is(lookupErr, event.ErrNotFound) {
+		return Receipt{}, err // The user never existed.
+	}
+	if lookupErr != nil {
+		return Receipt{}, lookupErr
+	}
+
+	return Receipt{User: user, ErasedAt: erasedAt, Again: true}, nil
+}

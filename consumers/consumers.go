@@ -1,0 +1,69 @@
+// Package consumers defines what all consumers have in common: where they begin, and the errors with which their
+// handlers say what becomes of an event or a record.
+//
+// Each kind of consumer has a package below this one: postgres (projections), elasticsearch (search indexes), reactor,
+// subscribe, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list,
+// pause and move all of them with `cqrsflow consumer`. docs/concepts/consumers.md compares the kinds.
+//
+// # Errors
+//
+// These results of a handler have the same meaning for every kind:
+//
+//   - [ErrSkip]: there is nothing to do, and the consumer continues.
+//   - [Later]: the input is handled again after a pause.
+//   - An error that wraps event.ErrUnavailable: the input waits for as long as it takes, and never becomes a dead
+//     letter.
+//   - [DeadLetter], or a panic: the input becomes a dead letter.
+//
+// The meaning of any other error depends on the kind. Projections, subscribers and schedules treat it like Later.
+// Inbound and outbound topics treat it like DeadLetter. A schedule has no dead letters, so it repeats the run instead.
+package consumers
+
+import "errors"
+
+// From is where a consumer begins if it has never run. It does not apply to a consumer that has lost its position. Such
+// a consumer waits for `cqrsflow consumer seek`.
+type From string
+
+// The values of From. The zero value is invalid, because neither value is harmless for every consumer.
+const (
+	Start From = "start" // all past events or records, too
+	End   From = "end"   // only new events or records
+)
+
+// ErrSkip is returned by a handler whose event or record needs no work. The Apply function of a projection cannot
+// return it, because that function gets several events.
+var ErrSkip = errors.New("there is nothing to do")
+
+// The errors that the results of Later and DeadLetter wrap. Use them with errors.Is to test a handler.
+var (
+	ErrLater      = errors.New("too early")
+	ErrDeadLetter = errors.New("it cannot be handled")
+)
+
+// Later returns the error with which a handler asks to be called again after a pause. Operators see the cause, which
+// may be nil.
+//
+// If the consumer has the field RetryFor, only the input's stream or key waits, for at most that time. In any other
+// consumer, the later events wait, too.
+func Later(cause error) error { return mark(ErrLater, cause) }
+
+// DeadLetter returns the error with which a handler reports that repeating the call would not help. The input becomes a
+// dead letter. If it is an event, the later events of its stream become dead letters, too, and other streams continue.
+// Operators see the cause, which may be nil. `cqrsflow dead-letters` lists, retries and drops dead letters.
+func DeadLetter(cause error) error { return mark(ErrDeadLetter, cause) }
+
+func mark(meaning, cause error) error {
+	if cause == nil {
+		return meaning
+	}
+
+	return &markedError{meaning: meaning, cause: cause}
+}
+
+// markedError has only the text of its cause, because that text is shown as the reason of a dead letter or a wait.
+type markedError struct{ meaning, cause error }
+
+func (e *markedError) Error() string        { return e.cause.Error() }
+func (e *markedError) Unwrap() error        { return e.cause }
+func (e *markedError) Is(target error) bool { return target == e.meaning }

@@ -1,0 +1,92 @@
+package inbound
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/engine"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// doctor implements app.Feature.Doctor. It checks that each topic exists and may be read, and that no inbound
+// waits for an operator.
+func doctor(ctx context.Context, process *app.Process) (string, error) {
+	const subject = "inbound topics"
+	if !process.Has(role) || !process.Settings.Has("kafka.brokers") {
+		return "", nil
+	}
+
+	client, err := subcommand.Kafka(process.Settings)
+	if err != nil {
+		return subject, err
+	}
+	defer client.Close()
+
+	var pool *pgxpool.Pool
+	if process.Settings.Has("postgres.url") {
+		if pool, err = newPool(ctx, process.Settings); err != nil {
+			return subject, err
+		}
+		defer pool.Close()
+	}
+
+	var problems []error
+	for _, spec := range app.Items[Spec](process.Program) {
+		if err := spec.checkForeign(process.Settings.General.Prefix); err != nil {
+			problems = append(problems, err)
+			continue
+		}
+
+		_, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Read)
+		if err == nil && pool != nil {
+			system := app.BackupSystem{Program: process.Program, Settings: process.Settings, Client: client}
+			err = newInspector(system, pool, spec).Check(ctx)
+		}
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", spec.Name, err))
+		}
+	}
+
+	return subject, errors.Join(problems...)
+}
+
+func newPool(ctx context.Context, settings *config.Settings) (*pgxpool.Pool, error) {
+	cfg, err := settings.Postgres.Database().Config()
+	if err != nil {
+		return nil, err
+	}
+
+	return pgxpool.NewWithConfig(ctx, cfg)
+}
+
+// newInspector returns an Engine for subcommands. It can inspect the state of an inbound, but cannot run.
+func newInspector(system app.BackupSystem, pool *pgxpool.Pool, spec Spec) *engine.Engine {
+	prefix := system.Settings.General.Prefix
+	return engine.New(engine.Config{
+		Name:        spec.Name,
+		Topic:       spec.Topic,
+		Declared:    declaredNames(system.Program),
+		Store:       storeIn(pool, system.Settings, spec),
+		Client:      system.Client,
+		Prefix:      prefix,
+		MarkerTopic: topology.SchemasTopic(prefix),
+		Metrics:     engine.NewMetrics(),
+		Log:         slog.New(slog.DiscardHandler),
+
+		RemembersCommands: deduplicationWindow(system).covers,
+	})
+}
+
+func storeIn(pool *pgxpool.Pool, settings *config.Settings, spec Spec) *store.Store {
+	return store.New(pgschema.DB{Pool: pool, Names: namesOf(settings)}, spec.Name)
+}

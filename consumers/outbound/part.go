@@ -1,0 +1,137 @@
+package outbound
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// Part adds an outbound topic to an application, and the subcommand `outbound read`. Add one part for each outbound
+// topic. If the Spec is invalid, the application fails to start with an error that wraps event.ErrConfig.
+func Part(spec Spec) cqrsflow.Part {
+	spec.On = slices.Clone(spec.On)
+	definition := &program.Outbound{
+		Name:         spec.Name,
+		First:        spec.First,
+		AcceptErased: spec.AcceptErased,
+		Outbound:     reactors.Outbound{Topic: spec.Topic, Records: spec.kafkaRecords, Timeout: spec.Timeout},
+	}
+	for _, handler := range spec.On {
+		definition.Events = append(definition.Events, handler.event)
+	}
+
+	feature := app.Feature{Name: "outbound", Start: start, Doctor: doctor, Commands: commands}
+	part := app.ItemPart[cqrsflow.Part](feature, spec)
+	return app.WithDomain(part, program.Part{Outbound: definition, Err: spec.validate()})
+}
+
+// start adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The core runs them.
+func start(p *app.Process) error {
+	for _, spec := range app.Items[Spec](p.Program) {
+		if err := spec.checkForeign(p.Settings.General.Prefix); err != nil {
+			return err
+		}
+
+		if err := spec.checkRules(); err != nil {
+			return err
+		}
+
+		p.API.Outbound = append(p.API.Outbound, spec.describe())
+		p.At(app.Connect, func(ctx context.Context) error {
+			if !p.Local || p.Client == nil {
+				return nil
+			}
+
+			return foreigntopic.CreateForDevelopment(ctx, p.Client, spec.Topic, int32(p.Settings.Topology.Partitions))
+		})
+	}
+
+	return nil
+}
+
+// checkForeign returns an error if the topic belongs to Kafka, or to the system with this prefix.
+func (s Spec) checkForeign(prefix string) error {
+	if foreigntopic.IsReserved(prefix, s.Topic) {
+		return fmt.Errorf("%w: outbound topic %q: the name %s is reserved for a topic of cqrsflow or Kafka; choose "+
+			"another Topic, such as public.%s", event.ErrConfig, s.Name, s.Topic, s.Name)
+	}
+
+	return nil
+}
+
+// checkRules compiles the validation rules of the data. A rule that does not compile would dead-letter every event.
+func (s Spec) checkRules() error {
+	for _, handler := range s.On {
+		if handler.kind != cloudEventHandler {
+			continue
+		}
+
+		if err := schemas.CheckRules(handler.data.ProtoReflect().Type().New().Interface()); err != nil {
+			return fmt.Errorf("%w: outbound topic %q: %w", event.ErrConfig, s.Name, err)
+		}
+	}
+
+	return nil
+}
+
+// describe returns the description of the topic for the AsyncAPI document.
+func (s Spec) describe() api.OutboundTopic {
+	topic := api.OutboundTopic{
+		Name:        s.Name,
+		Topic:       s.Topic,
+		Description: s.Description,
+		ContentType: string(s.encoding()),
+	}
+	for _, handler := range s.On {
+		switch handler.kind {
+		case cloudEventHandler:
+			topic.Messages = append(topic.Messages, handler.data.ProtoReflect().Descriptor())
+		case tombstoneHandler:
+			topic.Tombstones = true
+		case rawHandler:
+			topic.Raw = true
+		}
+	}
+
+	return topic
+}
+
+// doctor checks that each topic exists and may be written.
+func doctor(ctx context.Context, p *app.Process) (subject string, problem error) {
+	if !p.Has(config.RoleReact) || !p.Settings.Has("kafka.brokers") {
+		return "", nil
+	}
+
+	subject = "outbound topics"
+	client, err := subcommand.Kafka(p.Settings)
+	if err != nil {
+		return subject, err
+	}
+	defer client.Close()
+
+	var problems []error
+	for _, spec := range app.Items[Spec](p.Program) {
+		if err := spec.checkForeign(p.Settings.General.Prefix); err != nil {
+			problems = append(problems, err)
+			continue
+		}
+
+		if _, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Write); err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", spec.Name, err))
+		}
+	}
+
+	return subject, errors.Join(problems...)
+}

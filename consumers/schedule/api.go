@@ -1,0 +1,129 @@
+package schedule
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/scheduler"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+)
+
+// schedulesPath is below /v1/pipeline, so that an application can still have an aggregate type called "schedule".
+const schedulesPath = "/v1/pipeline/schedules"
+
+// scheduleList is the response to GET /v1/pipeline/schedules.
+type scheduleList struct {
+	Items []scheduler.ScheduleStatus `json:"items" nullable:"false"`
+}
+
+// operations returns the HTTP operations for operators, which the subcommand and the console use.
+func operations(schedules *scheduler.Scheduler, log *slog.Logger) []api.Operation {
+	list := api.Operation{
+		Operation: apidoc.Operation{
+			Method:   http.MethodGet,
+			Path:     schedulesPath,
+			ID:       "listSchedules",
+			Tag:      "pipeline",
+			Summary:  "List the schedules",
+			Private:  true,
+			Status:   http.StatusOK,
+			Response: scheduleList{Items: []scheduler.ScheduleStatus{exampleStatus}},
+		},
+		Handle: func(ctx context.Context, _ map[string]string) (any, error) {
+			items, err := schedules.List(ctx)
+			return scheduleList{Items: items}, err
+		},
+	}
+
+	run := action(log, "run", "Run a schedule now",
+		func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error) {
+			return schedules.RunNow(ctx, args["name"])
+		})
+	run.About = "Repeats a failing occurrence at once. If no occurrence is due, it adds one at the current time."
+
+	skip := action(log, "skip", "Skip the next occurrence of a schedule",
+		func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error) {
+			at, err := time.Parse(time.RFC3339, args["at"])
+			if err != nil && args["at"] != "" {
+				return scheduler.ScheduleStatus{}, apicore.Malformed("at", "must be a time like 2026-03-01T02:00:00Z")
+			}
+
+			return schedules.Skip(ctx, args["name"], at)
+		})
+	skip.About = "If the occurrence is running, its run is canceled."
+	skip.Query = map[string]string{"at": "The time of the occurrence (RFC 3339). It is required unless that is due."}
+
+	reset := action(log, "reset", "Forget the progress of a schedule",
+		func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error) {
+			return schedules.Reset(ctx, args["name"])
+		})
+	reset.About = "Gives up all occurrences that are due. If the application still has the schedule, it starts now."
+
+	return []api.Operation{list, run, skip, reset}
+}
+
+// exampleStatus is shown in the API documentation.
+var exampleStatus = scheduler.ScheduleStatus{
+	Name:     "statements",
+	Cron:     "0 2 1 * *",
+	Location: "UTC",
+	State:    "idle",
+	Next:     time.Date(2026, time.March, 1, 2, 0, 0, 0, time.UTC),
+}
+
+// action returns an operation that changes a schedule, and responds with its new status.
+func action(
+	log *slog.Logger,
+	verb, summary string,
+	change func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error),
+) api.Operation {
+	return api.Operation{
+		Operation: apidoc.Operation{
+			Method:   http.MethodPost,
+			Path:     schedulesPath + "/{name}/" + verb,
+			ID:       verb + "Schedule",
+			Tag:      "pipeline",
+			Summary:  summary,
+			Private:  true,
+			Status:   http.StatusOK,
+			Response: exampleStatus,
+			Problems: []string{apicore.CodeNotFound},
+		},
+		Handle: func(ctx context.Context, args map[string]string) (any, error) {
+			if !validName.MatchString(args["name"]) {
+				return nil, problemOf(event.ErrNotFound)
+			}
+
+			status, err := change(ctx, args)
+			if err != nil {
+				return nil, problemOf(err)
+			}
+
+			log.Info("an operator has changed a schedule", "schedule", status.Name, "action", verb,
+				"principal", principal.FromContext(ctx).String(), "next", status.Next)
+			return status, nil
+		},
+	}
+}
+
+// problemOf converts the errors that operators can cause into problems.
+func problemOf(err error) error {
+	if conflict, ok := errors.AsType[*scheduler.ConflictError](err); ok {
+		return cqrsflow.Problem(http.StatusConflict, "schedule_conflict", conflict.Detail)
+	}
+
+	if errors.Is(err, event.ErrNotFound) {
+		return apicore.NewProblem(apicore.CodeNotFound,
+			"The application has no schedule with this name; `schedule list` shows the names.")
+	}
+
+	return err
+}

@@ -1,0 +1,219 @@
+package scheduler
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+)
+
+// The causes for which the context of a run ends, besides errLeaseLost.
+var (
+	errStopping = errors.New("the process is stopping")
+	errSkipped  = errors.New("an operator has skipped the occurrence")
+	errTimeout  = errors.New("the run has exceeded its timeout")
+)
+
+// Run runs the occurrences of a job until ctx ends. It does not return while the job's function is running.
+func (s *Scheduler) Run(ctx context.Context, job Job) {
+	wasFailing := false
+	for ctx.Err() == nil {
+		claimed, err := s.poll(ctx, job)
+		if err != nil && !wasFailing && ctx.Err() == nil {
+			s.cfg.Logger.Warn("a schedule cannot be read; trying again", "schedule", job.Name, "error", err)
+		}
+
+		if err != nil {
+			s.metrics.problems.Store(job.Name, err.Error())
+		}
+
+		wasFailing = err != nil
+		if claimed == nil {
+			_ = backoff.Sleep(ctx, s.timing.poll) // the loop checks ctx
+			continue
+		}
+
+		claimed.finish(ctx, claimed.execute(ctx))
+	}
+}
+
+// run is one attempt at an occurrence, for which this process has the lease.
+type run struct {
+	*Scheduler
+	job Job
+	// token identifies the lease. leasedAt is a time of this process from before the lease began.
+	token    string
+	leasedAt time.Time
+	at       time.Time
+	attempt  int
+	log      *slog.Logger
+}
+
+// poll returns the run that this process must execute now, or nil.
+func (s *Scheduler) poll(ctx context.Context, job Job) (*run, error) {
+	// The lease must not be taken without this process knowing, so a stop does not interrupt the statement.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timing.statement)
+	defer cancel()
+
+	token := rand.Text()
+	began := time.Now()
+	current, err := s.store.update(ctx, job.Name, func(st *state, now clocks) error {
+		if err := s.store.catchUp(ctx, job, st, now); err != nil {
+			return err
+		}
+
+		offered := lease{token: token, owner: s.cfg.Owner, until: now.database.Add(s.timing.lease)}
+		st.poll(job.Calendar, now, offered, s.timing.retryPause)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	s.metrics.observeRow(job, current)
+	if current.lease.token != token {
+		return nil, nil
+	}
+
+	return &run{
+		Scheduler: s,
+		job:       job,
+		token:     token,
+		leasedAt:  began,
+		at:        current.lease.at,
+		attempt:   current.attempts,
+		log:       s.cfg.Logger.With("schedule", job.Name, "at", current.lease.at, "attempt", current.attempts),
+	}, nil
+}
+
+// execute calls the job's function, keeps the lease until the function has returned, and returns its error. ctx ends
+// when the process stops.
+func (r *run) execute(ctx context.Context) error {
+	runCtx, cancelRun := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer cancelRun(nil)
+	runCtx, cancelTimeout := context.WithTimeoutCause(runCtx, r.job.Timeout, errTimeout)
+	defer cancelTimeout()
+
+	// The timer is independent of the renewals, so that it also fires while a renewal hangs.
+	expiry := time.AfterFunc(r.safeTimeLeft(r.leasedAt), func() { cancelRun(errLeaseLost) })
+	defer expiry.Stop()
+	renewals := time.NewTicker(r.timing.renew)
+	defer renewals.Stop()
+
+	returned := make(chan error, 1)
+	go func() { returned <- r.call(runCtx) }()
+
+	stopping := ctx.Done()
+	var graceOver <-chan time.Time
+	for {
+		select {
+		case err := <-returned:
+			return err
+		case <-stopping:
+			stopping = nil
+			graceOver = time.After(r.timing.stopGrace)
+		case <-graceOver:
+			cancelRun(errStopping)
+		case <-renewals.C:
+			began := time.Now()
+			err := r.renew(runCtx)
+			switch {
+			case err == nil:
+				expiry.Reset(r.safeTimeLeft(began))
+			case errors.Is(err, errSkipped), errors.Is(err, errLeaseLost):
+				cancelRun(err)
+			case ctx.Err() != nil && runCtx.Err() != nil:
+				renewals.Stop() // the process has stopped without the run, and has closed its connections
+			default:
+				r.log.Warn("the lease of a schedule cannot be renewed; trying again", "error", err)
+			}
+		}
+	}
+}
+
+// safeTimeLeft returns how long the run may continue, if its lease was taken or renewed after the given time.
+func (r *run) safeTimeLeft(leasedAt time.Time) time.Duration {
+	return r.timing.lease - r.timing.margin - time.Since(leasedAt)
+}
+
+// call calls the job's function. If ctx has ended, the error wraps the cause, even if the function has returned nil,
+// because the function may have left its work unfinished.
+func (r *run) call(ctx context.Context) error {
+	r.log.Info("a scheduled run begins")
+	began := time.Now()
+	err := redact.Error(usercode.Catch(func() error { return r.job.Run(ctx, r.at) }))
+	took := time.Since(began)
+	if ctx.Err() != nil {
+		err = fmt.Errorf("%w, after %v: %w", context.Cause(ctx), took.Round(time.Millisecond), cmp.Or(err, ctx.Err()))
+	}
+
+	result := "succeeded"
+	switch {
+	case err == nil:
+		r.log.Info("a scheduled run has succeeded", "took", took)
+	case errors.Is(err, errStopping), errors.Is(err, errSkipped):
+		result = "canceled"
+		r.log.Warn("a scheduled run was canceled", "error", err)
+	default:
+		result = "failed"
+		r.log.Error("a scheduled run has failed, and will be repeated", "error", err, usercode.Stack(err))
+	}
+
+	r.metrics.runs.WithLabelValues(r.job.Name, result).Observe(took.Seconds())
+	return err
+}
+
+// renew extends the lease. It does so even after runCtx has ended, because no other run may begin until the function
+// has returned. The error is errSkipped if the lease was renewed, but the run is no longer wanted.
+func (r *run) renew(runCtx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(runCtx), r.timing.statement)
+	defer cancel()
+
+	deadline, _ := runCtx.Deadline()
+	hangs := time.Since(deadline) > r.timing.renew
+	current, err := r.store.update(ctx, r.job.Name, func(st *state, now clocks) error {
+		if hangs {
+			st.lastError = fmt.Sprintf("the run has exceeded its timeout of %v, and ignores its context; restart the "+
+				"process %s", r.job.Timeout, r.cfg.Owner)
+		}
+
+		return st.renew(r.token, now.database.Add(r.timing.lease))
+	})
+	if err != nil {
+		return err
+	}
+
+	r.metrics.observeRow(r.job, current)
+	if current.lease.at.IsZero() {
+		return errSkipped
+	}
+
+	return nil
+}
+
+// finish records the result of the run, and releases the lease. While the database is unavailable, it tries again until
+// ctx ends, because the occurrence would otherwise be repeated.
+func (r *run) finish(ctx context.Context, runErr error) {
+	pause := r.timing.retryPause(r.attempt)
+	transition := func(st *state, now clocks) error { return st.finish(r.token, runErr, now.app.Add(pause)) }
+	for {
+		writeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timing.statement)
+		_, err := r.store.update(writeCtx, r.job.Name, transition)
+		cancel()
+		if err == nil {
+			return
+		}
+
+		if errors.Is(err, errLeaseLost) || backoff.Sleep(ctx, r.timing.poll) != nil {
+			r.log.Warn("the result of a scheduled run cannot be recorded, so the run may be repeated", "error", err)
+			return
+		}
+	}
+}

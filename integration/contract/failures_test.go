@@ -1,0 +1,223 @@
+package contract_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+)
+
+const noDeadLetters = "it has no dead letters, and repeats the occurrence"
+
+func hasDeadLetter(got status) bool { return got.DeadLetters == 1 }
+
+func isFailing(got status) bool { return got.State == "failing" }
+
+// isStuck reports whether an operator can see that a consumer's input waits.
+func isStuck(got status) bool { return isFailing(got) || got.Waiting > 0 }
+
+// retryDeadLetters is all that an operator does after the fix.
+func (s *system) retryDeadLetters(t *testing.T) {
+	for _, c := range allConsumers {
+		got, err := s.readStatus(c.name)
+		require.NoError(t, err)
+		if got.DeadLetters > 0 {
+			s.must(t, "dead-letters", "retry", c.name)
+		}
+	}
+}
+
+func TestPanic(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("bad", panics)
+	s.feed("bad")
+
+	forEach(t, withoutFunctions(exemptions{}), func(t *testing.T, c consumer) {
+		if c == schedule {
+			assert.Contains(t, s.awaitStatus(t, c.name, "it fails", isFailing).Problem, "panicked")
+		} else {
+			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+			s.awaitMetric(t, c, "dead_letters", 1)
+			assert.Contains(t, s.must(t, "dead-letters", "list", c.name), "panicked")
+		}
+
+		s.requireNoEffect(t, c, "bad")
+		assert.Regexp(t, c.name+`.*stack.*program/call\.go`, s.process.Stderr.String(), "the log has the stack")
+	})
+
+	s.functions.behave("bad", succeed)
+	s.awaitEffects(t, schedule, "bad", 1)
+	s.feed("good")
+	forEach(t, nil, func(t *testing.T, c consumer) { s.awaitEffects(t, c, "good", 1) })
+
+	s.retryDeadLetters(t)
+	s.awaitDone(t, "good", "bad")
+}
+
+func TestDeadLetter(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("bad", deadLetter)
+	s.feed("bad")
+
+	forEach(t, withoutFunctions(exemptions{schedule: noDeadLetters}), func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+		assert.Contains(t, s.must(t, "consumer", "list", c.name), "the input is wrong")
+
+		letter := "booking/bad"
+		if c == inbound {
+			letter = "all"
+		}
+
+		s.must(t, "dead-letters", "drop", c.name, letter)
+		s.awaitIdle(t, c)
+		s.requireNoEffect(t, c, "bad")
+	})
+}
+
+func TestSkip(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("needless", skip)
+	s.functions.behave(projection.name, succeed)
+	s.feed("needless")
+
+	forEach(t, withoutFunctions(exemptions{
+		projection: "its function gets several events",
+		reactor:    "its function returns no error",
+	}), func(t *testing.T, c consumer) {
+		s.awaitCalls(t, c, "needless", 1)
+		s.awaitIdle(t, c)
+		s.requireNoEffect(t, c, "needless")
+	})
+}
+
+func (s *system) awaitCalls(t *testing.T, c consumer, input string, atLeast int) {
+	t.Helper()
+	harness.Eventually(t, harness.Timeout, fmt.Sprintf("%s is called %d times", c.name, atLeast), func() error {
+		if calls, _ := s.functions.count(call{c.name, input}); calls < atLeast {
+			return fmt.Errorf("it was called %d times", calls)
+		}
+
+		return nil
+	})
+}
+
+// A function that ignores its context is reported, and is not called again while it runs.
+func TestHang(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("slow", hang)
+	s.feedSchedule("slow")
+	s.awaitCalls(t, schedule, "slow", 1)
+	s.feedTopics("slow")
+
+	forEach(t, withoutFunctions(exemptions{}), func(t *testing.T, c consumer) {
+		switch c {
+		case projection, schedule:
+			s.awaitStatus(t, c.name, "it fails", isFailing)
+			s.awaitMetric(t, c, "failing", 1)
+		case retrying:
+			assert.Contains(t, s.must(t, "consumer", "list", c.name), "has not returned")
+		default:
+			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+			assert.Contains(t, s.must(t, "dead-letters", "list", c.name), "has not returned")
+		}
+
+		calls, _ := s.functions.count(call{c.name, "slow"})
+		assert.Equal(t, 1, calls)
+	})
+
+	s.functions.behave("slow", succeed)
+	s.retryDeadLetters(t)
+	s.awaitDone(t, "slow")
+}
+
+// An outage of a system that a function calls needs no operator.
+func TestOutageOfAnotherSystem(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave(reactor.name, succeed)
+	s.functions.behave("early", unavailable)
+	s.feedSchedule("early")
+	s.awaitCalls(t, schedule, "early", 2)
+	s.feedTopics("early")
+
+	forEach(t, withoutFunctions(exemptions{reactor: "its function returns no error"}), func(t *testing.T, c consumer) {
+		s.awaitCalls(t, c, "early", 2)
+		assert.Zero(t, s.awaitStatus(t, c.name, "it waits", isStuck).DeadLetters)
+		s.requireNoEffect(t, c, "early")
+	})
+
+	s.functions.behave("early", succeed)
+	s.awaitDone(t, "early")
+}
+
+func TestOutageOfPostgreSQL(t *testing.T) {
+	s := newSystem(t)
+	s.pauseAll()
+	s.feed("early")
+
+	harness.Exec(t, s.serverURL, `ALTER DATABASE first ALLOW_CONNECTIONS false`)
+	harness.Exec(t, s.serverURL, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'first'`)
+	s.resumeAll()
+	forEach(t, nil, func(t *testing.T, c consumer) { s.awaitMetric(t, c, "failing", 1) })
+
+	harness.Exec(t, s.serverURL, `ALTER DATABASE first ALLOW_CONNECTIONS true`)
+	s.awaitDone(t, "early")
+}
+
+// readersOfEvents are the exemptions for a row about events.
+var readersOfEvents = exemptions{
+	index:    "it reads the rows of a list, and waits for that list",
+	deadline: "it reads the rows of a list, and waits for that list",
+	inbound:  "it reads foreign records",
+	schedule: "it has no input",
+}
+
+// During a rolling update, an event of the later release is neither skipped nor dead-lettered.
+func TestUnknownEventType(t *testing.T) {
+	s := newSystem(t)
+	s.roles = "project,react,api"
+	s.deploy("Linked")
+
+	s.without = []string{"webhooks"}
+	s.serve("--roles", "command", "--ops", harness.FreeAddr(t))
+	s.must(t, "publish", "booking/newer", "link", "{}")
+	s.feed("behind")
+
+	forEach(t, readersOfEvents, func(t *testing.T, c consumer) {
+		got := s.awaitStatus(t, c.name, "it names the type", func(got status) bool {
+			return strings.Contains(got.Problem, "hotel.v1.Linked")
+		})
+		assert.Zero(t, got.DeadLetters)
+		s.awaitMetric(t, c, "failing", 1)
+		s.requireNoEffect(t, c, "behind")
+	})
+
+	s.deploy()
+	s.awaitDone(t, "behind")
+}
+
+// An event whose key cannot be used is not mistaken for an erased one.
+func TestMissingKey(t *testing.T) {
+	s := newSystem(t)
+	s.pauseAll()
+	s.feed("locked")
+	harness.Exec(t, s.Postgres, `INSERT INTO first_personal_data.wrapping_keys (id, fingerprint) VALUES ('other', 'x');
+		UPDATE first_personal_data.keys SET wrapping_key = 'other' WHERE subject = 'locked'`)
+	s.resumeAll()
+
+	forEach(t, readersOfEvents, func(t *testing.T, c consumer) {
+		got := s.awaitStatus(t, c.name, "it fails", isFailing)
+		assert.Contains(t, got.Problem, "key")
+		assert.Zero(t, got.DeadLetters)
+		s.requireNoEffect(t, c, "locked")
+	})
+
+	harness.Exec(t, s.Postgres, `UPDATE first_personal_data.keys SET wrapping_key = 'k0'`)
+	s.awaitDone(t, "locked")
+	for _, c := range []consumer{projection, list, index} {
+		assert.Contains(t, s.awaitEffects(t, c, "locked", 1)[0], nameOf("locked"))
+	}
+}

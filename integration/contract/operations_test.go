@@ -1,0 +1,161 @@
+package contract_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestStatusAndMetrics(t *testing.T) {
+	s := newSystem(t)
+	s.feed("one")
+	s.awaitDone(t, "one")
+
+	table := s.must(t, "consumer", "list")
+	forEach(t, nil, func(t *testing.T, c consumer) {
+		assert.Regexp(t, `(?m)^`+c.name+` +`+c.kind+` +running +0 +0 +0 +-$`, table)
+		for _, metric := range []string{"paused", "failing", "waiting", "dead_letters"} {
+			s.awaitMetric(t, c, metric, 0)
+		}
+	})
+}
+
+func TestTrace(t *testing.T) {
+	s := newSystem(t)
+	s.feed("one")
+
+	const onlySpans = "its effect has no trace; the tests of package runner check its spans"
+	forEach(t, exemptions{
+		projection: onlySpans,
+		list:       onlySpans,
+		index:      onlySpans,
+		deadline:   "its cause is a time",
+		schedule:   "its cause is a time",
+	}, func(t *testing.T, c consumer) {
+		assert.Contains(t, s.awaitEffects(t, c, "one", 1)[0], traceID)
+	})
+}
+
+// A pause survives a crash, and loses nothing.
+func TestPause(t *testing.T) {
+	s := newSystem(t)
+	s.pauseAll()
+	s.feed("held")
+	require.NoError(t, s.process.Kill9())
+	s.start()
+	s.post(t, "/v1/guests/unrelated/note", "{}") // commands are still decided
+
+	forEach(t, nil, func(t *testing.T, c consumer) {
+		got := s.awaitStatus(t, c.name, "it is paused", func(got status) bool { return got.State == "paused" })
+		assert.Equal(t, "incident", got.Pause.Reason)
+		s.awaitMetric(t, c, "paused", 1)
+		s.requireNoEffect(t, c, "held")
+	})
+
+	// Each consumer is resumed alone, after the consumers that it waits for.
+	forEach(t, nil, func(t *testing.T, c consumer) {
+		s.requireNoEffect(t, c, "held")
+		s.must(t, "consumer", "resume", c.name)
+		s.awaitEffects(t, c, "held", 1)
+	})
+}
+
+// A removed consumer and its dead letters stay visible until an operator forgets them.
+func TestRemoval(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("bad", deadLetter)
+	s.feed("bad")
+	hasNone := withoutFunctions(exemptions{schedule: noDeadLetters})
+	forEach(t, hasNone, func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+	})
+
+	var names []string
+	forEach(t, nil, func(t *testing.T, c consumer) {
+		names = append(names, c.name)
+		assert.Contains(t, s.run(t, "consumer", "forget", c.name, "--yes").Stderr, "is in the program")
+	})
+
+	s.deploy(names...)
+	forEach(t, exemptions{deadline: "it stores nothing"}, func(t *testing.T, c consumer) {
+		got := s.awaitStatus(t, c.name, "it is removed", func(got status) bool { return got.State == "removed" })
+		if hasNone[c] == "" {
+			assert.Equal(t, 1, got.DeadLetters)
+			assert.Contains(t, s.must(t, "dead-letters", "list"), c.name)
+		}
+
+		assert.Contains(t, s.run(t, "consumer", "forget", c.name).Stderr, "add --yes")
+		s.must(t, "consumer", "forget", c.name, "--yes")
+		s.awaitStatus(t, c.name, "it is not listed", func(got status) bool { return got == status{} })
+	})
+}
+
+// A restored system has the pauses, the dead letters and the unfinished work of its backup, and repeats nothing.
+func TestRestore(t *testing.T) {
+	s := newSystem(t)
+	s.feed("done")
+	s.awaitDone(t, "done")
+
+	s.functions.behave(schedule.name, succeed)
+	s.functions.behave("bad", deadLetter)
+	s.feed("bad")
+	s.awaitEffects(t, schedule, "bad", 1)
+	forEach(t, withoutFunctions(exemptions{schedule: noDeadLetters}), func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+	})
+
+	s.pauseAll()
+	s.feed("unread")
+	s.restoreBackup()
+	forEach(t, nil, func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it is paused", func(got status) bool { return got.State == "paused" })
+	})
+
+	s.resumeAll()
+	forEach(t, withoutFunctions(exemptions{schedule: noDeadLetters}), func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+	})
+
+	s.functions.behave("bad", succeed)
+	s.retryDeadLetters(t)
+	s.awaitDone(t, "done", "bad", "unread")
+}
+
+// After a loss in the log, a consumer either continues without a gap or a repetition, or waits for an operator.
+func TestRecover(t *testing.T) {
+	s := newSystem(t)
+	s.feed("before")
+	s.awaitDone(t, "before")
+	s.process.Terminate(t)
+
+	s.must(t, "recover", "--lost", s.Topic("booking.events"))
+	recovered := time.Now().Format(time.RFC3339Nano)
+	s.start()
+	s.feed("after")
+
+	forEach(t, exemptions{
+		subscriber: "it continues, because it has read no lost event",
+		retrying:   "it continues, because it has read no lost event",
+		deadline:   "it waits for its list",
+		schedule:   "it waits for the read models",
+	}, func(t *testing.T, c consumer) {
+		remedy := "consumer seek " + c.name
+		if immovable[c] != "" {
+			remedy = "projection rebuild " + c.name
+		}
+
+		s.awaitStatus(t, c.name, "it names the remedy", func(got status) bool {
+			return strings.Contains(got.Problem, remedy)
+		})
+		s.requireNoEffect(t, c, "after")
+	})
+
+	s.must(t, "projection", "rebuild", "--all")
+	s.seek(t, reactor, recovered)
+	s.seek(t, outbound, recovered)
+	s.seek(t, inbound, "committed")
+	s.awaitDone(t, "before", "after")
+}

@@ -1,0 +1,5 @@
+-- +goose Up
+CREATE TABLE visits (
+    booking text NOT NULL,
+    name    text NOT NULL
+);

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"embed"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+)
+
+// timeout limits the functions of the consumers that have such a setting.
+const timeout = 3 * time.Second
+
+var optionalConsumers = []struct {
+	name string
+	part func(name string) cqrsflow.Part
+}{
+	{"visits", visits},
+	{"mails", mails},
+	{"carrier", carrier},
+	{"webhooks", webhooks},
+	{"welcome", welcome},
+	{"published", published},
+	{"payments", payments},
+	{"report", report},
+	// A program lists the removed consumers of these kinds only if it still has one of the same kind.
+	{"other_topic", otherTopic},
+	{"other_report", report},
+}
+
+//go:embed *.sql
+var migrations embed.FS
+
+func visits(name string) cqrsflow.Part {
+	apply := func(ctx context.Context, tx pgx.Tx, b *postgres.Batch) error {
+		for _, e := range b.Events {
+			booked, isBooked := e.Body.(*hotelv1.Booked)
+			if !isBooked {
+				continue
+			}
+
+			if _, err := ask(name, string(e.Stream)); err != nil {
+				return err
+			}
+
+			if _, err := tx.Exec(ctx, `INSERT INTO visits VALUES ($1, $2)`, e.Stream, booked.Contact.GetName()); err != nil {
+				return err
+			}
+		}
+
+		return nil
+	}
+	return cqrsflow.Projection(postgres.Spec{
+		Name: name, SchemaVersion: 1, Migrations: migrations, Aggregates: []string{"booking"}, Apply: apply,
+	})
+}
+
+// noteFor returns the command that a consumer sends for an input.
+func noteFor(consumer, input string) (event.StreamID, *hotelv1.Note, error) {
+	text, err := ask(consumer, input)
+	return event.StreamID(consumer + "-" + input), &hotelv1.Note{Text: text}, err
+}
+
+func sendNote(ctx context.Context, app *cqrsflow.App, consumer, input string) error {
+	guest, note, err := noteFor(consumer, input)
+	if err != nil {
+		return err
+	}
+
+	client, err := cqrsflow.Client(app, guests)
+	if err != nil {
+		return err
+	}
+
+	_, err = client.Do(ctx, guest, note)
+	return err
+}
+
+func subscriber(name string) subscribe.Spec {
+	handle := func(ctx context.Context, e *event.Recorded, _ *hotelv1.Booked) error {
+		return sendNote(ctx, cqrsflow.FromContext(ctx), name, string(e.Stream))
+	}
+	return subscribe.Spec{
+		Name: name, First: consumers.Start, Timeout: timeout, On: []subscribe.Handler{subscribe.On(handle)},
+	}
+}
+
+func mails(name string) cqrsflow.Part { return cqrsflow.Subscriber(subscriber(name)) }
+
+func carrier(name string) cqrsflow.Part {
+	spec := subscriber(name)
+	spec.RetryFor = time.Hour
+	spec.StoresPersonalData = true
+	spec.On = append(spec.On, subscribe.On(func(_ context.Context, e *event.Recorded, _ *decider.Forgotten) error {
+		_, err := ask(name, "erase-"+string(e.Stream))
+		return err
+	}))
+	return cqrsflow.Subscriber(spec)
+}
+
+// webhooks calls the endpoint of each booking's guest, and sends no commands.
+func webhooks(name string) cqrsflow.Part {
+	call := func(_ context.Context, e *event.Recorded, body *hotelv1.Booked) error {
+		_, err := ask(name+"/"+body.GuestId, e.ID())
+		return err
+	}
+	return cqrsflow.Subscriber(subscribe.Spec{
+		Name: name, First: consumers.Start, Timeout: timeout, RetryFor: time.Hour,
+		Key: func(e *event.Recorded) string { return e.Body.(*hotelv1.Booked).GuestId },
+		On:  []subscribe.Handler{subscribe.On(call)},
+	})
+}
+
+func welcome(name string) cqrsflow.Part {
+	react := func(e *event.Recorded, _ *hotelv1.Booked) (event.StreamID, *hotelv1.Note) {
+		guest, note, err := noteFor(name, string(e.Stream))
+		if err != nil {
+			panic(err) // a reactor's function has no other way to fail
+		}
+
+		return guest, note
+	}
+	return cqrsflow.Reactor(reactor.Spec{Name: name, First: consumers.Start, On: []reactor.Handler{reactor.On(react)}})
+}
+
+func published(name string) cqrsflow.Part {
+	publish := func(e *event.Recorded, _ *hotelv1.Booked) ([]outbound.Record, error) {
+		text, err := ask(name, string(e.Stream))
+		return []outbound.Record{{Key: []byte(e.Stream), Value: []byte(text)}}, err
+	}
+	return outbound.Part(outbound.Spec{
+		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), First: consumers.Start, Timeout: timeout,
+		On: []outbound.Handler{outbound.Raw(publish)},
+	})
+}
+
+func payments(name string) cqrsflow.Part {
+	handle := func(_ context.Context, record *kgo.Record) (inbound.Command[*hotelv1.Note], error) {
+		guest, note, err := noteFor(name, string(record.Key))
+		return inbound.Command[*hotelv1.Note]{Stream: guest, Body: note}, err
+	}
+	return inbound.Part(inbound.Spec{
+		Name: name, Topic: os.Getenv("CONTRACT_INBOUND"), First: consumers.Start, Timeout: timeout,
+		On: inbound.Raw(handle),
+	})
+}
+
+func otherTopic(name string) cqrsflow.Part {
+	ignore := func(context.Context, *kgo.Record) (inbound.Command[*hotelv1.Note], error) {
+		return inbound.Command[*hotelv1.Note]{}, consumers.ErrSkip
+	}
+	return inbound.Part(inbound.Spec{
+		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), First: consumers.End, On: inbound.Raw(ignore),
+	})
+}
+
+// report runs only when the test requests it. It has no input of its own, so the test assumes the latest one.
+func report(name string) cqrsflow.Part {
+	return schedule.Part(schedule.Spec{
+		Name: name, Cron: "0 0 29 2 *", Location: "UTC", Timeout: timeout,
+		Run: func(context.Context, *cqrsflow.App, time.Time) error {
+			_, err := ask(name, "")
+			return err
+		},
+	})
+}

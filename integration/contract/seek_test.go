@@ -1,0 +1,173 @@
+package contract_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+)
+
+// immovable contains what an operator is told about each consumer that a seek cannot move.
+var immovable = exemptions{
+	projection: "projection rebuild",
+	list:       "projection rebuild",
+	index:      "projection rebuild",
+	deadline:   "has no position",
+	schedule:   "schedule run",
+}
+
+// seek pauses a consumer, moves it and resumes it.
+func (s *system) seek(t *testing.T, c consumer, to string) {
+	t.Helper()
+	s.must(t, "consumer", "pause", c.name)
+	s.must(t, "consumer", "seek", c.name, "--to", to, "--yes")
+	s.must(t, "consumer", "resume", c.name)
+}
+
+// timeOf returns the time at which the booking of an input was recorded.
+func (s *system) timeOf(t *testing.T, input string) string {
+	var history struct {
+		Items []struct{ RecordedTime string }
+	}
+	harness.Eventually(t, harness.Timeout, "the history has the booking", func() error {
+		decode := func(body []byte) error { return json.Unmarshal(body, &history) }
+		return s.Get(t.Context(), "/v1/bookings/"+input+"/events", decode)
+	})
+	require.NotEmpty(t, history.Items)
+	return history.Items[0].RecordedTime
+}
+
+func TestRefusedSeeksChangeNothing(t *testing.T) {
+	s := newSystem(t)
+	s.feed("one")
+	s.awaitDone(t, "one")
+
+	refuses := func(t *testing.T, reason string, args ...string) {
+		t.Helper()
+		result := s.run(t, append([]string{"consumer", "seek", "--yes"}, args...)...)
+		assert.NotZero(t, result.Code)
+		assert.Contains(t, result.Stderr, reason)
+	}
+	refuses(t, subscriber.name, "mials", "--to", "start")
+	forEach(t, nil, func(t *testing.T, c consumer) {
+		if reason, isImmovable := immovable[c]; isImmovable {
+			refuses(t, reason, c.name, "--to", "start")
+			return
+		}
+
+		refuses(t, "is not paused", c.name, "--to", "start")
+		s.must(t, "consumer", "pause", c.name)
+		refuses(t, "a time with its zone", c.name, "--to", "2026-01-31 09:00")
+		refuses(t, "in the future", c.name, "--to", time.Now().Add(time.Hour).Format(time.RFC3339))
+		assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "Nothing has been changed")
+		s.must(t, "consumer", "resume", c.name)
+	})
+
+	s.feed("two")
+	s.awaitDone(t, "one", "two")
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		calls, _ := s.functions.count(call{c.name, "one"})
+		assert.Equal(t, 1, calls)
+	})
+}
+
+func TestSeekForward(t *testing.T) {
+	s := newSystem(t)
+	s.pauseAll()
+	s.feed("unwanted")
+
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		plan := s.must(t, "consumer", "seek", c.name, "--to", "end")
+		assert.Regexp(t, `again: (at most )?0\. Skipped: (at most )?1\.`, plan)
+		s.must(t, "consumer", "seek", c.name, "--to", "end", "--yes")
+	})
+
+	s.resumeAll()
+	s.awaitEffects(t, schedule, "unwanted", 1)
+	s.feed("wanted")
+	s.awaitDone(t, "wanted")
+	forEach(t, immovable, func(t *testing.T, c consumer) { s.requireNoEffect(t, c, "unwanted") })
+}
+
+// In a replay, an unchanged command has no second effect, and a corrected command is never discarded silently.
+func TestReplay(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("wrong", "a wrong text")
+	for _, input := range []string{"early", "wrong", "unchanged"} {
+		s.feed(input)
+		s.awaitDone(t, input)
+	}
+
+	s.functions.behave("wrong", succeed)
+	since := s.timeOf(t, "wrong")
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		plan := s.must(t, "consumer", "seek", c.name, "--to", since)
+		assert.Regexp(t, `again: (at most )?2\. Skipped: (at most )?0\.`, plan)
+		s.seek(t, c, since)
+	})
+
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitCalls(t, c, "unchanged", 2)
+		calls, _ := s.functions.count(call{c.name, "early"})
+		assert.Equal(t, 1, calls)
+		if c == outbound {
+			assert.Contains(t, s.awaitEffects(t, c, "wrong", 2)[1], succeed)
+			return
+		}
+
+		s.awaitStatus(t, c.name, "the correction is a dead letter", func(got status) bool {
+			return got.DeadLetters == 1 && got.Lag == 0 && got.Waiting == 0
+		})
+		s.awaitEffects(t, c, "unchanged", 1)
+		s.awaitEffects(t, c, "wrong", 1)
+	})
+
+	s.must(t, "dead-letters", "apply", inbound.name, "all")
+	s.awaitEffects(t, inbound, "wrong", 2)
+	s.awaitIdle(t, inbound)
+}
+
+// A process that was frozen in the middle of a call cannot store its progress over a seek.
+func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
+	s := newSystem(t)
+	s.feed("first")
+	s.awaitDone(t, "first")
+
+	s.functions.behave("second", hang)
+	for _, c := range []consumer{projection, schedule} {
+		s.functions.behave(c.name, succeed)
+	}
+
+	s.feed("second")
+	forEach(t, immovable, func(t *testing.T, c consumer) { s.awaitCalls(t, c, "second", 1) })
+	frozen := s.process
+	require.NoError(t, frozen.Freeze())
+	s.functions.behave("second", succeed)
+
+	s.API = "http://" + harness.FreeAddr(t)
+	s.Ops = "http://" + harness.FreeAddr(t)
+	s.Settings = append(s.Settings, "CQRSFLOW_SERVER="+s.API, "CQRSFLOW_OPS_URL="+s.Ops)
+	s.start()
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		assert.Equal(t, http.StatusOK, s.Do(t, http.MethodPost, "/v1/pipeline/"+c.name+"/pause", "").Status)
+	})
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.must(t, "consumer", "pause", c.name)
+		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes")
+	})
+
+	// An orderly stop stores everything that the process still has.
+	require.NoError(t, frozen.Thaw())
+	frozen.Terminate(t)
+
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.must(t, "consumer", "resume", c.name)
+		s.awaitCalls(t, c, "first", 2)
+		s.awaitIdle(t, c)
+	})
+}

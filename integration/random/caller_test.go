@@ -1,0 +1,63 @@
+package random_test
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+)
+
+// attemptTimeout is how long a caller waits for a process that may be frozen.
+const attemptTimeout = 6 * time.Second
+
+// request is a request of a tenant's admin.
+type request struct {
+	tenant, method, path, body string
+	headers                    []string
+	// timeout replaces attemptTimeout, unless it is zero.
+	timeout time.Duration
+}
+
+// attempt sends a request once, and checks that the response has nothing of another tenant.
+func (r *run) attempt(p *process, req request) (harness.Response, error) {
+	ctx, cancel := context.WithTimeout(r.ctx, cmp.Or(req.timeout, attemptTimeout))
+	defer cancel()
+	headers := append([]string{"Authorization: Bearer " + req.tenant}, req.headers...)
+	resp, err := harness.Request(ctx, req.method, p.api+req.path, req.body, headers...)
+	if violation := checkIsolation(req, resp); violation != nil {
+		r.abort(violation)
+	}
+
+	return resp, err
+}
+
+// insist repeats a request until it gets a definite response, or the run ends. It uses the processes in turn, like a
+// load balancer without health checks. It returns the number of attempts, or 0 if there is no response.
+func (r *run) insist(firstProcess int, req request) (resp harness.Response, attempts int) {
+	for attempts = 1; ; attempts++ {
+		resp, err := r.attempt(r.processes[(firstProcess+attempts-1)%processCount], req)
+		if err == nil && isDefinite(resp) {
+			return resp, attempts
+		}
+		if !r.backOff(attempts) {
+			return harness.Response{}, 0
+		}
+	}
+}
+
+// backOff pauses after a failed attempt, and reports whether the run continues.
+func (r *run) backOff(attempts int) bool {
+	return backoff.Wait(r.ctx, 200*time.Millisecond, 5*time.Second, attempts) == nil
+}
+
+func isDefinite(resp harness.Response) bool {
+	switch resp.Status {
+	case http.StatusAccepted, http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return false
+	default:
+		return true
+	}
+}

@@ -1,0 +1,161 @@
+package random_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+)
+
+// journal records what callers and operators have done, and what they were told. The laws derive their expectations
+// from it.
+type journal struct {
+	mu      sync.Mutex
+	entries facts
+}
+
+// facts is the content of the journal.
+type facts struct {
+	calls    []call
+	people   []person
+	erasures []erasure
+	// drops counts the requests to drop a dead letter. A request without a response may have had its effect, too.
+	drops map[queue]int
+	// undone has the periods from the beginning of a backup to the end of its restore.
+	undone []period
+	// replacements has the periods in which the database was replaced.
+	replacements []period
+	// databaseLost is true from a loss of the database to the next restore.
+	databaseLost bool
+	// performed contains the names of the actions that have begun.
+	performed map[string]bool
+}
+
+func newJournal() *journal {
+	return &journal{entries: facts{drops: map[queue]int{}, performed: map[string]bool{}}}
+}
+
+func (j *journal) record(change func(*facts)) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	change(&j.entries)
+}
+
+// read returns a copy of the facts.
+func (j *journal) read() facts {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	f := j.entries
+	f.calls = slices.Clone(f.calls)
+	f.undone = slices.Clone(f.undone)
+	f.replacements = slices.Clone(f.replacements)
+	f.drops = maps.Clone(f.drops)
+	f.performed = maps.Clone(f.performed)
+	return f
+}
+
+// call is a command that was sent over HTTP, or a record of the inbound topic.
+type call struct {
+	stream stream
+	// event is the event that the command appends if it is accepted.
+	event body
+	// accepted is when the caller was told that the command has taken effect, or zero.
+	accepted time.Time
+	// refused is true if the command was sent only once, and was not accepted.
+	refused bool
+	// deposit is nil unless the call is a record of the inbound topic.
+	deposit *bank.Deposit
+}
+
+// body is an event of the bank.
+type body interface {
+	proto.Message
+	GetRef() string
+}
+
+// person is a subject with a name that occurs nowhere else. Both tenants use the same IDs.
+type person struct {
+	tenant, id string
+	// cause is the ref of the call that brings the name into the system.
+	cause string
+	// credit is the ref of the credit that has the name.
+	credit string
+	// payer is true for the payer of a payout.
+	payer bool
+}
+
+// namePrefix begins every name. A name is one word in lower case, so that a search index contains it unchanged.
+const namePrefix = "zq"
+
+func (p person) name() string { return fmt.Sprint(namePrefix, p.tenant, p.id, "z") }
+
+// erasure is a request to erase a person, or its complete receipt.
+type erasure struct {
+	person person
+	// completed is when the receipt arrived. It is zero in a request.
+	completed time.Time
+}
+
+// queue identifies dead letters: those of a stream, or that of an inbound record with the given key.
+type queue struct{ consumer, subject string }
+
+// period has not ended if its field to is zero.
+type period struct{ from, to time.Time }
+
+func (p period) endsAfter(t time.Time) bool { return p.to.IsZero() || p.to.After(t) }
+
+// anyEndsAfter reports whether one of the periods has lasted beyond t.
+func anyEndsAfter(periods []period, t time.Time) bool {
+	return slices.ContainsFunc(periods, func(p period) bool { return p.endsAfter(t) })
+}
+
+// stands reports whether a response was given at that time, and no restore may have undone what it reports.
+func (f facts) stands(response time.Time) bool {
+	contains := func(p period) bool { return p.from.Before(response) && p.endsAfter(response) }
+	return !response.IsZero() && !slices.ContainsFunc(f.undone, contains)
+}
+
+// performedAny reports whether one of the actions has begun.
+func (f facts) performedAny(actions ...string) bool {
+	return slices.ContainsFunc(actions, func(name string) bool { return f.performed[name] })
+}
+
+func (f facts) peopleOf(tenant string) []person {
+	return slices.DeleteFunc(slices.Clone(f.people), func(p person) bool { return p.tenant != tenant })
+}
+
+// wasAsked reports whether the erasure of a person has been requested.
+func (f facts) wasAsked(p person) bool {
+	return slices.ContainsFunc(f.erasures, func(e erasure) bool { return e.person == p })
+}
+
+// isErased reports whether a person has a complete receipt that stands.
+func (f facts) isErased(p person) bool {
+	return slices.ContainsFunc(f.erasures, func(e erasure) bool { return e.person == p && f.stands(e.completed) })
+}
+
+// findCall returns the call whose event has the ref.
+func (f facts) findCall(ref string) call {
+	for _, c := range f.calls {
+		if c.event.GetRef() == ref {
+			return c
+		}
+	}
+
+	return call{}
+}
+
+// stream identifies a stream.
+type stream struct{ tenant, aggregate, id string }
+
+func account(tenant, id string) stream { return stream{tenant, "account", id} }
+
+func (s stream) String() string { return strings.Join([]string{s.tenant, s.aggregate, s.id}, "/") }
+
+func (s stream) path() string { return "/v1/" + s.aggregate + "s/" + s.id }

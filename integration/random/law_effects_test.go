@@ -1,0 +1,228 @@
+package random_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+)
+
+// effect is an event that has a cause, and that the log may therefore have once.
+type effect struct {
+	stream stream
+	event  body
+	// required is true if the log must have the event.
+	required bool
+	// queues are the dead letters in which the effect can wait. An operator who drops one gives up the effect.
+	queues []queue
+}
+
+// effectID identifies an effect.
+type effectID struct {
+	stream    stream
+	kind, ref string
+}
+
+func idOf(s stream, event body) effectID {
+	return effectID{s, string(proto.MessageName(event).Name()), event.GetRef()}
+}
+
+// checkEffects requires that each event has a cause, that no cause has an effect twice, and that no required effect is
+// missing. All occurrences of the schedule within the period of the faults are required.
+func checkEffects(f facts, log eventLog, faults period, now time.Time) error {
+	effects := slices.Concat(effectsOfCalls(f), effectsOfEvents(log, now), effectsOfSchedule(faults, now))
+	expected := map[effectID]effect{}
+	for _, e := range effects {
+		expected[idOf(e.stream, e.event)] = e
+	}
+
+	found := map[effectID]bool{}
+	for s, events := range log {
+		for _, message := range events {
+			event, isBankEvent := message.(body)
+			if !isBankEvent {
+				continue
+			}
+
+			id := idOf(s, event)
+			want, hasCause := expected[id]
+			switch {
+			case found[id]:
+				return lawEffects.violated("%v is in the log twice", id)
+			case !hasCause:
+				// The cause may be an event that was recorded after its topic was read.
+				return lawEffects.unmet("%v has no cause", id)
+			case !proto.Equal(withoutPeople(event), withoutPeople(want.event)):
+				return lawEffects.violated("%v is {%v}, want {%v}", id, event, want.event)
+			}
+
+			found[id] = true
+		}
+	}
+
+	return checkNoneIsMissing(effects, found, maps.Clone(f.drops))
+}
+
+// checkNoneIsMissing uses up one drop for each missing effect.
+func checkNoneIsMissing(effects []effect, found map[effectID]bool, drops map[queue]int) error {
+	var errs []error
+	for _, e := range effects {
+		id := idOf(e.stream, e.event)
+		if !e.required || found[id] {
+			continue
+		}
+
+		dropped := slices.IndexFunc(e.queues, func(q queue) bool { return drops[q] > 0 })
+		switch {
+		case dropped < 0:
+			errs = append(errs, lawEffects.unmet("%v is missing", id))
+		case dropped == len(e.queues)-1: // an earlier queue has a whole event, which causes several effects
+			drops[e.queues[dropped]]--
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+func effectsOfCalls(f facts) (effects []effect) {
+	for _, c := range f.calls {
+		switch {
+		case c.deposit != nil:
+			effects = append(effects, effect{c.stream, c.event, true, []queue{{bank.Inbound, c.deposit.Ref}}})
+		case !c.refused:
+			effects = append(effects, effect{stream: c.stream, event: c.event, required: f.stands(c.accepted)})
+		}
+	}
+
+	return effects
+}
+
+// effectsOfEvents states the rules of the program's transaction, reactor, subscriber and deadline a second time.
+func effectsOfEvents(log eventLog, now time.Time) (effects []effect) {
+	for source, events := range log {
+		bonus := func(ref string) effect {
+			return credit(source, ref+"/bonus", 1, queue{bank.Subscriber, source.String()})
+		}
+		payment := func(id, ref string, amount int32) effect {
+			to := account(source.tenant, id)
+			return credit(to, ref, amount, queue{bank.Reactor, source.String()}, queue{bank.Reactor, to.String()})
+		}
+
+		for _, event := range events {
+			switch e := event.(type) {
+			case *bankv1.Debited:
+				effects = append(effects, credit(account(source.tenant, e.To), e.Ref+"/in", e.Amount), bonus(e.Ref))
+			case *bankv1.Rewarded:
+				effects = append(effects, bonus(e.Ref))
+			case *bankv1.Closed:
+				effects = append(effects, payment(e.Account, e.Ref+"/refund", 1))
+			case *bankv1.Ordered:
+				for _, line := range e.Lines {
+					effects = append(effects, payment(line.Account, line.Ref, line.Amount))
+				}
+
+				if e.ClosesAt.AsTime().Sub(now) < distantClosing/2 {
+					closed := &bankv1.Closed{Ref: e.Ref, Account: e.Account}
+					effects = append(effects, effect{stream: source, event: closed, required: true})
+				}
+			}
+		}
+	}
+
+	return effects
+}
+
+func effectsOfSchedule(faults period, now time.Time) (effects []effect) {
+	// The schedule has begun while the system was starting.
+	const longestStart = 5 * time.Minute
+	for at := faults.from.Add(-longestStart).Truncate(time.Minute); at.Before(now); at = at.Add(time.Minute) {
+		for _, tenant := range bank.Tenants {
+			e := credit(account(tenant, bank.InterestAccount), fmt.Sprintf("%s-interest-%d", tenant, at.Unix()), 1)
+			e.required = at.After(faults.from) && at.Before(faults.to)
+			effects = append(effects, e)
+		}
+	}
+
+	return effects
+}
+
+func credit(to stream, ref string, amount int32, queues ...queue) effect {
+	return effect{stream: to, event: &bankv1.Credited{Ref: ref, Amount: amount}, required: true, queues: queues}
+}
+
+// withoutPeople returns a copy of an event without its people, whom the law of the rows checks.
+func withoutPeople(event body) proto.Message {
+	clone := proto.Clone(event)
+	switch e := clone.(type) {
+	case *bankv1.Credited:
+		e.Person = nil
+	case *bankv1.Closed:
+		e.Payer = nil
+	case *bankv1.Ordered:
+		e.Payer = nil
+		for _, line := range e.Lines {
+			line.Payee = nil
+		}
+	}
+
+	return clone
+}
+
+// checkOutbound requires that the outbound topic has the credits of each account once, in order. After a restore or a
+// seek, it can also have repetitions, and credits that a restore has undone.
+func checkOutbound(log eventLog, records []validate.Record, mayRepeat bool) error {
+	published := map[string][]string{}
+	for _, record := range records {
+		published[record.Key] = append(published[record.Key], string(record.Value))
+	}
+
+	return checkCredits("the outbound topic", log, published, mayRepeat)
+}
+
+// checkWebhooks requires that the webhook of each account has got its credits at least once, in order.
+func checkWebhooks(log eventLog, deliveries string) error {
+	delivered := map[string][]string{}
+	for line := range strings.Lines(deliveries) {
+		account, ref, _ := strings.Cut(strings.TrimSpace(line), " ")
+		delivered[account] = append(delivered[account], ref)
+	}
+
+	return checkCredits("the webhook", log, delivered, true)
+}
+
+// checkCredits compares the refs that a receiver has got for each account with the credits in the log.
+func checkCredits(receiver string, log eventLog, received map[string][]string, mayRepeat bool) error {
+	for s, events := range log {
+		var want []string
+		for _, event := range events {
+			if credited, ok := event.(*bankv1.Credited); ok {
+				want = append(want, credited.Ref)
+			}
+		}
+
+		got := received[s.tenant+"/"+s.id]
+		if !slices.Equal(got, want) && (!mayRepeat || !isSubsequence(want, got)) {
+			return lawEffects.unmet("%s has %v for %v, want %v", receiver, got, s, want)
+		}
+	}
+
+	return nil
+}
+
+func isSubsequence(part, whole []string) bool {
+	for _, element := range whole {
+		if len(part) > 0 && part[0] == element {
+			part = part[1:]
+		}
+	}
+
+	return len(part) == 0
+}

@@ -1,0 +1,166 @@
+package random_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+)
+
+// checkOwnWrite requires that a statement has entries with the refs.
+func checkOwnWrite(statement []byte, refs ...string) error {
+	var entries []bank.Entry
+	if err := json.Unmarshal(statement, &entries); err != nil {
+		return lawRows.violated("the statement is %s: %v", statement, err)
+	}
+
+	for _, ref := range refs {
+		if !slices.ContainsFunc(entries, func(e bank.Entry) bool { return e.Ref == ref }) {
+			return lawRows.violated("a query with the position of a transfer lacks %s", ref)
+		}
+	}
+
+	return nil
+}
+
+// checkRows compares the custom query, the lists and the history with the model.
+func (r *run) checkRows(f facts, log eventLog) error {
+	m := model{facts: f, log: log, release: r.deployed().release}
+	errs := []error{r.checkPayouts(m)}
+	for i, p := range r.processes {
+		for _, tenant := range bank.Tenants {
+			errs = append(errs, r.checkStatement(m, p, tenant))
+		}
+
+		for _, id := range accounts {
+			s := account(bank.Tenants[i%len(bank.Tenants)], id)
+			errs = append(errs, r.checkAccount(m, p, s), r.checkHistory(m, p, s))
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+func (r *run) checkStatement(m model, p *process, tenant string) error {
+	var got []bank.Entry
+	if err := r.query(p, tenant, "/v1/statement", &got); err != nil {
+		return err
+	}
+
+	var want []bank.Entry
+	for _, id := range append(slices.Clone(accounts), bank.InterestAccount) {
+		want = append(want, m.entries(account(tenant, id))...)
+	}
+
+	return m.compareEntries("the statement of "+tenant, got, want)
+}
+
+func (r *run) checkAccount(m model, p *process, s stream) error {
+	var got accountRow
+	if err := r.query(p, s.tenant, s.path(), &got); err != nil {
+		return err
+	}
+
+	want, err := m.accountRow(s)
+	if err == nil && got != want {
+		return lawRows.unmet("the row of %v is %+v, want %+v", s, got, want)
+	}
+
+	return err
+}
+
+// checkHistory also shows that the keys of all names exist, because the history is decrypted when it is read.
+func (r *run) checkHistory(m model, p *process, s stream) error {
+	var got []bank.Entry
+	for after := 0; after < len(m.log[s]); {
+		var page struct {
+			Items []struct {
+				Type string
+				Data struct {
+					Ref    string
+					Amount int32
+					Person struct{ Name string }
+				}
+			}
+		}
+		path := fmt.Sprintf("%s/events?limit=200&after=%d", s.path(), after)
+		if err := r.query(p, s.tenant, path, &page); err != nil {
+			return err
+		}
+		if len(page.Items) == 0 {
+			return lawRows.unmet("the history of %v has %d events, want %d", s, after, len(m.log[s]))
+		}
+
+		after += len(page.Items)
+		for _, item := range page.Items {
+			data := item.Data
+			entry := bank.Entry{
+				Account: s.id, Ref: data.Ref, Amount: data.Amount, Name: data.Person.Name, Release: m.release,
+			}
+			switch item.Type {
+			case "bank.v1.Credited":
+				got = append(got, entry)
+			case "bank.v1.Debited":
+				entry.Amount = -entry.Amount
+				got = append(got, entry)
+			}
+		}
+	}
+
+	return m.compareEntries(fmt.Sprint("the history of ", s), got, m.entries(s))
+}
+
+// checkPayouts reads the list's view, as docs/format/sql.md describes it.
+func (r *run) checkPayouts(m model) error {
+	conn, err := r.target().SQL(r.ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(r.ctx)
+
+	got := map[stream]payoutRow{}
+	s := stream{aggregate: "payout"}
+	var row payoutRow
+	rows, _ := conn.Query(r.ctx, `
+		SELECT tenant, id, version, state ? 'closesAt', coalesce(state->'payer'->>'name', '') FROM all_payouts`)
+	_, err = pgx.ForEachRow(rows, []any{&s.tenant, &s.id, &row.version, &row.open, &row.payer}, func() error {
+		got[s] = row
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+
+	for s := range m.log {
+		if s.aggregate != "payout" {
+			continue
+		}
+
+		if want := m.payoutRow(s); !m.samePayout(s, got[s], want) {
+			return lawRows.unmet("the row of %v is %+v, want %+v", s, got[s], want)
+		}
+
+		delete(got, s)
+	}
+
+	if len(got) > 0 {
+		return lawRows.unmet("the payouts %v have rows, but no events", got)
+	}
+
+	return nil
+}
+
+// query reads JSON as the admin of a tenant.
+func (r *run) query(p *process, tenant, path string, into any) error {
+	resp, err := r.attempt(p, request{tenant: tenant, method: http.MethodGet, path: path})
+	if err := requireOK(path, resp, err); err != nil {
+		return lawRows.unmet("%v", err)
+	}
+
+	return json.Unmarshal(resp.Body, into)
+}

@@ -1,0 +1,102 @@
+package random_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+)
+
+// accounts exist in each tenant.
+var accounts = []string{"a0", "a1", "a2"}
+
+// A plan is a list of steps, ordered by their beginnings. Steps do not wait for each other, so they overlap. A plan
+// stays valid if any of its steps are removed.
+type plan []step
+
+// step is one use of an action. Each action uses only some of the fields.
+type step struct {
+	// at is the time from the beginning of the plan to the beginning of the step.
+	at     time.Duration
+	action string
+	// lasts is the duration of a fault.
+	lasts time.Duration
+	// tenant, account and process are indexes.
+	tenant, account, process int
+	// choice selects everything else, such as an amount or a person.
+	choice int
+}
+
+const stepFormat = "%v %s lasts=%v tenant=%d account=%d process=%d choice=%d"
+
+func (s step) String() string {
+	return fmt.Sprintf(stepFormat, s.at, s.action, s.lasts, s.tenant, s.account, s.process, s.choice)
+}
+
+func (s step) tenantName() string { return bank.Tenants[s.tenant] }
+
+// accountName returns the account that is n places after the step's account.
+func (s step) accountName(n int) string { return accounts[(s.account+n)%len(accounts)] }
+
+// ref returns a name that is unique within the plan, and that reveals the tenant.
+func (s step) ref() string { return fmt.Sprintf("%s-%d", s.tenantName(), s.at.Milliseconds()) }
+
+// String returns one line for each step, which parsePlan reads.
+func (p plan) String() string {
+	var text strings.Builder
+	for _, s := range p {
+		fmt.Fprintln(&text, s)
+	}
+
+	return text.String()
+}
+
+func parsePlan(text string) (p plan, err error) {
+	for line := range strings.Lines(text) {
+		if strings.TrimSpace(line) == "" {
+			continue
+		}
+
+		s, err := parseStep(line)
+		if err != nil {
+			return nil, fmt.Errorf("the step %q: %w", line, err)
+		}
+
+		p = append(p, s)
+	}
+
+	return p, nil
+}
+
+func parseStep(line string) (s step, err error) {
+	var at, lasts string
+	_, err = fmt.Sscanf(line, stepFormat, &at, &s.action, &lasts, &s.tenant, &s.account, &s.process, &s.choice)
+	if err != nil {
+		return s, err
+	}
+
+	if _, known := findAction(s.action); !known {
+		return s, fmt.Errorf("there is no action %q", s.action)
+	}
+
+	if s.at, err = time.ParseDuration(at); err != nil {
+		return s, err
+	}
+
+	s.lasts, err = time.ParseDuration(lasts)
+	return s, err
+}
+
+func TestAPrintedPlanCanBeRead(t *testing.T) {
+	printed := plans(longPlan).Example(1)
+	require.NotEmpty(t, printed)
+
+	read, err := parsePlan(printed.String())
+	require.NoError(t, err)
+	assert.Equal(t, printed, read)
+}

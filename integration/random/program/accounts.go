@@ -1,0 +1,60 @@
+package main
+
+import (
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+)
+
+// accounts have no rule against repetitions, so a command that is carried out twice appends its event twice.
+var accounts = accountSteps.With(decider.Transaction(transfer))
+
+var accountSteps = decider.New[*bankv1.Account]("account", accountOptions()...)
+
+func accountOptions() []decider.Option {
+	options := []decider.Option{
+		decider.Version(uint32(release())),
+		decider.Boundary("bank"),
+		decider.Handle(debit, decider.Step),
+		decider.Handle(credit, decider.Internal),
+		decider.Apply(func(s *bankv1.Account, e *bankv1.Debited) { s.Balance -= e.Amount }),
+		decider.Apply(func(s *bankv1.Account, e *bankv1.Credited) { s.Balance += e.Amount }),
+	}
+	if release() == 1 {
+		return options
+	}
+
+	return append(options,
+		decider.Handle(reward),
+		decider.Apply(func(s *bankv1.Account, _ *bankv1.Rewarded) { s.Rewards++ }))
+}
+
+func transfer(tx *decider.Tx, cmd *bankv1.Transfer) error {
+	withdrawal := &bankv1.Debit{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}
+	if _, err := accountSteps.Do(tx, tx.Stream, withdrawal); err != nil {
+		return err
+	}
+
+	_, err := accountSteps.Do(tx, event.StreamID(cmd.To), &bankv1.Credit{Ref: cmd.Ref + "/in", Amount: cmd.Amount})
+	return err
+}
+
+func debit(_ decider.Command, s *bankv1.Account, cmd *bankv1.Debit) (decider.Events, error) {
+	if s.Balance < cmd.Amount {
+		return nil, event.Reject("insufficient_funds", "the balance is less than %d", cmd.Amount)
+	}
+
+	return decider.Events{&bankv1.Debited{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}}, nil
+}
+
+func credit(c decider.Command, _ *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
+	if hasDefect(c.Tenant, c.Stream) {
+		panic("the test has switched on a defect")
+	}
+
+	return decider.Events{&bankv1.Credited{Ref: cmd.Ref, Amount: cmd.Amount, Person: cmd.Person}}, nil
+}
+
+func reward(_ decider.Command, _ *bankv1.Account, cmd *bankv1.Reward) (decider.Events, error) {
+	return decider.Events{&bankv1.Rewarded{Ref: cmd.Ref}}, nil
+}

@@ -1,0 +1,96 @@
+// Command program is the application of the randomized test: a bank that moves money and names through every kind of
+// part. Package bank lists its environment variables.
+//
+// `program run ADDR` runs all roles inside a service with its own login. Any other arguments are those of the command
+// line.
+package main
+
+import (
+	"context"
+	"errors"
+	"log"
+	"log/slog"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	"github.com/cqrsflow/cqrsflow/personaldata"
+)
+
+// release returns 1 or 2. The second release is built from a schema in which people have no nickname. It adds rewards:
+// a command, an event type, and the subscriber's handler for that type. It also has new versions of both aggregates and
+// of the statements, and its subscriber has RetryFor.
+func release() int {
+	if new(bankv1.Person).ProtoReflect().Descriptor().ReservedNames().Has("nickname") {
+		return 2
+	}
+
+	return 1
+}
+
+func main() {
+	parts := []cqrsflow.Part{
+		cqrsflow.Tenants(),
+		personaldata.Part(),
+		cqrsflow.Aggregate(accounts, cqrsflow.List("balance")),
+		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), cqrsflow.Deadline("closes_at", &bankv1.Close{})),
+		cqrsflow.Projection(statements()), cqrsflow.Query(statement),
+		payments(), bonuses(), webhooks(), interest(), deposits(), credits(),
+		wrongClock(),
+	}
+	if len(os.Args) != 3 || os.Args[1] != "run" {
+		cli.Main(parts...)
+	}
+
+	if err := run(os.Args[2], parts); err != nil {
+		log.Fatal(err)
+	}
+}
+
+// run serves until SIGTERM. It then stops the HTTP server before the App, as App.Run requires.
+func run(addr string, parts []cqrsflow.Part) error {
+	app, err := cqrsflow.New(cqrsflow.Config{
+		Authenticate: login,
+		Kafka:        []kgo.Opt{kgo.Dialer(dialKafkaProxy)},
+		Logger:       slog.New(slog.NewTextHandler(os.Stderr, nil)),
+	}, parts...)
+	if err != nil {
+		return err
+	}
+
+	server := &http.Server{Addr: addr, Handler: app, ReadHeaderTimeout: time.Minute}
+	go func() {
+		if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+			log.Fatal(err)
+		}
+	}()
+
+	terminated, stopSignals := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stopSignals()
+	ctx, stopApp := context.WithCancel(context.Background())
+	defer stopApp()
+	context.AfterFunc(terminated, func() {
+		_ = server.Close() // the callers repeat their requests
+		stopApp()
+	})
+	return app.Run(ctx)
+}
+
+// login accepts the operator's token. Any other token is the name of a tenant, and belongs to that tenant's admin.
+func login(r *http.Request) (principal.Principal, error) {
+	token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	if token == os.Getenv("CQRSFLOW_TOKEN") {
+		return principal.Principal{Kind: principal.Service, ID: "cli"}, nil
+	}
+
+	return principal.Principal{Kind: principal.User, ID: "admin", Tenant: token, Roles: []string{"admin"}}, nil
+}

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"context"
+	"embed"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+//go:embed *.sql
+var migrations embed.FS
+
+// statements has a row for each debit and each credit.
+func statements() postgres.Spec {
+	insert := func(q *pgx.Batch, e *event.Recorded, ref string, amount int32, person *bankv1.Person) {
+		q.Queue(`INSERT INTO statements (account, version, ref, amount, person, name, release)
+			VALUES ($1, $2, $3, $4, $5, $6, $7)`,
+			e.Stream, e.Version, ref, amount, person.GetId(), person.GetName(), release())
+	}
+	return postgres.Spec{Name: "statements", SchemaVersion: release(), Migrations: migrations, On: []postgres.Handler{
+		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
+			insert(q, e, body.Ref, -body.Amount, nil)
+		}),
+		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Credited) {
+			insert(q, e, body.Ref, body.Amount, body.Person)
+		}),
+		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *decider.Forgotten) {
+			q.Queue(`UPDATE statements SET name = '' WHERE account = $1 AND ($2 OR person = $3)`,
+				e.Stream, body.AllSubjects, body.Subject)
+		}),
+	}}
+}
+
+// statement returns all entries of the caller's tenant.
+var statement = query.Spec[[]bank.Entry]{
+	Path: "/v1/statement", Model: "statements", Summary: "List the debits and credits of all accounts.",
+	Handle: func(ctx context.Context, r *query.Request) ([]bank.Entry, error) {
+		// If Query fails, pgx returns the error when the rows are collected.
+		rows, _ := r.Tx.Query(ctx, `SELECT account, ref, amount, name, release FROM statements ORDER BY account, version`)
+		return pgx.CollectRows(rows, pgx.RowToStructByPos[bank.Entry])
+	},
+}

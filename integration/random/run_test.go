@@ -1,0 +1,176 @@
+package random_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+)
+
+// run is one execution of a plan.
+type run struct {
+	*system
+	journal *journal
+	// ctx ends with the first violation of a law, which is its cause.
+	ctx   context.Context
+	abort context.CancelCauseFunc
+	// began is when the first step could begin.
+	began time.Time
+
+	// operating is held by the operations that an operator would not overlap. It guards the backups.
+	operating sync.Mutex
+	// backup belongs to the current prefix, and restored to the previous one.
+	backup, restored backup
+	// replacing is held by the steps that replace the database.
+	replacing sync.Mutex
+	// erasing has an element for each request to erase that is in progress.
+	erasing chan struct{}
+}
+
+// execute performs a plan, and fails the test if a law is violated.
+func execute(t *testing.T, on platform, p plan) {
+	testmode.RequireServers(t)
+	require.NoError(t, buildReleases())
+
+	r := &run{
+		system: newSystem(t, on.start(t)), journal: newJournal(), backup: newBackup(t), began: time.Now(),
+		erasing: make(chan struct{}, concurrentErasures),
+	}
+	r.ctx, r.abort = context.WithCancelCause(t.Context())
+
+	var background sync.WaitGroup
+	defer func() {
+		r.abort(nil)
+		background.Wait()
+		if t.Failed() {
+			r.report(p)
+		}
+	}()
+
+	background.Go(r.supervise)
+	r.open()
+	r.began = time.Now()
+
+	var callers, disturbers sync.WaitGroup
+	for _, s := range p {
+		a, _ := findAction(s.action)
+		group := &callers
+		if a.disturbs() {
+			group = &disturbers
+		}
+
+		r.pause(time.Until(r.began.Add(s.at)))
+		group.Go(func() { r.perform(a, s) })
+	}
+
+	disturbers.Wait()
+	r.logf("all faults have ended")
+	answered := make(chan struct{})
+	background.Go(func() {
+		callers.Wait()
+		close(answered)
+	})
+
+	// The pauses between retries double, so a consumer can wait for about as long as its fault has lasted.
+	if err := r.settle(harness.Timeout+time.Since(r.began), answered); err != nil {
+		t.Error(err)
+	}
+}
+
+func (r *run) perform(a action, s step) {
+	if r.ctx.Err() != nil {
+		return
+	}
+
+	r.journal.record(func(f *facts) { f.performed[a.name] = true })
+	if a.disturbs() {
+		r.logf("begin %v", s)
+		defer r.logf("end   %v", s)
+	}
+
+	a.perform(r, s)
+}
+
+// settle lets the operator act until all callers have their responses and all laws hold.
+func (r *run) settle(timeout time.Duration, answered <-chan struct{}) error {
+	deadline := time.Now().Add(timeout)
+	ended := time.Now()
+	for {
+		current := r.readStatus()
+		r.operate(current)
+
+		err := checkRecovery(current, answered)
+		if err == nil {
+			err = r.checkResults(ended)
+		}
+
+		switch {
+		case r.ctx.Err() != nil:
+			return context.Cause(r.ctx)
+		case err == nil || errors.Is(err, errFinal):
+			return err
+		case time.Now().After(deadline):
+			return fmt.Errorf("%v after the last fault: %w", timeout.Round(time.Second), err)
+		}
+
+		r.pause(time.Second)
+	}
+}
+
+// supervise restarts the processes that end by themselves. Only a start may fail like that.
+func (r *run) supervise() {
+	for r.pause(time.Second) {
+		for _, p := range r.processes {
+			ended := p.restartIfEnded()
+			switch {
+			case ended == nil:
+			case hasStarted(ended):
+				r.abort(lawRecovery.violated("%s has ended by itself", ended.Name))
+			default:
+				r.logf("%s has failed to start", ended.Name)
+			}
+		}
+	}
+}
+
+// pause reports whether the run continues after the duration.
+func (r *run) pause(d time.Duration) bool { return backoff.Sleep(r.ctx, d) == nil }
+
+// must aborts the run if the test itself cannot perform a step.
+func (r *run) must(err error) {
+	if err != nil {
+		r.abort(fmt.Errorf("a step has failed: %w", err))
+	}
+}
+
+func (r *run) logf(format string, args ...any) {
+	now := time.Now()
+	r.t.Logf("%s %5.1fs %s", now.Format(time.TimeOnly), now.Sub(r.began).Seconds(), fmt.Sprintf(format, args...))
+}
+
+// report prints the plan, and saves it with the complete logs in a directory that outlives the test.
+func (r *run) report(p plan) {
+	dir, err := os.MkdirTemp("", "cqrsflow-random-")
+	require.NoError(r.t, err)
+
+	planFile := filepath.Join(dir, "plan.txt")
+	require.NoError(r.t, os.WriteFile(planFile, []byte(p.String()), 0o600))
+	for _, process := range r.processes {
+		for name, log := range process.logs() {
+			require.NoError(r.t, os.WriteFile(filepath.Join(dir, name+".log"), []byte(log), 0o600))
+		}
+	}
+
+	r.t.Logf("the steps:\n%v\nThe logs are in %s. To repeat the steps, run TestPlan with %s=%s",
+		p, dir, planEnv, planFile)
+}

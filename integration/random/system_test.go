@@ -1,0 +1,146 @@
+package random_test
+
+import (
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// partitions is the number of partitions of each topic.
+const partitions = 2
+
+// deployment contains the settings that operators change.
+type deployment struct {
+	// prefix changes with each restore.
+	prefix  string
+	release int
+	// oldest and newest are the releases that have run under this prefix.
+	oldest, newest int
+	// wrappingKeys has the current key first.
+	wrappingKeys []string
+}
+
+// system is the program in two processes, with its own topics and its own database.
+type system struct {
+	t *testing.T
+	servers
+	database  *database
+	processes []*process
+	// kafka and databaseURL serve the operator and the laws. No fault cuts them off.
+	kafka       *kgo.Client
+	databaseURL string
+
+	inboundTopic, outboundTopic string
+	defectsDir, principalKey    string
+
+	mu         sync.Mutex
+	deployment deployment
+}
+
+// newSystem returns a system whose processes are stopped.
+func newSystem(t *testing.T, on servers) *system {
+	prefix := newPrefix()
+	s := &system{
+		t: t, servers: on, database: newDatabase(t, on.postgresURL, prefix),
+		kafka:        harness.Target{Brokers: on.broker}.Kafka(t),
+		inboundTopic: "deposits-" + prefix, outboundTopic: "credits-" + prefix,
+		defectsDir: t.TempDir(), principalKey: newKey("a"),
+		deployment: deployment{prefix: prefix, release: 1, oldest: 1, newest: 1, wrappingKeys: []string{newKey("k0")}},
+	}
+	_, s.databaseURL = s.database.newLink(t)
+	for i := range processCount {
+		s.processes = append(s.processes, newProcess(t, s, fmt.Sprint("process", i)))
+	}
+
+	for _, topic := range []string{s.inboundTopic, s.outboundTopic} {
+		_, err := kadm.NewClient(s.kafka).CreateTopic(t.Context(), partitions, 1, nil, topic)
+		require.NoError(t, err)
+	}
+
+	require.NoError(t, s.command(s.deployed(), "topology", "apply"))
+	return s
+}
+
+func newPrefix() string { return "r" + strings.ToLower(rand.Text()[:8]) }
+
+func newKey(id string) string {
+	key := make([]byte, 32)
+	_, _ = rand.Read(key) // it never fails
+	return id + ":" + base64.StdEncoding.EncodeToString(key)
+}
+
+func (s *system) deployed() deployment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.deployment
+}
+
+// configure changes the deployment. Each process gets it at its next start.
+func (s *system) configure(change func(*deployment)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(&s.deployment)
+}
+
+// settings returns the environment that processes and subcommands have in common.
+func (s *system) settings(d deployment) []string {
+	return []string{
+		bank.InboundTopicEnv + "=" + s.inboundTopic,
+		bank.OutboundTopicEnv + "=" + s.outboundTopic,
+		bank.DefectsEnv + "=" + s.defectsDir,
+		"CQRSFLOW_PREFIX=" + d.prefix,
+		"CQRSFLOW_PERSONAL_DATA_KEYS=" + strings.Join(d.wrappingKeys, ","),
+		"CQRSFLOW_KAFKA_BROKERS=" + s.broker,
+		fmt.Sprint("CQRSFLOW_PARTITIONS=", partitions),
+		"CQRSFLOW_REPLICATION=1",
+		"CQRSFLOW_TOKEN=" + harness.Token,
+		"CQRSFLOW_PRINCIPAL_KEYS=" + s.principalKey,
+		"CQRSFLOW_START_WAIT=10m",
+		// The brokers accept no shorter timeout.
+		"CQRSFLOW_PROCESSOR_SESSION_TIMEOUT=6s",
+		// With the default, no takeover would use a snapshot.
+		"CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=20",
+	}
+}
+
+// command runs a subcommand that connects to the servers. Its error contains the output.
+func (s *system) command(d deployment, args ...string) error {
+	if err := s.t.Context().Err(); err != nil {
+		return err
+	}
+
+	settings := append(s.settings(d), "CQRSFLOW_POSTGRES_URL="+s.databaseURL)
+	result := harness.RunProgram(s.t, executable(d.release), settings, "", args...)
+	if result.Code != 0 {
+		return errors.New(result.String())
+	}
+
+	return nil
+}
+
+// target returns the addresses for reading topics and tables.
+func (s *system) target() harness.Target {
+	return harness.Target{Brokers: s.broker, Prefix: s.deployed().prefix, Postgres: s.databaseURL}
+}
+
+func TestEachTenantHasItsOwnPartition(t *testing.T) {
+	used := map[int32]bool{}
+	for _, tenant := range bank.Tenants {
+		used[topology.PartitionOf(tenant, partitions)] = true
+	}
+
+	assert.Len(t, used, len(bank.Tenants))
+}

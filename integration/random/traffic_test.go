@@ -1,0 +1,224 @@
+package random_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+)
+
+// open starts the processes, and funds the accounts with old deposits.
+func (r *run) open() {
+	for _, p := range r.processes {
+		p.resume()
+	}
+
+	for _, tenant := range bank.Tenants {
+		for _, id := range accounts {
+			r.sendDeposit(bank.Deposit{Ref: tenant + "-old-" + id, Tenant: tenant, Account: id, Amount: 100, Old: true})
+		}
+	}
+
+	// An old deposit must not be in progress when a fault begins.
+	group := r.deployed().prefix + ".inbound." + bank.Inbound + ".offsets"
+	harness.Eventually(r.t, harness.Timeout, "the old deposits are done", func() error {
+		offsets, err := kadm.NewClient(r.kafka).FetchOffsets(r.ctx, group)
+		var done int64
+		offsets.Each(func(o kadm.OffsetResponse) { done += max(o.At, 0) })
+		if want := int64(len(bank.Tenants) * len(accounts)); done < want {
+			return fmt.Errorf("%d of %d (%w)", done, want, err)
+		}
+
+		return nil
+	})
+	require.NoError(r.t, harness.Until(harness.Timeout, func() error { return r.readStatus().checkIdle() }))
+}
+
+func (r *run) transfer(s step) {
+	from := account(s.tenantName(), s.accountName(0))
+	command := &bankv1.Transfer{Ref: s.ref(), To: s.accountName(1), Amount: int32(1 + s.choice)}
+	event := &bankv1.Debited{Ref: command.Ref, To: command.To, Amount: command.Amount}
+
+	sent := time.Now()
+	if position := r.send(s, from, "transfer", command, event); position != "" {
+		r.readOwnWrite(s, position, sent)
+	}
+}
+
+// readOwnWrite requires that a query with the position of a transfer has both of its entries.
+func (r *run) readOwnWrite(s step, position string, sent time.Time) {
+	query := request{
+		tenant: s.tenantName(), method: http.MethodGet, path: "/v1/statement",
+		headers: []string{"Cqrs-After: " + position},
+	}
+	resp, err := r.attempt(r.processes[(s.process+1)%processCount], query)
+
+	// A restore invalidates positions.
+	restored := anyEndsAfter(r.journal.read().undone, sent)
+	if err != nil || resp.Status != http.StatusOK || restored {
+		return
+	}
+
+	if violation := checkOwnWrite(resp.Body, s.ref(), s.ref()+"/in"); violation != nil {
+		r.abort(violation)
+	}
+}
+
+// reward is an unknown command in the first release.
+func (r *run) reward(s step) {
+	to := account(s.tenantName(), s.accountName(0))
+	r.send(s, to, "reward", &bankv1.Reward{Ref: s.ref()}, &bankv1.Rewarded{Ref: s.ref()})
+}
+
+// distantClosing is the lifetime of the payouts that stay open. Only a wrong clock reaches it.
+const distantClosing = 45 * time.Minute
+
+// order orders a payout with a line for each account. Half of the payouts close within seconds.
+func (r *run) order(s step) {
+	lifetime := time.Duration(s.choice) * 100 * time.Millisecond
+	if s.choice%2 == 0 {
+		lifetime = distantClosing
+	}
+
+	command := &bankv1.Order{
+		Ref:      s.ref(),
+		Account:  s.accountName(0),
+		Payer:    r.plant(s, person{credit: s.ref() + "/refund", payer: true}),
+		ClosesAt: timestamppb.New(time.Now().Add(lifetime)),
+	}
+	if r.deployed().release == 1 {
+		command.Payer.Nickname = command.Payer.Name + "y" // a search for the name finds it
+	}
+
+	for i := range accounts {
+		ref := fmt.Sprintf("%s/line%d", s.ref(), i)
+		command.Lines = append(command.Lines, &bankv1.Line{
+			Ref: ref, Account: s.accountName(i), Amount: int32(10 + i), Payee: r.plant(s, person{credit: ref}),
+		})
+	}
+
+	event := &bankv1.Ordered{
+		Ref: command.Ref, Account: command.Account, Payer: command.Payer, ClosesAt: command.ClosesAt,
+		Lines: command.Lines,
+	}
+	r.send(s, stream{s.tenantName(), "payout", s.ref()}, "order", command, event)
+}
+
+// relink tries to give a recent payer another ID.
+func (r *run) relink(s step) {
+	payer, found := r.pickPerson(s, 3, func(p person) bool { return p.payer })
+	if !found {
+		return
+	}
+
+	command := &bankv1.Relink{Ref: s.ref(), PayerId: "linked-" + payer.id}
+	event := &bankv1.Relinked{Ref: command.Ref, PayerId: command.PayerId}
+	r.send(s, stream{payer.tenant, "payout", payer.cause}, "relink", command, event)
+}
+
+// deposit writes a record to the inbound topic, and sometimes a duplicate of it.
+func (r *run) deposit(s step) {
+	depositor := r.plant(s, person{credit: s.ref()})
+	deposit := bank.Deposit{
+		Ref: s.ref(), Tenant: s.tenantName(), Account: s.accountName(0), Amount: int32(1 + s.choice),
+		PersonID: depositor.Id, Name: depositor.Name,
+	}
+	r.sendDeposit(deposit)
+	if s.choice%5 == 0 {
+		r.produce(deposit)
+	}
+}
+
+// sendDeposit records a deposit in the journal, and produces it.
+func (r *run) sendDeposit(deposit bank.Deposit) {
+	event := &bankv1.Credited{Ref: deposit.Ref, Amount: deposit.Amount}
+	c := call{stream: account(deposit.Tenant, deposit.Account), event: event, deposit: &deposit}
+	r.journal.record(func(f *facts) { f.calls = append(f.calls, c) })
+	r.produce(deposit)
+}
+
+func (r *run) produce(deposit bank.Deposit) {
+	value, err := json.Marshal(deposit)
+	r.must(err)
+
+	record := &kgo.Record{Topic: r.inboundTopic, Key: []byte(deposit.Ref), Value: value}
+	r.must(r.kafka.ProduceSync(r.ctx, record).FirstErr())
+}
+
+// spy reads as one tenant, and names the other tenant where it can. checkIsolation sees the response.
+func (r *run) spy(s step) {
+	other := bank.Tenants[(s.tenant+1)%len(bank.Tenants)]
+	paths := []string{
+		"/v1/statement",
+		"/v1/payouts",
+		"/v1/payouts?q=" + namePrefix,
+		"/v1/accounts/" + s.accountName(0) + "/events",
+		"/v1/personal-data/export?subject=p" + fmt.Sprint(s.choice/2),
+	}
+	query := request{tenant: s.tenantName(), method: http.MethodGet, path: paths[s.choice%len(paths)]}
+	_, _ = r.attempt(r.processes[s.process], query) // a failure reveals nothing
+
+	query.headers = []string{"Cqrs-Tenant: " + other}
+	_, _ = r.attempt(r.processes[s.process], query)
+}
+
+// send sends a command until it has a definite response. If the command is accepted, send returns its position.
+func (r *run) send(s step, to stream, verb string, command proto.Message, event body) (position string) {
+	text, err := protojson.Marshal(command)
+	r.must(err)
+
+	var index int
+	r.journal.record(func(f *facts) {
+		index = len(f.calls)
+		f.calls = append(f.calls, call{stream: to, event: event})
+	})
+
+	resp, attempts := r.insist(s.process, request{
+		tenant: to.tenant, method: http.MethodPost, path: to.path() + "/" + verb, body: string(text),
+		headers: []string{"Idempotency-Key: " + s.ref(), "Prefer: wait=5"},
+	})
+	switch {
+	case attempts == 0:
+		return ""
+	case resp.Status == http.StatusOK:
+		r.journal.record(func(f *facts) { f.calls[index].accepted = time.Now() })
+		return resp.Header.Get("Cqrs-Position")
+	case !isExpectedRefusal(r.journal.read(), verb, resp):
+		r.abort(lawEffects.violated("the step %v got the response %v", s, resp))
+	}
+
+	// An earlier attempt can still be accepted.
+	r.journal.record(func(f *facts) { f.calls[index].refused = attempts == 1 })
+	return ""
+}
+
+// isExpectedRefusal reports whether the program's rules or the plan explain why a command was not accepted.
+func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
+	switch resp.Code() {
+	case "insufficient_funds", "payout_unknown":
+		return true
+	case "invalid_data_subject":
+		return verb == "relink"
+	case "not_found", "unknown_command":
+		return verb == "reward"
+	case "malformed_request": // the second release has no nicknames
+		return verb == "order" && f.performedAny("update", "rollback")
+	case "internal":
+		return verb == "transfer" && f.performedAny("defect")
+	case "stream_undecodable":
+		return f.performedAny("update", "rollback")
+	default:
+		return false
+	}
+}

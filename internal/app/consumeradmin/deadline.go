@@ -1,0 +1,53 @@
+package consumeradmin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+)
+
+// Due is the Consumer for a deadline. A deadline stores nothing: the rows of its list say which streams are due. Every
+// process with the role "api" runs it.
+type Due struct {
+	NoDeadLetters
+	Scheduler *deadline.Scheduler
+}
+
+// Name implements Consumer.
+func (d Due) Name() string { return d.Scheduler.Deadline.Name() }
+
+// Kind implements Consumer.
+func (Due) Kind() Kind { return Deadline }
+
+// Groups implements Consumer.
+func (Due) Groups() []consumerstate.Group { return nil }
+
+// Status implements Consumer.
+func (d Due) Status(_ context.Context, m *Measurement) (api.Consumer, error) {
+	if m.IsPaused(d.Name()) {
+		return api.Consumer{}, nil
+	}
+
+	report := d.Report()
+	return api.Consumer{Running: true, Waiting: report.Waiting}, nil
+}
+
+// Report returns the state of the consumer in this process.
+func (d Due) Report() Report {
+	status := d.Scheduler.Status()
+	return Report{Problem: status.Problem, Waiting: status.Waiting}
+}
+
+// Seek implements Consumer.
+func (d Due) Seek(context.Context, seek.Request) (seek.Plan, error) {
+	return seek.Plan{}, fmt.Errorf("%w: %s is a deadline, which has no position; only an event can move the due time "+
+		"of a stream", event.ErrInvalid, d.Name())
+}
+
+// Forget implements Consumer.
+func (Due) Forget(context.Context) error { return nil }

@@ -1,0 +1,227 @@
+package consumeradmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// maxListedStreams is how many dead-lettered streams, and how many waiting streams, are listed for each consumer.
+const maxListedStreams = 20
+
+// Scope says what to measure.
+type Scope struct {
+	Consumers []Consumer
+	// Groups are further consumer groups, for Measurement.Lag.
+	Groups []string
+	// Aggregate and Stream, if they are set, restrict the listed streams to one.
+	Aggregate string
+	Stream    event.StreamKey
+	// IsFresh forbids results that are a few seconds old.
+	IsFresh bool
+}
+
+// Measurement contains what the statuses of consumers need from PostgreSQL and Kafka. It is read with a few requests
+// for all consumers together.
+type Measurement struct {
+	Scope
+	// Ends are the end offsets of the topics of all logs.
+	Ends kadm.ListedOffsets
+
+	admin *Admin
+	state *consumerstate.State
+	// These fields describe the stored consumers.
+	progress       []pgstore.Progress
+	deadLetters    []pgstore.DeadLetteredStream
+	waitingStreams []pgstore.WaitingStream
+	waitingEvents  map[string]int
+	// groups are the consumer groups that have members while their consumers run, by ID.
+	groups  map[string]group
+	offsets kadm.FetchOffsetsResponses
+}
+
+// Measure reads the current state from PostgreSQL and Kafka.
+func (a *Admin) Measure(ctx context.Context, scope Scope) (*Measurement, error) {
+	if a.States == nil {
+		return nil, errNoKafka
+	}
+
+	m := &Measurement{Scope: scope, admin: a}
+	reads, readCtx := errgroup.WithContext(ctx)
+	reads.Go(func() error { return m.readStore(readCtx) })
+	reads.Go(func() error { return m.readEnds(readCtx) })
+	reads.Go(func() (err error) {
+		m.state, err = a.States.Read(readCtx)
+		return err
+	})
+	if err := reads.Wait(); err != nil {
+		return nil, err
+	}
+
+	return m, m.readGroups(ctx)
+}
+
+// readStore reads the progress before the dead letters and the waiting events, because events move in that direction.
+func (m *Measurement) readStore(ctx context.Context) (err error) {
+	isStored := func(c Consumer) bool { return c.Kind() == Projection || c.Kind() == Index || c.Kind() == Subscriber }
+	if !slices.ContainsFunc(m.Consumers, isStored) {
+		return nil
+	}
+
+	store := m.admin.Store
+	if m.progress, err = store.Progress(ctx); err != nil {
+		return err
+	}
+
+	if m.waitingEvents, err = store.CountWaiting(ctx); err != nil {
+		return err
+	}
+
+	selection := pgstore.Selection{Aggregate: m.Aggregate, Stream: m.Stream}
+	if len(m.waitingEvents) > 0 {
+		if m.waitingStreams, err = store.WaitingStreams(ctx, selection, maxListedStreams); err != nil {
+			return err
+		}
+	}
+
+	m.deadLetters, err = store.DeadLetteredStreams(ctx, selection, maxListedStreams)
+	return err
+}
+
+func (m *Measurement) readEnds(ctx context.Context) (err error) {
+	var topics []string
+	for _, log := range m.admin.Logs {
+		names := m.topicsOf(log)
+		topics = append(topics, names.Commands, names.Events, names.Outcomes)
+	}
+
+	if m.Ends, err = m.admin.Kafka.ListCommittedOffsets(ctx, topics...); err != nil {
+		return fmt.Errorf("%w: list the ends of the log: %w", event.ErrUnavailable, err)
+	}
+
+	return nil
+}
+
+// readGroups reads the members of all consumer groups, and the offsets of the groups whose progress is in Kafka.
+func (m *Measurement) readGroups(ctx context.Context) (err error) {
+	withOffsets := slices.Clone(m.Groups)
+	for _, consumer := range m.Consumers {
+		if consumer.Kind() == Reactor || consumer.Kind() == Outbound {
+			withOffsets = append(withOffsets, consumer.Groups()[0].ID)
+		}
+	}
+
+	ids := slices.Clone(withOffsets)
+	for _, progress := range m.progress {
+		ids = append(ids, runner.GroupID(m.admin.Prefix, progress.Consumer, progress.Version))
+	}
+
+	slices.Sort(ids)
+	if m.groups, err = describeGroups(ctx, m.admin.Kafka, slices.Compact(ids)); err != nil {
+		return err
+	}
+
+	m.offsets = m.admin.Kafka.FetchManyOffsets(ctx, withOffsets...)
+	for _, id := range withOffsets {
+		if err := m.offsets[id].Err; groupUnavailable(err) {
+			return fmt.Errorf("%w: read the offsets of the consumer group %s: %w", event.ErrUnavailable, id, err)
+		}
+	}
+
+	return nil
+}
+
+func (m *Measurement) topicsOf(log string) topology.Topics {
+	return topology.TopicsOf(m.admin.Prefix, log)
+}
+
+// IsPaused reports whether an operator has paused a consumer.
+func (m *Measurement) IsPaused(consumer string) bool {
+	_, isPaused := m.state.Pauses[consumer]
+	return isPaused
+}
+
+// Lag returns the lag in each partition of a topic, for a consumer group whose progress is in Kafka.
+func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []api.FlowPartition {
+	partitions := []api.FlowPartition{}
+	for number, end := range m.Ends[topic] {
+		var next int64
+		if committed, ok := m.offsets[groupID].Fetched.Lookup(topic, number); ok {
+			next = max(0, committed.At)
+		}
+
+		key := groupPartition{group: groupID, topic: topic, partition: number}
+		partitions = append(partitions, api.FlowPartition{
+			Partition: number,
+			Owner:     m.groups[groupID].owners[topic][number],
+			Lag:       m.admin.lags.count(ctx, m.admin.Client, key, next, end.Offset),
+		})
+	}
+
+	slices.SortFunc(partitions, comparePartitions)
+	return partitions
+}
+
+// Statuses returns the statuses of the consumers in the scope. It measures them concurrently, because each may have to
+// wait for a timeout.
+func (m *Measurement) Statuses(ctx context.Context) ([]api.Consumer, error) {
+	statuses := make([]api.Consumer, len(m.Consumers))
+	var reads errgroup.Group
+	for i, consumer := range m.Consumers {
+		reads.Go(func() (err error) {
+			statuses[i], err = consumer.Status(ctx, m)
+			m.complete(consumer, &statuses[i])
+			return err
+		})
+	}
+
+	return statuses, reads.Wait()
+}
+
+// complete sets the parts of a status that are the same for every kind.
+func (m *Measurement) complete(consumer Consumer, status *api.Consumer) {
+	status.Name = consumer.Name()
+	status.Kind = string(consumer.Kind())
+	status.Reads = append([]api.ConsumerOf{}, status.Reads...)
+	status.Streams = append([]api.BlockedStream{}, status.Streams...)
+	for _, input := range status.Reads {
+		status.Lag += input.Lag
+	}
+
+	if pause, isPaused := m.state.Pauses[status.Name]; isPaused {
+		status.Pause = &pause
+	} else {
+		status.Problem = cmp.Or(status.Problem, m.state.Problem(status.Name))
+	}
+
+	switch {
+	case !slices.Contains(m.admin.Names, status.Name):
+		status.State = api.StateRemoved
+	case status.Pause != nil && status.Running:
+		status.State = api.StatePausing
+	case status.Pause != nil:
+		status.State = api.StatePaused
+	case status.Problem != "":
+		status.State = api.StateFailing
+	case !status.Running:
+		status.State = api.StateStopped
+	default:
+		status.State = api.StateRunning
+	}
+}
+
+// newInput returns the progress of a consumer in one of the logs that it reads.
+func newInput(aggregate string, partitions []api.FlowPartition) api.ConsumerOf {
+	return api.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
+}

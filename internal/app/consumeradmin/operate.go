@@ -1,0 +1,220 @@
+package consumeradmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+)
+
+// maxReasonBytes limits the reason of a pause.
+const maxReasonBytes = 500
+
+var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
+
+// List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones.
+func (a *Admin) List(ctx context.Context, name string) ([]api.Consumer, error) {
+	consumers := a.Consumers
+	if name != "" {
+		consumer, _, err := a.find(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+
+		consumers = []Consumer{consumer}
+	} else {
+		removed, err := a.removed(ctx)
+		if err != nil {
+			return nil, err
+		}
+
+		consumers = slices.Concat(consumers, removed)
+	}
+
+	m, err := a.Measure(ctx, Scope{Consumers: consumers, IsFresh: true})
+	if err != nil {
+		return nil, err
+	}
+
+	return m.Statuses(ctx)
+}
+
+// PauseRequest asks to pause a consumer.
+type PauseRequest struct {
+	Consumer string `json:"consumer"`
+	Reason   string `json:"reason,omitempty"`
+	// By is the principal who asks, if that is known.
+	By string `json:"-"`
+}
+
+// ConsumerRequest names a consumer.
+type ConsumerRequest struct {
+	Consumer string `json:"consumer"`
+}
+
+// Pause records that a consumer must not run, and returns the pause. All processes stop the consumer soon afterwards.
+// It needs only Kafka. A consumer that is paused already keeps its pause.
+func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.Pause, error) {
+	if len(request.Reason) > maxReasonBytes {
+		return consumerstate.Pause{}, fmt.Errorf("%w: the reason has more than %d bytes", event.ErrInvalid,
+			maxReasonBytes)
+	}
+
+	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
+	if err != nil || isPaused {
+		return pause, err
+	}
+
+	if !slices.Contains(a.Names, request.Consumer) {
+		// During a rolling update, a process of another release may run a consumer that this release lacks.
+		if _, _, err := a.find(ctx, request.Consumer); err != nil {
+			return pause, err
+		}
+	}
+
+	pause = consumerstate.Pause{Since: time.Now().UTC().Truncate(time.Second), By: request.By, Reason: request.Reason}
+	if err := a.States.Pause(ctx, request.Consumer, pause); err != nil {
+		return pause, err
+	}
+
+	a.Log.Warn("an operator has paused a consumer", "consumer", request.Consumer, "by", request.By)
+	a.Changed(ctx)
+	return pause, nil
+}
+
+// Resume removes the pause of a consumer. It does nothing if the consumer is not paused.
+func (a *Admin) Resume(ctx context.Context, request ConsumerRequest) (ConsumerRequest, error) {
+	_, isPaused, err := a.pauseOf(ctx, request.Consumer)
+	if err == nil && !isPaused && !slices.Contains(a.Names, request.Consumer) {
+		_, _, err = a.find(ctx, request.Consumer)
+	}
+	if err != nil || !isPaused {
+		return request, err
+	}
+
+	if err := a.States.Resume(ctx, request.Consumer); err != nil {
+		return request, err
+	}
+
+	a.Log.Warn("an operator has resumed a consumer", "consumer", request.Consumer)
+	a.Changed(ctx)
+	return request, nil
+}
+
+func (a *Admin) pauseOf(ctx context.Context, name string) (_ consumerstate.Pause, isPaused bool, err error) {
+	if a.States == nil {
+		return consumerstate.Pause{}, false, errNoKafka
+	}
+
+	state, err := a.States.Read(ctx)
+	if err != nil {
+		return consumerstate.Pause{}, false, err
+	}
+
+	pause, isPaused := state.Pauses[name]
+	return pause, isPaused, nil
+}
+
+// Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
+func (a *Admin) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, error) {
+	consumer, isRemoved, err := a.find(ctx, request.Consumer)
+	if err != nil {
+		return seek.Plan{}, err
+	}
+	if isRemoved {
+		return seek.Plan{}, fmt.Errorf("%w: %s has been removed from the program", event.ErrInvalid, request.Consumer)
+	}
+
+	target, err := seek.ParseTarget(request.To, a.Now())
+	if err != nil {
+		return seek.Plan{}, err
+	}
+
+	// The plan comes first, so that a consumer that cannot be moved is not paused in vain.
+	planned := seek.Request{To: target, All: request.All}
+	plan, err := consumer.Seek(ctx, planned)
+	if !target.Time.IsZero() { // This reveals a wrong date or time zone.
+		plan.Note("The time is %s, which was %v ago.",
+			target.Time.UTC().Format(time.RFC3339), a.Now().Sub(target.Time).Round(time.Second))
+	}
+
+	if err != nil || !request.Yes {
+		return plan, err
+	}
+
+	if err := a.requireStopped(ctx, request.Consumer); err != nil {
+		return seek.Plan{}, err
+	}
+
+	planned.Execute = true
+	plan, err = consumer.Seek(ctx, planned)
+	if plan.Executed {
+		a.Log.Warn("an operator has moved a consumer", "consumer", request.Consumer, "to", request.To,
+			"partitions", len(plan.Moves), "repeats", plan.Repeats, "skips", plan.Skips)
+	}
+
+	return plan, err
+}
+
+// requireStopped returns an error unless a consumer is paused, and no process runs it any more.
+func (a *Admin) requireStopped(ctx context.Context, name string) error {
+	statuses, err := a.List(ctx, name)
+	switch {
+	case err != nil:
+		return err
+	case statuses[0].Pause == nil:
+		return fmt.Errorf("%w: %[2]s is not paused, so nothing was changed; run `cqrsflow consumer pause %[2]s` first",
+			event.ErrInvalid, name)
+	case statuses[0].Running:
+		return seek.ErrStillRunning
+	}
+
+	return nil
+}
+
+// Forget deletes the progress, the dead letters and the pause of a consumer that was removed from the program.
+func (a *Admin) Forget(ctx context.Context, request ConsumerRequest) (ConsumerRequest, error) {
+	consumer, isRemoved, err := a.find(ctx, request.Consumer)
+	if err != nil {
+		return request, err
+	}
+	if !isRemoved {
+		return request, fmt.Errorf("%w: %s is in the program; only a removed consumer can be forgotten",
+			event.ErrInvalid, request.Consumer)
+	}
+
+	statuses, err := a.List(ctx, request.Consumer)
+	if err != nil {
+		return request, err
+	}
+	if statuses[0].Running {
+		return request, fmt.Errorf("%w: a process of another release still runs %s; stop it first",
+			event.ErrInvalid, request.Consumer)
+	}
+
+	// The groups come first, because the consumer is not found any more after Forget.
+	for _, group := range consumer.Groups() {
+		response, err := a.Kafka.DeleteGroups(ctx, group.ID)
+		if err := errors.Join(err, response.Error()); groupUnavailable(err) {
+			a.Log.Warn("cannot delete a consumer group; Kafka deletes it after a while",
+				"group", group.ID, "error", err)
+		}
+	}
+
+	if err := consumer.Forget(ctx); err != nil {
+		return request, err
+	}
+
+	a.Log.Warn("an operator has deleted the state of a removed consumer", "consumer", request.Consumer)
+	if statuses[0].Pause == nil {
+		return request, nil
+	}
+
+	return request, a.States.Resume(ctx, request.Consumer)
+}

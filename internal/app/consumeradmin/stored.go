@@ -1,0 +1,288 @@
+package consumeradmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// EffectVersion is the only version of a subscriber, a reactor or an outbound topic. They are never rebuilt.
+const EffectVersion = 1
+
+// Stored is a Consumer whose progress and dead letters are stored with package pgstore: a projection, a search index or
+// a subscriber.
+type Stored struct {
+	// Store contains the consumer's versions. It is nil if the consumer was removed from the program.
+	Store rebuild.Store
+	// Runner configures the loops that read the log for the consumer. Its version and its sink are not set, because
+	// they differ for each version.
+	Runner runner.Config
+	// Driver runs the consumer. It is nil unless this process has the role "project".
+	Driver *rebuild.Driver
+	// StoresPersonalData is subscribe.Spec.StoresPersonalData.
+	StoresPersonalData bool
+
+	admin *Admin
+	kind  Kind
+	// removedVersions are the versions of a consumer that was removed from the program.
+	removedVersions []int
+}
+
+// NewStored returns a Stored without a Driver.
+func (a *Admin) NewStored(kind Kind, store rebuild.Store, cfg runner.Config) *Stored {
+	return &Stored{Store: store, Runner: cfg, admin: a, kind: kind}
+}
+
+// Name implements Consumer.
+func (s *Stored) Name() string { return s.Runner.Name }
+
+// Kind implements Consumer.
+func (s *Stored) Kind() Kind { return s.kind }
+
+// Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
+func (s *Stored) Groups() (groups []consumerstate.Group) {
+	versions := s.removedVersions
+	if s.kind == Subscriber {
+		versions = []int{EffectVersion}
+	}
+
+	for _, version := range versions {
+		groups = append(groups, consumerstate.Group{ID: s.groupID(version), IsJoined: true})
+	}
+
+	return groups
+}
+
+func (s *Stored) groupID(version int) string {
+	return runner.GroupID(s.admin.Prefix, s.Name(), version)
+}
+
+// Status implements Consumer.
+func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, error) {
+	status := api.Consumer{Rebuildable: s.kind != Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()]}
+	s.addProgress(ctx, m, &status)
+	for _, stream := range m.deadLetters {
+		if stream.Consumer != s.Name() {
+			continue
+		}
+
+		status.DeadLettered = stream.All
+		status.Streams = append(status.Streams, api.BlockedStream{
+			Aggregate: stream.Aggregate,
+			Stream:    string(stream.Stream),
+			Events:    stream.Events,
+			Reason:    stream.Reason,
+			Since:     stream.Since.UTC(),
+			Retry:     stream.Retry,
+		})
+	}
+
+	for _, stream := range m.waitingStreams {
+		if stream.Consumer != s.Name() {
+			continue
+		}
+
+		status.Streams = append(status.Streams, api.BlockedStream{
+			Aggregate: stream.Aggregate,
+			Stream:    string(stream.Stream),
+			Events:    stream.Events,
+			Reason:    stream.Reason,
+			Since:     stream.Since.UTC(),
+			Waiting:   &api.Wait{Key: stream.Key, Attempts: stream.Attempts, RetryAt: stream.RetryAt},
+		})
+	}
+
+	return status, nil
+}
+
+// addProgress sets the fields Running, Reads and Rebuild.
+func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Consumer) {
+	// A partition's lag is the sum over its sources, events and outcomes.
+	byAggregate := map[string]map[int32]api.FlowPartition{}
+	for _, progress := range m.progress {
+		if progress.Consumer != s.Name() {
+			continue
+		}
+
+		group := m.groups[s.groupID(progress.Version)]
+		status.Running = status.Running || group.hasMembers
+		topic := sourceTopic(m.topicsOf(progress.Aggregate), progress.Source)
+		end, _ := m.Ends.Lookup(topic, progress.Partition)
+		if progress.State == rebuild.Building {
+			if status.Rebuild == nil {
+				status.Rebuild = &api.Rebuild{Version: progress.Version}
+			}
+
+			status.Rebuild.Done += min(progress.Next, end.Offset)
+			status.Rebuild.Total += end.Offset
+			continue
+		}
+
+		// The aggregate is empty if the version has no checkpoints yet.
+		if progress.Aggregate == "" {
+			continue
+		}
+
+		if byAggregate[progress.Aggregate] == nil {
+			byAggregate[progress.Aggregate] = map[int32]api.FlowPartition{}
+		}
+
+		key := groupPartition{group: group.id, topic: topic, partition: progress.Partition}
+		partition := byAggregate[progress.Aggregate][progress.Partition]
+		partition.Partition = progress.Partition
+		partition.Owner = cmp.Or(partition.Owner, group.owners[topic][progress.Partition])
+		partition.Lag += s.admin.lags.count(ctx, s.admin.Client, key, progress.Next, end.Offset)
+		byAggregate[progress.Aggregate][progress.Partition] = partition
+	}
+
+	for _, log := range s.admin.Logs {
+		partitions := slices.SortedFunc(maps.Values(byAggregate[log]), comparePartitions)
+		if len(partitions) > 0 {
+			status.Reads = append(status.Reads, newInput(log, partitions))
+		}
+	}
+}
+
+// sourceTopic returns the topic of a source, or "" for a version that has no checkpoints yet.
+func sourceTopic(topics topology.Topics, source runner.Source) string {
+	switch source {
+	case runner.Events:
+		return topics.Events
+	case runner.Outcomes:
+		return topics.Outcomes
+	default:
+		return ""
+	}
+}
+
+// Report returns the state of the consumer in this process.
+func (s *Stored) Report() Report {
+	if s.Driver == nil {
+		return Report{}
+	}
+
+	report := Report{Problem: s.Driver.Problem(), Ordered: s.Runner.Ordered}
+	for version, running := range s.Driver.Runners() {
+		for _, status := range running.Status().Partitions {
+			report.DeadLetters += status.DeadLetteredStreams
+			report.Waiting += status.Backlog.Events
+			report.Foreign += status.Foreign
+			if status.Lag < 0 {
+				continue
+			}
+
+			report.Partitions = append(report.Partitions, PartitionReport{
+				Version:        version,
+				Aggregate:      status.Partition.Aggregate,
+				Source:         status.Partition.Source,
+				Partition:      status.Partition.Number,
+				Next:           status.Checkpoint.Next,
+				Lag:            status.Lag,
+				AppliedThrough: status.AppliedThrough,
+			})
+		}
+	}
+
+	return report
+}
+
+// DeadLetters implements Consumer.
+func (s *Stored) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
+	rows, err := s.admin.Store.DeadLetters(ctx, pgstore.Selection{Consumer: s.Name()})
+	letters := make([]DeadLetter, len(rows))
+	for i, row := range rows {
+		letters[i] = newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
+		letters[i].Version = row.Version
+	}
+
+	return letters, err
+}
+
+// Retry implements Consumer.
+func (s *Stored) Retry(ctx context.Context, request DeadLetterRequest) (int, error) {
+	return s.admin.Store.Retry(ctx, s.selectionOf(request))
+}
+
+// Drop implements Consumer.
+func (s *Stored) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
+	return s.admin.Store.Drop(ctx, s.selectionOf(request))
+}
+
+func (s *Stored) selectionOf(request DeadLetterRequest) pgstore.Selection {
+	return pgstore.Selection{Consumer: s.Name(), Aggregate: request.Aggregate, Stream: request.Stream}
+}
+
+// Seek implements Consumer.
+func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
+	if s.kind != Subscriber {
+		return seek.Plan{}, fmt.Errorf("%w: %[2]s is a read model, whose rows would no longer match its position; to "+
+			"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
+	}
+
+	cfg := s.Runner
+	cfg.Version = EffectVersion
+	var err error
+	if cfg.Sink, err = s.Store.Prepare(ctx, EffectVersion); err != nil {
+		return seek.Plan{}, err
+	}
+
+	if err := s.checkErasures(ctx, cfg, request); err != nil {
+		return seek.Plan{}, err
+	}
+
+	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)
+	if plan.Repeats > 0 {
+		plan.Note("The handlers are called again. A system that recognizes their idempotency keys ignores these " +
+			"calls, even if the data has been corrected.")
+		plan.Note("If the handlers send commands: within the deduplication window, the same command has no second " +
+			"effect, and a different one makes its event a dead letter. Older commands have their effect again.")
+	}
+
+	return plan, err
+}
+
+// checkErasures returns an error if a seek would make a subscriber that stores personal data skip an erasure. The
+// erasure's receipt would then be complete, although the data remains.
+func (s *Stored) checkErasures(ctx context.Context, cfg runner.Config, request seek.Request) error {
+	if !s.StoresPersonalData {
+		return nil
+	}
+
+	cfg.Wants = map[string][]string{}
+	cfg.Aggregates = map[string]*aggregates.Type{}
+	for log, types := range s.Runner.Wants {
+		if slices.Contains(types, personal.ForgottenType) {
+			cfg.Wants[log] = []string{personal.ForgottenType}
+			cfg.Aggregates[log] = s.Runner.Aggregates[log]
+		}
+	}
+
+	if len(cfg.Wants) == 0 {
+		return nil
+	}
+
+	request.Execute = false
+	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)
+	if err != nil || plan.Skips == 0 {
+		return err
+	}
+
+	return fmt.Errorf("%w: %s stores personal data, and would skip up to %d erasures; choose an earlier time, or "+
+		"deploy handlers that return consumers.ErrSkip for the unwanted events", event.ErrInvalid, s.Name(), plan.Skips)
+}
+
+// Forget implements Consumer.
+func (s *Stored) Forget(ctx context.Context) error { return s.admin.Store.Remove(ctx, s.Name()) }

@@ -1,0 +1,111 @@
+package metrics
+
+import (
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+)
+
+var (
+	consumerLabels  = []string{"consumer", "kind"}
+	partitionLabels = []string{"consumer", "kind", "version", "aggregate", "source", "partition"}
+
+	pausedDesc = prometheus.NewDesc("cqrsflow_consumer_paused",
+		"1 if an operator has paused the consumer, otherwise 0.", consumerLabels, nil)
+	failingDesc = prometheus.NewDesc("cqrsflow_consumer_failing",
+		"1 if a problem stops the consumer or one of its partitions, otherwise 0.", consumerLabels, nil)
+	deadLettersDesc = prometheus.NewDesc("cqrsflow_consumer_dead_letters",
+		"Streams, commands and foreign records that are dead letters.", consumerLabels, nil)
+	waitingDesc = prometheus.NewDesc("cqrsflow_consumer_waiting",
+		"Events, foreign records and due streams that have been read, but wait for a call or a retry.",
+		consumerLabels, nil)
+	foreignRecordsDesc = prometheus.NewDesc("cqrsflow_consumer_foreign_records",
+		"Skipped records in the log that cqrsflow did not write.", consumerLabels, nil)
+	orderedDesc = prometheus.NewDesc("cqrsflow_consumer_ordered",
+		"1 if the consumer applies the events of all partitions in recorded order, otherwise 0.", consumerLabels, nil)
+	lagDesc = prometheus.NewDesc("cqrsflow_consumer_lag_records",
+		"Records between the consumer's position and the end of the topic.", partitionLabels, nil)
+	appliedThroughDesc = prometheus.NewDesc("cqrsflow_consumer_applied_through_seconds",
+		"Unix time at which the last applied event was recorded.", partitionLabels, nil)
+	checkpointDesc = prometheus.NewDesc("cqrsflow_consumer_checkpoint_offset",
+		"Offset of the next record to process.", partitionLabels, nil)
+)
+
+// Consumer is a consumer that this process runs. Its functions are called at each scrape, and must not do I/O.
+type Consumer struct {
+	Name     string
+	Kind     consumeradmin.Kind
+	IsPaused func() bool
+	Report   func() consumeradmin.Report
+}
+
+// consumerCollector reports the state of all consumers.
+type consumerCollector struct {
+	mu        sync.Mutex
+	consumers []Consumer
+}
+
+// Describe implements prometheus.Collector.
+func (c *consumerCollector) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{
+		pausedDesc, failingDesc, deadLettersDesc, waitingDesc, foreignRecordsDesc, orderedDesc,
+		lagDesc, appliedThroughDesc, checkpointDesc,
+	} {
+		out <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *consumerCollector) Collect(out chan<- prometheus.Metric) {
+	c.mu.Lock()
+	consumers := slices.Clone(c.consumers)
+	c.mu.Unlock()
+
+	for _, consumer := range consumers {
+		labels := []string{consumer.Name, string(consumer.Kind)}
+		isPaused := consumer.IsPaused()
+		out <- gauge(pausedDesc, numberOf(isPaused), labels...)
+		if !isPaused { // A paused consumer measures nothing, so its last values would be outdated.
+			collectReport(out, consumer.Report(), labels)
+		}
+	}
+}
+
+func collectReport(out chan<- prometheus.Metric, report consumeradmin.Report, labels []string) {
+	out <- gauge(failingDesc, numberOf(report.Problem != ""), labels...)
+	out <- gauge(deadLettersDesc, float64(report.DeadLetters), labels...)
+	out <- gauge(waitingDesc, float64(report.Waiting), labels...)
+	out <- gauge(foreignRecordsDesc, float64(report.Foreign), labels...)
+	out <- gauge(orderedDesc, numberOf(report.Ordered), labels...)
+
+	for _, partition := range report.Partitions {
+		version := ""
+		if partition.Version > 0 {
+			version = strconv.Itoa(partition.Version)
+		}
+
+		number := strconv.Itoa(int(partition.Partition))
+		ofPartition := slices.Concat(labels, []string{version, partition.Aggregate, string(partition.Source), number})
+		out <- gauge(lagDesc, float64(partition.Lag), ofPartition...)
+		out <- gauge(checkpointDesc, float64(partition.Next), ofPartition...)
+		if !partition.AppliedThrough.IsZero() {
+			out <- gauge(appliedThroughDesc, float64(partition.AppliedThrough.UnixMilli())/1000, ofPartition...)
+		}
+	}
+}
+
+func numberOf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+
+	return 0
+}
+
+func gauge(desc *prometheus.Desc, value float64, labels ...string) prometheus.Metric {
+	return prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)
+}

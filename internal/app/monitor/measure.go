@@ -1,0 +1,96 @@
+package monitor
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
+func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
+	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup}}
+	measurement, err := m.consumers.Measure(ctx, scope)
+	if err != nil {
+		return nil, err
+	}
+
+	status := &api.PipelineStatus{Time: time.Now().UTC()}
+	for _, log := range m.consumers.Logs {
+		status.Aggregates = append(status.Aggregates, m.aggregateStatus(ctx, measurement, log))
+	}
+
+	if status.Consumers, err = measurement.Statuses(ctx); err != nil {
+		return nil, err
+	}
+
+	m.addRates(status, measurement.Ends)
+	return status, nil
+}
+
+func (m *Monitor) topicsOf(aggregate string) topology.Topics {
+	return topology.TopicsOf(m.consumers.Prefix, aggregate)
+}
+
+// aggregateStatus returns the statistics of an aggregate type's commands, and the lag of the command processor.
+func (m *Monitor) aggregateStatus(
+	ctx context.Context, measurement *consumeradmin.Measurement, aggregate string,
+) api.AggregateFlow {
+	stats := m.commands.Of(aggregate)
+	partitions := measurement.Lag(ctx, m.commandGroup, m.topicsOf(aggregate).Commands)
+	status := api.AggregateFlow{
+		Aggregate:          aggregate,
+		Commands:           stats.Commands,
+		Events:             stats.Events,
+		Minute:             stats.Minute,
+		P50:                stats.P50.Seconds(),
+		P99:                stats.P99.Seconds(),
+		Unsuccessful:       stats.Unsuccessful,
+		LatestUnsuccessful: []api.UnsuccessfulCommand{},
+		Partitions:         partitions,
+		Waiting:            consumeradmin.TotalLag(partitions),
+	}
+	for i := range stats.LatestUnsuccessful {
+		outcome := &stats.LatestUnsuccessful[i]
+		unsuccessful := api.UnsuccessfulCommandOf(outcome)
+		unsuccessful.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
+		status.LatestUnsuccessful = append(status.LatestUnsuccessful, unsuccessful)
+	}
+
+	return status
+}
+
+// addRates sets each consumer's rate since the last measurement, and the delay until its data can be read.
+func (m *Monitor) addRates(status *api.PipelineStatus, ends kadm.ListedOffsets) {
+	processed := map[string]int64{}
+	for i := range status.Consumers {
+		consumer := &status.Consumers[i]
+		for _, input := range consumer.Reads {
+			processed[consumer.Name] -= input.Lag
+			for _, end := range ends[m.topicsOf(input.Aggregate).Events] {
+				processed[consumer.Name] += end.Offset
+			}
+		}
+
+		if consumer.Inbound != nil {
+			processed[consumer.Name] = consumer.Inbound.Read
+		}
+
+		if m.last != nil {
+			if elapsed := status.Time.Sub(m.last.Time); elapsed < maxRateInterval {
+				records := processed[consumer.Name] - m.processed[consumer.Name]
+				consumer.Rate = max(0, float64(records)/elapsed.Seconds())
+			}
+		}
+
+		delay := m.visibility.Of(consumer.Name)
+		consumer.P50 = delay.P50.Seconds()
+		consumer.P99 = delay.P99.Seconds()
+	}
+
+	m.processed = processed
+}

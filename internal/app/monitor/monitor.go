@@ -1,0 +1,104 @@
+// Package monitor measures the pipeline of a system for GET /v1/pipeline and the console: the rate and latency of
+// commands, and the lag and dead letters of consumers. It reads the state that all roles leave in Kafka and PostgreSQL,
+// so it needs no connection to the other processes.
+package monitor
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/commandstats"
+)
+
+const (
+	// cacheTTL is how long callers share one measurement, so that many browsers cost as much as one browser.
+	cacheTTL = time.Second
+	// measureTimeout limits a measurement.
+	measureTimeout = 5 * time.Second
+	// maxRateInterval is the longest time between two measurements from which a rate is calculated.
+	maxRateInterval = 10 * time.Second
+)
+
+// Config contains the dependencies of a Monitor.
+type Config struct {
+	// Consumers are the consumers to measure. The monitor also uses their connections, prefix and logs.
+	Consumers *consumeradmin.Admin
+	// CommandGroup is the ID of the command processor's consumer group.
+	CommandGroup string
+}
+
+// Monitor implements api.Pipeline. It is safe for concurrent use.
+type Monitor struct {
+	consumers    *consumeradmin.Admin
+	commandGroup string
+
+	// commands contains the statistics of commands, by aggregate type. visibility contains, by projection, the delays
+	// from recording an event until queries can read it.
+	commands, visibility commandstats.Meter
+	// lastRequest is the time of the last call of Status, in Unix nanoseconds.
+	lastRequest atomic.Int64
+	// samples passes outcomes to Run, which measures when their events become visible.
+	samples chan event.Outcome
+
+	// mu guards the fields below. It is held during a measurement, so that other callers wait for the result.
+	mu sync.Mutex
+	// last is the result of the last successful measurement, or nil.
+	last *api.PipelineStatus
+	// lastErr is the error of the measurement that ended at lastAttempt.
+	lastErr     error
+	lastAttempt time.Time
+	// processed is the number of records that each consumer had processed at the last measurement.
+	processed map[string]int64
+}
+
+// New returns a Monitor. It measures only when Status is called.
+func New(cfg Config) *Monitor {
+	return &Monitor{
+		consumers:    cfg.Consumers,
+		commandGroup: cfg.CommandGroup,
+		samples:      make(chan event.Outcome, 1),
+		processed:    map[string]int64{},
+	}
+}
+
+// Status implements api.Pipeline. Callers share the result, and must not change it.
+func (m *Monitor) Status(ctx context.Context) (*api.PipelineStatus, error) {
+	m.lastRequest.Store(time.Now().UnixNano())
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	switch {
+	case ctx.Err() != nil: // The caller has waited too long for the lock.
+		return nil, ctx.Err()
+	case m.last != nil && time.Since(m.last.Time) < cacheTTL:
+		return m.last, nil
+	case m.lastErr != nil && time.Since(m.lastAttempt) < cacheTTL:
+		return nil, m.lastErr
+	}
+
+	// Other callers may be waiting for the result, so this caller must not cancel the measurement.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), measureTimeout)
+	defer cancel()
+
+	status, err := m.measure(ctx)
+	m.lastErr = err
+	m.lastAttempt = time.Now()
+	if err != nil {
+		return nil, err
+	}
+
+	m.last = status
+	return status, nil
+}
+
+// clearCache makes the next call of Status measure again.
+func (m *Monitor) clearCache() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.last = nil
+}

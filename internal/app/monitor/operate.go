@@ -1,0 +1,82 @@
+package monitor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+)
+
+// Consumers implements api.Pipeline.
+func (m *Monitor) Consumers(ctx context.Context, log string, stream event.StreamKey) ([]api.Consumer, error) {
+	if stream == "" {
+		return m.consumers.List(ctx, "")
+	}
+
+	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Aggregate: log, Stream: stream}
+	measurement, err := m.consumers.Measure(ctx, scope)
+	if err != nil {
+		return nil, err
+	}
+
+	statuses, err := measurement.Statuses(ctx)
+	return slices.DeleteFunc(statuses, func(status api.Consumer) bool {
+		readsLog := slices.ContainsFunc(status.Reads, func(input api.ConsumerOf) bool { return input.Aggregate == log })
+		return !readsLog && len(status.Streams) == 0
+	}), err
+}
+
+// Retry implements api.Pipeline.
+func (m *Monitor) Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
+	defer m.clearCache()
+	request := consumeradmin.DeadLetterRequest{Consumer: consumer, Aggregate: aggregate, Stream: stream}
+	result, err := m.consumers.RetryDeadLetters(ctx, request)
+	return result.Events, err
+}
+
+// RetryRecord implements api.Pipeline.
+func (m *Monitor) RetryRecord(ctx context.Context, consumer string, record int64) (int, error) {
+	defer m.clearCache()
+	request := consumeradmin.DeadLetterRequest{Consumer: consumer, Record: record}
+	result, err := m.consumers.RetryDeadLetters(ctx, request)
+	return result.Events, err
+}
+
+// Rebuild implements api.Pipeline.
+func (m *Monitor) Rebuild(ctx context.Context, consumer string) (int, error) {
+	defer m.clearCache()
+	result, err := m.consumers.Rebuild(ctx, consumeradmin.VersionRequest{Projection: consumer})
+	return result.Version, err
+}
+
+// Pause implements api.Pipeline.
+func (m *Monitor) Pause(ctx context.Context, consumer, reason string) error {
+	defer m.clearCache()
+	request := consumeradmin.PauseRequest{Consumer: consumer, Reason: reason, By: principal.FromContext(ctx).String()}
+	_, err := m.consumers.Pause(ctx, request)
+	return err
+}
+
+// Resume implements api.Pipeline.
+func (m *Monitor) Resume(ctx context.Context, consumer string) error {
+	defer m.clearCache()
+	_, err := m.consumers.Resume(ctx, consumeradmin.ConsumerRequest{Consumer: consumer})
+	return err
+}
+
+// Seek implements api.Pipeline.
+func (m *Monitor) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, error) {
+	defer m.clearCache()
+	return m.consumers.Seek(ctx, request)
+}
+
+// Forget implements api.Pipeline.
+func (m *Monitor) Forget(ctx context.Context, consumer string) error {
+	defer m.clearCache()
+	_, err := m.consumers.Forget(ctx, consumeradmin.ConsumerRequest{Consumer: consumer})
+	return err
+}

@@ -1,0 +1,91 @@
+// Package cause links the commands that a subscriber sends to the event for which it was called. The engine of
+// subscribers puts a Cause into the handler's context, and producer.Client applies it.
+package cause
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Cause is one call of a subscriber for an event. It is safe for concurrent use.
+type Cause struct {
+	Subscriber string
+	Event      *event.Envelope
+	// IsReplay is true if an operator has made the subscriber handle the event again.
+	IsReplay bool
+
+	mu sync.Mutex
+	// claims contains, by stream, the type and body of the command that uses the derived ID in this call, or usedUp.
+	claims map[event.Address]string
+}
+
+// usedUp differs from the content of every command.
+const usedUp = ""
+
+type contextKey struct{}
+
+// NewContext returns a context that contains c.
+func NewContext(ctx context.Context, c *Cause) context.Context {
+	return context.WithValue(ctx, contextKey{}, c)
+}
+
+// FromContext returns the Cause in ctx, or nil.
+func FromContext(ctx context.Context) *Cause {
+	c, _ := ctx.Value(contextKey{}).(*Cause)
+	return c
+}
+
+// Link makes a command a consequence of the event, like a reactor's command. The metadata is not set, because the
+// handler's context contains it.
+func (c *Cause) Link(command *event.Command) {
+	command.CausationID = c.Event.ID()
+	command.CorrelationID = cmp.Or(c.Event.CorrelationID, c.Event.CausationID)
+	command.TraceParent = c.Event.TraceParent
+	command.Origin = c.Event.ChainOrigin()
+	command.Awaited = c.Event.Awaited
+	command.After = c.Event.RecordedTime
+	command.Reactions = c.Event.Reactions + 1
+}
+
+// namespace is the namespace of the derived IDs (UUIDv5, RFC 9562). It must never change.
+var namespace = uuid.MustParse("3b0e5d7a-91c4-4f26-8a6d-5e2f0c7b19d4")
+
+// Claim returns the ID for a command without an ID of its own. The ID depends on the event and on the command's stream,
+// but not on its type or body. So if a repeated call sends another command, the one that was accepted first remains.
+//
+// For the same reason, a call can send only one such command to each stream, even if that command is rejected: in a
+// repeated call, one command would be mistaken for a repetition of the other. The error for a further command wraps
+// event.ErrInvalid.
+func (c *Cause) Claim(command *event.Command, body []byte) (id string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	address := command.Address()
+	content := command.Type + "\x00" + string(body)
+	if claimed, isClaimed := c.claims[address]; isClaimed && claimed != content {
+		return "", fmt.Errorf("%w: the subscriber %s has already sent a command to this stream for this event; give "+
+			"each further command its own producer.WithIdempotencyKey", event.ErrInvalid, c.Subscriber)
+	}
+
+	if c.claims == nil {
+		c.claims = map[event.Address]string{}
+	}
+
+	c.claims[address] = content
+	parts := []string{c.Subscriber, c.Event.Address().Origin(c.Event.Version), address.String()}
+	return uuid.NewSHA1(namespace, []byte(strings.Join(parts, "\x00"))).String(), nil
+}
+
+// Accepted records that the claimed command for a stream has been accepted. Until then, the call may repeat it.
+func (c *Cause) Accepted(address event.Address) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.claims[address] = usedUp
+}

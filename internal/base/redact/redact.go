@@ -1,0 +1,59 @@
+// Package redact removes quoted values from the errors and panics of the application's code.
+//
+// Parsers and servers quote their input, as in `parsing time "1980-02-30"`. The input may be personal data, and an
+// erasure reaches neither logs nor the reasons of dead letters. The application's author does not write these texts,
+// and rarely notices them. A value without quotes cannot be recognized.
+package redact
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// rules are applied in order. Each replaces the text between its groups "before" and "after".
+var rules = []*regexp.Regexp{
+	// pgx and encoding/json print values without quotes.
+	regexp.MustCompile(`(?s)(?P<before>unable to encode |cannot unmarshal number ).+?(?P<after> into )`),
+	// PostgreSQL does not escape the quotes within a value.
+	regexp.MustCompile(`(?s)(?P<before>ERROR: [^"]*").*(?P<after>"[^"]*\(SQLSTATE 22)`),
+}
+
+// quoted matches a quoted value, with the word before it. The closing quote is missing if the text was truncated. A
+// single quote after a letter is an apostrophe.
+var quoted = regexp.MustCompile(`(?s)(\w+ )?("(?:[^"\\]|\\.)*"?|\B'.*?'\B|` + "`[^`]*`)")
+
+// namesSchema contains the words after which quotes contain a name from the program, and not a value.
+var namesSchema = map[string]bool{"column ": true, "constraint ": true, "relation ": true, "table ": true}
+
+// Text returns a message with "…" in place of each quoted value.
+func Text(message string) string {
+	for _, rule := range rules {
+		message = rule.ReplaceAllString(message, "${before}…${after}")
+	}
+
+	return quoted.ReplaceAllStringFunc(message, func(match string) string {
+		word := quoted.FindStringSubmatch(match)[1]
+		if namesSchema[word] {
+			return match
+		}
+
+		return word + `"…"`
+	})
+}
+
+// Panic returns the value of a panic as a message without quoted values.
+func Panic(value any) string { return Text(fmt.Sprint(value)) }
+
+// Error returns an error that wraps err, and whose message has no quoted values. It returns nil if err is nil.
+func Error(err error) error {
+	if err == nil {
+		return nil
+	}
+
+	return &redacted{err}
+}
+
+type redacted struct{ err error }
+
+func (r *redacted) Error() string { return Text(r.err.Error()) }
+func (r *redacted) Unwrap() error { return r.err }

@@ -1,0 +1,158 @@
+package strictjson
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"reflect"
+	"strconv"
+	"strings"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+)
+
+// foreignOptions are the rules of encoding/json, without those that silently replace or discard a value.
+var foreignOptions = jsonv2.JoinOptions(
+	jsonv1.DefaultOptionsV1(),
+	jsonv2.MatchCaseInsensitiveNames(false),
+	jsontext.AllowDuplicateNames(false),
+	jsonv1.UnmarshalArrayFromAnyLength(false),
+	// The library would treat the type of the standard library as a string.
+	jsonv2.WithUnmarshalers(jsonv2.UnmarshalFunc(func(data []byte, number *json.Number) error {
+		return json.Unmarshal(data, number)
+	})),
+)
+
+// DecodeForeign decodes a document whose format belongs to somebody else into target, which must be a pointer. Like
+// json.Unmarshal, it ignores unknown members. It differs where json.Unmarshal would return a wrong value:
+//
+//   - A name in a field's tag matches only that exact name. A field without such a name matches in any case.
+//   - It rejects two members with the same name or for the same field, invalid Unicode, an array whose length differs
+//     from that of a Go array, and a number whose integer part a floating-point type would round.
+func DecodeForeign(data []byte, target any) error {
+	var normalized bytes.Buffer
+	n := normalizer{in: jsontext.NewDecoder(bytes.NewBuffer(data)), out: jsontext.NewEncoder(&normalized)}
+	if err := n.copyValue(reflect.TypeOf(target)); err != nil {
+		return err
+	}
+	if _, err := n.in.ReadToken(); !errors.Is(err, io.EOF) {
+		return ErrTrailingData
+	}
+
+	return jsonv2.Unmarshal(normalized.Bytes(), target, foreignOptions)
+}
+
+// normalizer copies a document, and gives each member the exact name of its field. Both the decoder and the encoder
+// reject duplicate names and invalid Unicode.
+type normalizer struct {
+	in  *jsontext.Decoder
+	out *jsontext.Encoder
+}
+
+// copyValue copies the next value, which will be decoded into a type. typ is nil for an unknown member.
+func (n normalizer) copyValue(typ reflect.Type) error {
+	for typ != nil && typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
+	}
+
+	decodesItself := typ != nil && reflect.PointerTo(typ).Implements(reflect.TypeFor[json.Unmarshaler]())
+	kind := n.in.PeekKind()
+	if typ != nil && !decodesItself && (kind == '{' || kind == '[') {
+		return n.copyContainer(typ)
+	}
+
+	value, err := n.in.ReadValue()
+	if err != nil {
+		return err
+	}
+	if typ != nil && !decodesItself && isRounded(value, typ) {
+		return fmt.Errorf("the number at %q is too large for %v, which would round it; use an integer type or "+
+			"json.Number", n.in.StackPointer(), typ)
+	}
+
+	return n.out.WriteValue(value)
+}
+
+// copyContainer copies an object or an array.
+func (n normalizer) copyContainer(typ reflect.Type) error {
+	isObject := n.in.PeekKind() == '{'
+	if err := n.copyToken(); err != nil {
+		return err
+	}
+
+	for n.in.PeekKind() != '}' && n.in.PeekKind() != ']' {
+		inner := elementOf(typ)
+		if isObject {
+			token, err := n.in.ReadToken()
+			if err != nil {
+				return err
+			}
+
+			name := token.String()
+			if typ.Kind() == reflect.Struct {
+				match := fieldFor(typ, name)
+				name = cmp.Or(match.name, name)
+				inner = match.typ
+			}
+			if err := n.out.WriteToken(jsontext.String(name)); err != nil {
+				return fmt.Errorf("the member %q is the second one for the field %s; put the exact name into the "+
+					"field's json tag: %w", n.in.StackPointer(), name, err)
+			}
+		}
+
+		if err := n.copyValue(inner); err != nil {
+			return err
+		}
+	}
+
+	return n.copyToken()
+}
+
+func (n normalizer) copyToken() error {
+	token, err := n.in.ReadToken()
+	if err != nil {
+		return err
+	}
+
+	return n.out.WriteToken(token)
+}
+
+// elementOf returns the type of the values in a container, or nil.
+func elementOf(container reflect.Type) reflect.Type {
+	switch container.Kind() {
+	case reflect.Map, reflect.Slice, reflect.Array:
+		return container.Elem()
+	case reflect.Interface:
+		return container
+	default:
+		return nil
+	}
+}
+
+// isRounded reports whether a value is a number beyond the range in which a type can hold every integer. A number with
+// an exponent is meant as an approximation. A string can be a number, too, because of the tag option "string".
+func isRounded(value jsontext.Value, typ reflect.Type) bool {
+	text := string(value)
+	var limit float64
+	switch typ.Kind() {
+	case reflect.Float32:
+		limit = 1 << 24
+		text = strings.Trim(text, `"`)
+	case reflect.Float64:
+		limit = 1 << 53
+		text = strings.Trim(text, `"`)
+	case reflect.Interface:
+		limit = 1 << 53
+	default:
+		return false
+	}
+
+	number, err := strconv.ParseFloat(text, 64)
+	return err == nil && math.Abs(number) >= limit && !strings.ContainsAny(text, "eE")
+}

@@ -1,0 +1,76 @@
+package strictjson
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+type origin struct{ Venue string }
+
+type trade struct {
+	origin
+	Price   string `json:"p"`
+	TradeID int64
+	Legs    []*trade         `json:"legs"`
+	ByName  map[string]trade `json:"byName"`
+	ByID    map[int]string   `json:"byId"`
+	Pair    *[2]int          `json:"pair"`
+	Rate    float64          `json:"rate"`
+	Small   float32          `json:"small"`
+	Extra   any              `json:"extra"`
+	Number  json.Number      `json:"number"`
+	Raw     json.RawMessage  `json:"raw"`
+}
+
+func TestForeignDocumentsAreReadAsMeant(t *testing.T) {
+	for document, want := range map[string]trade{
+		`{"p":"0.0015","P":"250.00"}`:              {Price: "0.0015"},
+		`{"P":"250.00","p":"0.0015"}`:              {Price: "0.0015"},
+		`{"P":"250.00"}`:                           {},
+		`{"legs":[{"p":"1","P":"2","tradeId":7}]}`: {Legs: []*trade{{Price: "1", TradeID: 7}}},
+		`{"byName":{"a":{"P":"2"},"A":{"p":"1"}}}`: {ByName: map[string]trade{"a": {}, "A": {Price: "1"}}},
+		`{"venue":"x","new":{"a":[1e999]}} `:       {origin: origin{Venue: "x"}},
+		`{"tradeid":9007199254740993}`:             {TradeID: 9007199254740993},
+		`{"number":9007199254740993}`:              {Number: "9007199254740993"},
+		`{"raw":[9007199254740993]}`:               {Raw: json.RawMessage(`[9007199254740993]`)},
+		`{"rate":6.02e23,"extra":0.1}`:             {Rate: 6.02e23, Extra: 0.1},
+	} {
+		t.Run(document, func(t *testing.T) {
+			var got trade
+			require.NoError(t, DecodeForeign([]byte(document), &got))
+			require.Equal(t, want, got)
+		})
+	}
+}
+
+func TestAmbiguousForeignDocumentsAreRejected(t *testing.T) {
+	for document, want := range map[string]string{
+		`{"p":"1","p":"2"}`:                   "duplicate",
+		`{"p":"1","\u0070":"2"}`:              "duplicate",
+		`{"extra":{"a":1,"a":2}}`:             "duplicate",
+		`{"byId":{"1":"a","01":"b"}}`:         "duplicate",
+		`{"tradeId":1,"TRADEID":2}`:           "second one for the field TradeID",
+		`{"p":"1"} {"p":"2"}`:                 "more after the value",
+		`{"p":"1"}]`:                          "more after the value",
+		`{"legs":[`:                           "EOF",
+		`{"legs":[}`:                          "invalid character",
+		"{\"p\":\"\xff\"}":                    "UTF-8",
+		`{"p":"\ud800"}`:                      "surrogate",
+		`{"pair":[1,2,3]}`:                    "pair",
+		`{"rate":9007199254740993}`:           "would round",
+		`{"small":16777217}`:                  "would round",
+		`{"extra":{"a":[-9007199254740993]}}`: "would round",
+	} {
+		t.Run(document, func(t *testing.T) {
+			require.ErrorContains(t, DecodeForeign([]byte(document), new(trade)), want)
+		})
+	}
+}
+
+func TestCallersMustSendValidUnicode(t *testing.T) {
+	for _, document := range []string{"{\"p\":\"\xff\"}", `{"p":"\ud800"}`} {
+		require.ErrorContains(t, Decode([]byte(document), new(trade)), "Unicode")
+	}
+}

@@ -1,0 +1,47 @@
+package usercode
+
+import (
+	"errors"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Result is the meaning of the error of a consumer's handler. Package consumers describes the meanings for users.
+type Result int
+
+// The results of a handler.
+const (
+	// Done means that the handler has returned nil.
+	Done Result = iota
+	// Skipped means consumers.ErrSkip.
+	Skipped
+	// Later means consumers.Later.
+	Later
+	// Unavailable means that a server has failed, which says nothing about the input.
+	Unavailable
+	// DeadLetter means consumers.DeadLetter, a panic or a *HangError.
+	DeadLetter
+	// Failed means any other error. Each kind of consumer decides what follows.
+	Failed
+)
+
+// ResultOf returns the meaning of a handler's error. What the handler has said explicitly takes priority over the
+// category of the cause.
+func ResultOf(err error) Result {
+	_, hangs := errors.AsType[*HangError](err)
+	switch {
+	case err == nil:
+		return Done
+	case hangs, IsPanic(err), errors.Is(err, consumers.ErrDeadLetter):
+		return DeadLetter
+	case errors.Is(err, consumers.ErrLater):
+		return Later
+	case errors.Is(err, consumers.ErrSkip):
+		return Skipped
+	case errors.Is(err, event.ErrUnavailable), errors.Is(err, event.ErrOutcomeUnknown):
+		return Unavailable
+	default:
+		return Failed
+	}
+}

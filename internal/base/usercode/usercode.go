@@ -1,0 +1,116 @@
+// Package usercode calls the application's functions, so that neither a panic nor a function that never returns can
+// stop cqrsflow. It also tells what the result of a consumer's handler means.
+package usercode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+)
+
+// panicError is a recovered panic. Its text omits the stack, because errors are also stored and shown in tables.
+type panicError struct {
+	value any
+	stack []byte
+}
+
+func (e *panicError) Error() string { return "the function panicked: " + redact.Panic(e.value) }
+
+// Catch calls f and returns its error. If f panics, Catch returns an error with the value of the panic, without the
+// parts in quotes.
+func Catch(f func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = &panicError{value: value, stack: debug.Stack()}
+		}
+	}()
+	return f()
+}
+
+// IsPanic reports whether err is or wraps a panic that Catch or Call has recovered.
+func IsPanic(err error) bool {
+	_, found := errors.AsType[*panicError](err)
+	return found
+}
+
+// Stack returns the stack of the panic in err as an attribute for the log. If err is no panic, it returns the empty
+// attribute, which loggers omit.
+func Stack(err error) slog.Attr {
+	recovered, ok := errors.AsType[*panicError](err)
+	if !ok {
+		return slog.Attr{}
+	}
+
+	return slog.String("stack", string(recovered.stack))
+}
+
+// maxGracePeriod is the longest time that a function may take to return once its context has ended. The period begins
+// only when the end has been noticed, so a process that was frozen does not mistake its function for one that hangs.
+const maxGracePeriod = time.Second
+
+// HangError is the error of Call for a function that has not returned. Go cannot stop a goroutine, so the function
+// continues to run.
+type HangError struct {
+	// Returned receives the function's error if it returns after all.
+	Returned <-chan error
+	timeout  time.Duration
+}
+
+func (e *HangError) Error() string {
+	return fmt.Sprintf("the function has not returned within its timeout of %v", e.timeout)
+}
+
+// Call calls f in a separate goroutine, with a context that ends after the timeout. It recovers a panic like Catch.
+//
+// If f does not return soon after its context has ended, Call returns a *HangError, or the error of ctx if that has
+// ended. So f must not use memory that the caller changes afterwards.
+func Call[T any](ctx context.Context, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
+	var zero, result T
+	if err := ctx.Err(); err != nil {
+		return zero, err
+	}
+
+	callCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	returned := make(chan error, 1)
+	go func() {
+		var err error = &panicError{value: "runtime.Goexit was called"}
+		defer func() { returned <- err }()
+		err = Catch(func() (err error) {
+			result, err = f(callCtx)
+			return err
+		})
+	}()
+
+	select {
+	case err := <-returned:
+		return result, annotateTimeout(ctx, callCtx, timeout, err)
+	case <-callCtx.Done():
+	}
+
+	select {
+	case err := <-returned:
+		return result, annotateTimeout(ctx, callCtx, timeout, err)
+	case <-time.After(min(maxGracePeriod, timeout)):
+	}
+
+	if err := ctx.Err(); err != nil {
+		return zero, err
+	}
+
+	return zero, &HangError{Returned: returned, timeout: timeout}
+}
+
+// annotateTimeout adds the timeout to the error of a function that has exceeded it.
+func annotateTimeout(ctx, callCtx context.Context, timeout time.Duration, err error) error {
+	if err == nil || callCtx.Err() == nil || ctx.Err() != nil {
+		return err
+	}
+
+	return fmt.Errorf("the function exceeded its timeout of %v: %w", timeout, err)
+}

@@ -1,0 +1,390 @@
+package history
+
+import (
+	"context"
+	"embed"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+)
+
+//go:embed migrations/*.sql
+var migrations embed.FS
+
+// Model is the "history" read model. The "events" table contains all events. The "eventless" table contains the
+// outcomes of commands that appended no events.
+type Model struct{}
+
+var (
+	_ pgmodel.Indexed  = Model{}
+	_ pgmodel.Retained = Model{}
+	_ pgmodel.Queued   = Model{}
+)
+
+// Projection returns the projection for Model. It reads all events and outcomes.
+func Projection() pgmodel.Projection {
+	return pgmodel.Projection{Model: Model{}, Sources: []runner.Source{runner.Events, runner.Outcomes}, Raw: true}
+}
+
+// Name returns "history".
+func (Model) Name() string { return "history" }
+
+// SchemaVersion returns the version of the tables' layout. Raising it causes a rebuild.
+func (Model) SchemaVersion() int { return 6 }
+
+// Migrations returns the migrations that create the tables.
+func (Model) Migrations() fs.FS {
+	sub, err := fs.Sub(migrations, "migrations")
+	if err != nil {
+		panic(err) // the name is a constant
+	}
+
+	return sub
+}
+
+// Views returns the views history_events and history_outcomes, which contain the rows of one tenant, and the views
+// all_history_events and all_history_outcomes, which contain the rows of all tenants.
+func (Model) Views() map[string]string {
+	return map[string]string{
+		"history_events":       "tenant_events",
+		"history_outcomes":     "tenant_outcomes",
+		"all_history_events":   "events",
+		"all_history_outcomes": "outcomes",
+	}
+}
+
+// Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
+// transactions also by subject. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
+// "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
+func (Model) Indexes() map[string]string {
+	return map[string]string{
+		"events_causation":   "events (causation_id)",
+		"events_correlation": "events (correlation_id) WHERE correlation_id IS NOT NULL",
+		"events_origin":      "events (origin) WHERE origin IS NOT NULL",
+		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
+		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
+		"eventless_command":  "eventless (aggregate, stream, tenant, command_id)",
+		"eventless_id":       "eventless (command_id) WHERE kind > 1",
+		"eventless_refused":  "eventless (correlation_id COLLATE \"C\") WHERE kind > 1 AND correlation_id IS NOT NULL",
+	}
+}
+
+// RetainedTables implements pgmodel.Retained. Outcomes expire from the log, so a rebuild cannot restore all rows of the
+// "eventless" table.
+func (Model) RetainedTables() []string { return []string{"eventless"} }
+
+// Inherit implements pgmodel.Retained. It copies the outcomes that have expired from the log. They are taken from
+// oldSchema, which contains the tables of the previous version.
+func (Model) Inherit(ctx context.Context, tx pgx.Tx, oldSchema string) error {
+	oldTable := pgx.Identifier{oldSchema, "eventless"}.Sanitize()
+	_, err := tx.Exec(ctx, `INSERT INTO eventless SELECT o.* FROM `+oldTable+` o WHERE NOT EXISTS (
+		SELECT FROM eventless n
+		WHERE n.aggregate = o.aggregate AND n.partition = o.partition AND n.outcome_offset <= o.outcome_offset)`)
+	if err != nil {
+		return fmt.Errorf("copy old outcomes: %w", err)
+	}
+
+	return nil
+}
+
+// Apply appends the batch.
+func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+	if err := checkContiguous(batch); err != nil {
+		return err
+	}
+
+	if len(batch.Events) > 0 {
+		fill := func(i int, row []any) error {
+			fillEventRow(&batch.Events[i].Envelope, row)
+			return nil
+		}
+		if err := appendRows(ctx, tx, "events", eventColumns, len(batch.Events), fill); err != nil {
+			return err
+		}
+	}
+
+	if len(batch.Outcomes) == 0 {
+		return nil
+	}
+
+	fill := func(i int, row []any) error { return fillOutcomeRow(&batch.Outcomes[i], row) }
+	return appendRows(ctx, tx, "eventless", outcomeColumns, len(batch.Outcomes), fill)
+}
+
+// Queue implements pgmodel.Queued. It queues one INSERT statement for each event and outcome.
+func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Batch, _ pgmodel.Tables) error {
+	for i := range batch.Events {
+		row := make([]any, len(eventColumns))
+		fillEventRow(&batch.Events[i].Envelope, row)
+		statements.Queue(insertEvent, row...)
+	}
+
+	for i := range batch.Outcomes {
+		row := make([]any, len(outcomeColumns))
+		if err := fillOutcomeRow(&batch.Outcomes[i], row); err != nil {
+			return err
+		}
+
+		statements.Queue(insertOutcome, row...)
+	}
+
+	return checkContiguous(batch)
+}
+
+var (
+	insertEvent   = insertStatement("events", eventColumns)
+	insertOutcome = insertStatement("eventless", outcomeColumns)
+)
+
+// insertStatement returns the statement that adds one row.
+func insertStatement(table string, columns []string) string {
+	values := make([]string, len(columns))
+	for i := range values {
+		values[i] = "$" + strconv.Itoa(i+1)
+	}
+
+	return fmt.Sprintf("INSERT INTO %s (%s) VALUES (%s)", table, strings.Join(columns, ", "),
+		strings.Join(values, ", "))
+}
+
+// checkContiguous checks that the versions within a batch have no gaps. Across batches, the log's order and the primary
+// key ensure this.
+func checkContiguous(b *runner.Batch) error {
+	last := make(map[event.Address]event.Version, len(b.Events))
+	for i := range b.Events {
+		e := &b.Events[i]
+		if previous, ok := last[e.Address()]; ok && e.Version != previous+1 && !b.Gaps[e.Key()] {
+			return fmt.Errorf("%w: %s has version %d at offset %d, after %d",
+				event.ErrCorrupt, e.Address(), e.Version, e.Offset, previous)
+		}
+
+		last[e.Address()] = e.Version
+	}
+
+	return nil
+}
+
+// appendRows appends count rows with COPY. fill writes the values of row i.
+func appendRows(
+	ctx context.Context,
+	tx pgx.Tx,
+	table string,
+	columns []string,
+	count int,
+	fill func(i int, row []any) error,
+) error {
+	row := make([]any, len(columns))
+	next := 0
+	source := pgx.CopyFromFunc(func() ([]any, error) {
+		if next == count {
+			return nil, nil
+		}
+
+		err := fill(next, row)
+		next++
+		return row, err
+	})
+
+	const uniqueViolation = "23505"
+	_, err := tx.CopyFrom(ctx, pgx.Identifier{table}, columns, source)
+	if pgerror.Code(err) == uniqueViolation {
+		return fmt.Errorf("%w: append to history %s: the log repeats rows that are already there: %w",
+			event.ErrCorrupt, table, err)
+	}
+
+	if err != nil {
+		return fmt.Errorf("append to history %s: %w", table, err)
+	}
+
+	return nil
+}
+
+// eventColumns lists the columns of the "events" table, in the order in which fillEventRow writes their values.
+var eventColumns = []string{
+	"aggregate",
+	"stream",
+	"version",
+	"type",
+	"time",
+	"recorded_time",
+	"content_type",
+	"data",
+	"causation_id",
+	"correlation_id",
+	"traceparent",
+	"principal",
+	"command_offset",
+	"last_of_command",
+	"partition",
+	"event_offset",
+	"variant",
+	"origin",
+	"tenant",
+	"boundary",
+	"transaction",
+	"subject_aggregate",
+	"subject_stream",
+	"metadata",
+	"reactions",
+}
+
+// fillEventRow writes the values of eventColumns to row.
+func fillEventRow(envelope *event.Envelope, row []any) {
+	data := envelope.Data
+	if data == nil {
+		data = []byte{}
+	}
+
+	var metadata any // nil is stored as NULL
+	if len(envelope.Metadata) > 0 {
+		metadata, _ = json.Marshal(envelope.Metadata) // a map of strings can always be encoded
+	}
+
+	copy(row, []any{
+		envelope.Aggregate,
+		string(envelope.Stream),
+		int64(envelope.Version),
+		postgres.Text(envelope.Type),
+		envelope.Time,
+		envelope.RecordedTime,
+		postgres.Text(envelope.ContentType),
+		data,
+		nullableText(envelope.CausationID),
+		nullableText(envelope.CorrelationID),
+		nullableText(envelope.TraceParent),
+		nullableText(envelope.Principal),
+		envelope.CommandOffset,
+		envelope.LastOfCommand,
+		envelope.Partition,
+		envelope.Offset,
+		nullableText(envelope.Variant),
+		nullableText(envelope.Origin),
+		envelope.Tenant,
+		envelope.Boundary,
+		nullableText(envelope.Transaction.Type),
+		nullableText(envelope.Transaction.Aggregate),
+		nullableText(string(envelope.Transaction.Stream)),
+		metadata,
+		int64(envelope.Reactions),
+	})
+}
+
+// outcomeColumns lists the columns of the "eventless" table, in the order in which fillOutcomeRow writes their values.
+var outcomeColumns = []string{
+	"aggregate",
+	"stream",
+	"command_id",
+	"kind",
+	"code",
+	"message",
+	"fields",
+	"version",
+	"events",
+	"position",
+	"replayed",
+	"correlation_id",
+	"principal",
+	"recorded_time",
+	"partition",
+	"command_offset",
+	"outcome_offset",
+	"variant",
+	"command",
+	"origin",
+	"dead_lettered",
+	"tenant",
+	"boundary",
+}
+
+// fillOutcomeRow writes the values of outcomeColumns to row.
+func fillOutcomeRow(outcome *event.Outcome, row []any) error {
+	type eventRef struct {
+		Type      string         `json:"type"`
+		Sequence  event.Version  `json:"sequence"`
+		Aggregate string         `json:"aggregate,omitempty"`
+		Stream    event.StreamID `json:"stream,omitempty"`
+	}
+	// Each of these stays nil, which is stored as NULL, or becomes JSON.
+	var fields, events any
+	if len(outcome.Fields) > 0 {
+		clean := make([]event.FieldError, len(outcome.Fields))
+		for i, f := range outcome.Fields {
+			clean[i] = event.FieldError{Field: postgres.Text(f.Field), Message: postgres.Text(f.Message)}
+		}
+
+		encoded, err := json.Marshal(clean)
+		if err != nil {
+			return fmt.Errorf("field errors of command %s: %w", outcome.CommandID, err)
+		}
+
+		fields = encoded
+	}
+
+	if len(outcome.Events) > 0 {
+		refs := make([]eventRef, len(outcome.Events))
+		for i, ref := range outcome.Events {
+			refs[i] = eventRef{
+				Type:      postgres.Text(ref.Type),
+				Sequence:  ref.Version,
+				Aggregate: ref.Aggregate,
+				Stream:    ref.Stream,
+			}
+		}
+
+		encoded, err := json.Marshal(refs)
+		if err != nil {
+			return fmt.Errorf("events of command %s: %w", outcome.CommandID, err)
+		}
+
+		events = encoded
+	}
+
+	copy(row, []any{
+		outcome.Aggregate,
+		postgres.Text(string(outcome.Stream)),
+		postgres.Text(outcome.CommandID),
+		int16(outcome.Kind),
+		nullableText(outcome.Code),
+		nullableText(outcome.Message),
+		fields,
+		int64(outcome.Version),
+		events,
+		nullableText(outcome.Position.String()),
+		outcome.Replayed,
+		nullableText(outcome.CorrelationID),
+		nullableText(outcome.Principal),
+		outcome.RecordedTime,
+		outcome.Partition,
+		outcome.CommandOffset,
+		outcome.Offset,
+		nullableText(outcome.Variant),
+		nullableText(outcome.Command),
+		nullableText(outcome.Origin),
+		outcome.DeadLettered,
+		outcome.Tenant,
+		outcome.Boundary,
+	})
+	return nil
+}
+
+// nullableText returns the value for a text column in which NULL represents the empty string.
+func nullableText(s string) any {
+	if s == "" {
+		return nil
+	}
+
+	return postgres.Text(s)
+}
+
+// Parallel implements pgmodel.Parallel. Partitions are independent, because the model only appends rows.
+func (Model) Parallel() {}

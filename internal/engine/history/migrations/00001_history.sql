@@ -1,0 +1,93 @@
+-- +goose Up
+
+-- One row per event, as it is in the log. variant and origin are the headers cqrs-variant and cqrs-origin. tenant and boundary are
+-- empty if the stream has none. transaction is the command's type if that is a transaction, and subject_* the stream that it was sent to.
+CREATE TABLE events (
+    aggregate       text COLLATE "C" NOT NULL,
+    stream          text COLLATE "C" NOT NULL,
+    version         bigint      NOT NULL,
+    type            text COLLATE "C" NOT NULL,
+    time            timestamptz NOT NULL,
+    recorded_time   timestamptz NOT NULL,
+    content_type    text        NOT NULL,
+    data            bytea       NOT NULL,
+    causation_id    text COLLATE "C",
+    correlation_id  text COLLATE "C",
+    traceparent     text,
+    principal       text,
+    command_offset  bigint      NOT NULL,
+    last_of_command boolean     NOT NULL,
+    partition       integer     NOT NULL,
+    event_offset    bigint      NOT NULL,
+    variant         text,
+    origin          text COLLATE "C",
+    tenant          text COLLATE "C" NOT NULL DEFAULT '',
+    boundary        text COLLATE "C" NOT NULL DEFAULT '',
+    transaction       text,
+    subject_aggregate text COLLATE "C",
+    subject_stream    text COLLATE "C",
+    PRIMARY KEY (aggregate, stream, tenant, version)
+);
+
+-- One row per outcome of a command that appended no events: it was refused, had nothing to do, or repeated an accepted
+-- one. fields is [{"field", "message"}], events is [{"type", "sequence", "aggregate", "stream"}]; they are null if there are none. command is
+-- the command's type if it appended no events, also before.
+CREATE TABLE eventless (
+    aggregate      text COLLATE "C" NOT NULL,
+    stream         text COLLATE "C" NOT NULL,
+    command_id     text COLLATE "C" NOT NULL,
+    kind           smallint    NOT NULL,
+    code           text,
+    message        text,
+    fields         jsonb,
+    version        bigint      NOT NULL,
+    events         jsonb,
+    position       text,
+    replayed       boolean     NOT NULL,
+    correlation_id text,
+    principal      text,
+    recorded_time  timestamptz NOT NULL,
+    partition      integer     NOT NULL,
+    command_offset bigint      NOT NULL,
+    outcome_offset bigint      NOT NULL,
+    variant        text,
+    command        text,
+    origin         text COLLATE "C",
+    dead_lettered  boolean     NOT NULL,
+    tenant         text COLLATE "C" NOT NULL DEFAULT '',
+    boundary       text COLLATE "C" NOT NULL DEFAULT '',
+    PRIMARY KEY (aggregate, partition, outcome_offset)
+);
+
+-- One row per outcome. The events of an accepted command say all that its outcome says. kind: 1 accepted, 2 rejected,
+-- 3 conflict, 4 denied, 5 invalid.
+CREATE VIEW outcomes AS
+SELECT aggregate, stream, command_id, kind, code, message, fields, version, events, position, replayed, correlation_id,
+       principal, recorded_time, partition, command_offset, variant, command, origin, dead_lettered, tenant, boundary
+FROM eventless
+UNION ALL
+-- A command of one stream, and a transaction as each stream but its subject has it.
+SELECT aggregate, stream, causation_id, 1::smallint, NULL, NULL, NULL, max(version),
+       jsonb_agg(jsonb_build_object('type', type, 'sequence', version) ORDER BY version),
+       coalesce(nullif(boundary, ''), aggregate) || '/' || partition || '@' || command_offset, false, min(correlation_id),
+       min(principal), max(recorded_time), partition, command_offset, min(variant), min(transaction), min(origin), false, tenant, boundary
+FROM events
+WHERE causation_id IS NOT NULL AND (transaction IS NULL OR (aggregate, stream) <> (subject_aggregate, subject_stream))
+GROUP BY aggregate, stream, tenant, boundary, causation_id, partition, command_offset
+HAVING bool_or(last_of_command OR transaction IS NOT NULL) -- only the events of a transaction are sure to be applied together
+UNION ALL
+-- A transaction as its subject has it, with the events of all streams. The subject itself may have none.
+SELECT subject_aggregate, subject_stream, causation_id, 1::smallint, NULL, NULL, NULL,
+       coalesce(max(version) FILTER (WHERE (aggregate, stream) = (subject_aggregate, subject_stream)),
+                (SELECT max(s.version) FROM events s
+                 WHERE (s.aggregate, s.stream, s.tenant) = (t.subject_aggregate, t.subject_stream, t.tenant) AND s.event_offset < min(t.event_offset)), 0),
+       jsonb_agg(jsonb_build_object('type', type, 'sequence', version, 'aggregate', aggregate, 'stream', stream) ORDER BY event_offset),
+       boundary || '/' || partition || '@' || command_offset, false, min(correlation_id),
+       min(principal), max(recorded_time), partition, command_offset, min(variant), min(transaction), min(origin), false, tenant, boundary
+FROM events t
+WHERE transaction IS NOT NULL
+GROUP BY subject_aggregate, subject_stream, tenant, boundary, causation_id, partition, command_offset;
+
+-- The rows of the SQL transaction's tenant (package tenancy); without one, those that have none.
+CREATE VIEW tenant_events AS SELECT * FROM events WHERE tenant = coalesce(current_setting('cqrsflow.tenant', true), '');
+CREATE VIEW tenant_outcomes AS SELECT * FROM outcomes WHERE tenant = coalesce(current_setting('cqrsflow.tenant', true), '');

@@ -1,0 +1,134 @@
+package history_test
+
+import (
+	"context"
+	"io/fs"
+	"testing"
+	"testing/fstest"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+)
+
+// oldModel is the history of a release without metadata.
+type oldModel struct {
+	history.Model
+	files fs.FS
+}
+
+func (m oldModel) Migrations() fs.FS { return m.files }
+
+// oldInsert stores the event with the version $1 as a release without metadata does.
+const oldInsert = `INSERT INTO cqrsflow_history_v1.events (aggregate, stream, version, type, time, recorded_time,
+	content_type, data, command_offset, last_of_command, partition, event_offset)
+	VALUES ('order', 'o-1', $1, 'order.v1.OrderPlaced', now(), now(), 'application/json', '{}', $1, true, 0, $1)`
+
+// oldDatabase is a database that has been created for oldModel, and contains one event.
+type oldDatabase struct {
+	config pgstore.Config
+	model  oldModel
+	store  *pgstore.Store
+}
+
+func newOldDatabase(t *testing.T) *oldDatabase {
+	t.Helper()
+	files := history.Model{}.Migrations()
+	names, err := fs.Glob(files, "00001_*")
+	require.NoError(t, err)
+	first, err := fs.ReadFile(files, names[0])
+	require.NoError(t, err)
+
+	db := &oldDatabase{
+		config: pgstore.Config{URL: pgtest.URL(t)},
+		model:  oldModel{files: fstest.MapFS{names[0]: {Data: first}}},
+	}
+	require.NoError(t, pgstore.Migrate(t.Context(), db.config, db.model))
+
+	db.store, err = pgstore.Open(t.Context(), db.config)
+	require.NoError(t, err)
+	t.Cleanup(db.store.Close)
+
+	_, err = db.store.Pool().Exec(t.Context(), oldInsert, 1)
+	require.NoError(t, err)
+	return db
+}
+
+func (db *oldDatabase) upgrade(ctx context.Context) error {
+	return pgstore.Migrate(ctx, db.config, history.Model{})
+}
+
+// lock executes a statement in a transaction that stays open, and so keeps its locks.
+func (db *oldDatabase) lock(t *testing.T, sql string) pgx.Tx {
+	t.Helper()
+	tx, err := db.store.Pool().Begin(t.Context())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
+
+	_, err = tx.Exec(t.Context(), sql)
+	require.NoError(t, err)
+	return tx
+}
+
+// awaitBlocked waits until n sessions wait for the lock on a table or a view.
+func (db *oldDatabase) awaitBlocked(t *testing.T, n int) {
+	t.Helper()
+	logtest.Until(t, "the sessions wait for their locks", func() bool {
+		return count(t, db.store,
+			`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'`) == n
+	})
+}
+
+// requireEvents checks that both views of events have the new columns, and checks their number of rows.
+func (db *oldDatabase) requireEvents(t *testing.T, want int) {
+	t.Helper()
+	for _, view := range []string{"history_events", "all_history_events"} {
+		query := "SELECT count(*) FROM cqrsflow_views." + view + " WHERE metadata IS NULL AND reactions = 0"
+		require.Equal(t, want, count(t, db.store, query), view)
+	}
+}
+
+func TestUpgradeToMetadata(t *testing.T) {
+	t.Run("the old release still starts and writes", func(t *testing.T) {
+		db := newOldDatabase(t)
+		require.NoError(t, db.upgrade(t.Context()))
+		require.NoError(t, pgstore.Migrate(t.Context(), db.config, db.model))
+
+		_, err := db.store.Pool().Exec(t.Context(), oldInsert, 2)
+		require.NoError(t, err)
+		db.requireEvents(t, 2)
+	})
+
+	t.Run("the next start replaces the views if the first start could not", func(t *testing.T) {
+		db := newOldDatabase(t)
+		tx := db.lock(t, "ALTER VIEW cqrsflow_views.all_history_events RESET (security_barrier)") // locks only the view
+		require.ErrorContains(t, db.upgrade(t.Context()), "lock timeout")
+		require.NoError(t, tx.Rollback(t.Context()))
+
+		require.NoError(t, db.upgrade(t.Context()))
+		db.requireEvents(t, 1)
+	})
+
+	t.Run("a reader does not deadlock with the migration", func(t *testing.T) {
+		db := newOldDatabase(t)
+		tx := db.lock(t, "SELECT FROM cqrsflow_views.all_history_events")
+
+		errs := make(chan error, 2)
+		go func() { errs <- db.upgrade(t.Context()) }()
+		db.awaitBlocked(t, 1)
+		go func() {
+			_, err := db.store.Pool().Exec(t.Context(), "SELECT FROM cqrsflow_views.history_events")
+			errs <- err
+		}()
+		db.awaitBlocked(t, 2)
+		require.NoError(t, tx.Rollback(t.Context()))
+
+		require.NoError(t, <-errs)
+		require.NoError(t, <-errs)
+		db.requireEvents(t, 1)
+	})
+}

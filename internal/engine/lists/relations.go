@@ -1,0 +1,47 @@
+package lists
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+)
+
+// userSeparator joins the users of a relation, because PostgreSQL has no arrays of arrays with different lengths. It is
+// not valid in an ID.
+const userSeparator = ","
+
+// columnType returns the SQL type of a relation's column.
+func columnType(relation aggregates.Relation) string {
+	if relation.Many {
+		return "text[]"
+	}
+
+	return "text"
+}
+
+// usersOf returns the users in a relation for each row, joined by userSeparator. It leaves out invalid IDs, because no
+// caller can have such an ID, and because an index could not hold all of them.
+func usersOf(relation aggregates.Relation, rows []*row) (joined []string, err error) {
+	joined = make([]string, 0, len(rows))
+	for _, r := range rows {
+		var users []string
+		err := usercode.Catch(func() error {
+			users = relation.Users(r.id, r.State)
+			return nil
+		})
+		if err != nil {
+			return nil, runner.Reject(r.last, fmt.Errorf("the relation %q: %w", relation.Name, err))
+		}
+
+		users = slices.DeleteFunc(users, func(id string) bool { return event.CheckStreamID(id) != nil })
+		slices.Sort(users) // a rebuild must result in the same row, even if the users come from a map
+		joined = append(joined, strings.Join(slices.Compact(users), userSeparator))
+	}
+
+	return joined, nil
+}

@@ -1,0 +1,126 @@
+package pgmodel
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+)
+
+// CheckSpec verifies that the fields of a spec fit together. Errors wrap event.ErrConfig.
+func CheckSpec(spec postgres.Spec) error {
+	if spec.Apply != nil && len(spec.On) > 0 {
+		return fmt.Errorf("%w: projection %s has both On and Apply; set only one of them", event.ErrConfig, spec.Name)
+	}
+
+	selectsInput := len(spec.Aggregates) > 0 || spec.Outcomes || spec.Raw
+	if spec.Apply == nil && selectsInput {
+		return fmt.Errorf("%w: projection %s sets Aggregates, Outcomes or Raw, which need Apply; with On, the "+
+			"handlers select the events", event.ErrConfig, spec.Name)
+	}
+
+	return nil
+}
+
+// ProjectionOf returns the projection of a spec. If the spec has handlers, the caller must set Wants and Aggregates.
+func ProjectionOf(spec postgres.Spec) Projection {
+	p := Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
+	if spec.Outcomes {
+		p.Sources = []runner.Source{runner.Events, runner.Outcomes}
+	}
+
+	return p
+}
+
+// FromSpec returns the read model of a spec.
+func FromSpec(spec postgres.Spec) ReadModel {
+	if spec.Views == nil {
+		spec.Views = map[string]string{spec.Name: spec.Name}
+	}
+
+	base := specModel{spec}
+	switch {
+	case spec.Durable && spec.Parallel:
+		return parallelDurableSpec{durableSpec{base}}
+	case spec.Durable: // not Queued, because shared transactions are not durable
+		return durableSpec{base}
+	case spec.Apply != nil && spec.Parallel:
+		return parallelSpec{base}
+	case spec.Apply != nil:
+		return base
+	case spec.Parallel:
+		return parallelQueuedSpec{queuedSpec{base}}
+	default:
+		return queuedSpec{base}
+	}
+}
+
+// specModel implements ReadModel, and also Indexed, Typed, Declared and Retained, because these interfaces have no
+// effect if their methods return zero values. Queued, Durable and Parallel have an effect as soon as a type implements
+// them, so each combination of them needs a separate type.
+type (
+	specModel           struct{ spec postgres.Spec }
+	queuedSpec          struct{ specModel }
+	durableSpec         struct{ specModel }
+	parallelSpec        struct{ specModel }
+	parallelQueuedSpec  struct{ queuedSpec }
+	parallelDurableSpec struct{ durableSpec }
+)
+
+var (
+	_ Indexed  = specModel{}
+	_ Typed    = specModel{}
+	_ Declared = specModel{}
+	_ Retained = specModel{}
+	_ Queued   = queuedSpec{}
+	_ Durable  = durableSpec{}
+	_ Parallel = parallelSpec{}
+)
+
+func (durableSpec) Durable()          {}
+func (parallelSpec) Parallel()        {}
+func (parallelQueuedSpec) Parallel()  {}
+func (parallelDurableSpec) Parallel() {}
+
+func (m specModel) Name() string               { return m.spec.Name }
+func (m specModel) SchemaVersion() int         { return m.spec.SchemaVersion }
+func (m specModel) Migrations() fs.FS          { return m.spec.Migrations }
+func (m specModel) Views() map[string]string   { return m.spec.Views }
+func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
+func (m specModel) Columns() []string          { return m.spec.ViewColumns }
+func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
+
+// Declares returns the empty string, so that the migrations are compared instead (see Declared).
+func (specModel) Declares() string { return "" }
+
+func (m specModel) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
+	if m.spec.CopyRetained == nil {
+		return nil
+	}
+
+	return m.spec.CopyRetained(ctx, tx, from)
+}
+
+func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+	if m.spec.Apply != nil {
+		return m.spec.Apply(ctx, tx, &postgres.Batch{Events: b.Events, Outcomes: b.Outcomes, Gaps: b.Gaps})
+	}
+
+	var statements pgx.Batch
+	m.spec.Queue(&statements, b.Events)
+	if statements.Len() == 0 {
+		return nil
+	}
+
+	return tx.SendBatch(ctx, &statements).Close()
+}
+
+func (m queuedSpec) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tables) error {
+	m.spec.Queue(q, b.Events)
+	return nil
+}

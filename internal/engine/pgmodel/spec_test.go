@@ -1,0 +1,73 @@
+package pgmodel
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+)
+
+func TestFromSpecImplementsOptionalInterfaces(t *testing.T) {
+	apply := func(context.Context, pgx.Tx, *postgres.Batch) error { return nil }
+	for _, spec := range []postgres.Spec{
+		{Name: "on"},
+		{Name: "on_parallel", Parallel: true},
+		{Name: "on_durable", Durable: true},
+		{Name: "apply", Apply: apply},
+		{Name: "apply_parallel", Apply: apply, Parallel: true},
+		{Name: "apply_parallel_durable", Apply: apply, Parallel: true, Durable: true},
+	} {
+		t.Run(spec.Name, func(t *testing.T) {
+			model := FromSpec(spec)
+			if _, got := model.(Parallel); got != spec.Parallel {
+				t.Errorf("Parallel: got %t, want %t", got, spec.Parallel)
+			}
+
+			if _, got := model.(Durable); got != spec.Durable {
+				t.Errorf("Durable: got %t, want %t", got, spec.Durable)
+			}
+
+			want := spec.Apply == nil && !spec.Durable
+			if _, got := model.(Queued); got != want {
+				t.Errorf("Queued: got %t, want %t", got, want)
+			}
+		})
+	}
+}
+
+func TestApplyReceivesEventsOutcomesAndGaps(t *testing.T) {
+	var got postgres.Batch
+	projection := ProjectionOf(postgres.Spec{
+		Outcomes: true,
+		Apply: func(_ context.Context, _ pgx.Tx, b *postgres.Batch) error {
+			got = *b
+			return nil
+		},
+	})
+	if !slices.Equal(projection.Sources, []runner.Source{runner.Events, runner.Outcomes}) {
+		t.Errorf("got the sources %v, want events and outcomes", projection.Sources)
+	}
+
+	afterGap := event.Recorded{Envelope: event.Envelope{Stream: "o-1", Version: 3}}
+	err := projection.Model.Apply(t.Context(), nil, &runner.Batch{
+		Events:   []event.Recorded{afterGap},
+		Outcomes: make([]event.Outcome, 2),
+		Gaps:     map[event.StreamKey]bool{afterGap.Key(): true},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if len(got.Events) != 1 || len(got.Outcomes) != 2 {
+		t.Errorf("got %d events and %d outcomes, want 1 and 2", len(got.Events), len(got.Outcomes))
+	}
+
+	if follows, err := got.Follows(&afterGap, 1); !follows || err != nil {
+		t.Errorf("Follows across a permitted gap: got %t, %v, want true", follows, err)
+	}
+}

@@ -1,0 +1,122 @@
+package pgstore_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+)
+
+func TestMigrateFromSeveralProcessesAtOnceAndAgain(t *testing.T) {
+	url := pgtest.URL(t)
+	var wg sync.WaitGroup
+	for range 6 {
+		wg.Go(func() {
+			if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+
+	wg.Wait()
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
+		t.Fatal(err)
+	}
+
+	store, _ := connect(t, url, words{})
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
+		t.Errorf("the migration ran %d times, want 1", n)
+	}
+
+	if n := count(t, store, "SELECT active_version FROM cqrsflow_meta.consumers WHERE consumer = 'words'"); n != 1 {
+		t.Errorf("active version %d, want 1", n)
+	}
+}
+
+func TestResetEmptiesAProjection(t *testing.T) {
+	store, sink := open(t, words{})
+	if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one"))); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := store.Reset(t.Context(), words{}, 1); err != nil {
+		t.Fatal(err)
+	}
+
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words") +
+		count(t, store, "SELECT count(*) FROM cqrsflow_meta.checkpoints"); n != 0 {
+		t.Errorf("got %d rows are left, want none", n)
+	}
+
+	if n := count(t, store, "SELECT count(*) FROM cqrsflow_words_v1.migrations WHERE version_id > 0"); n != 1 {
+		t.Error("the record of migrations was emptied, too")
+	}
+
+	if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one"))); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestUnreachableServerIsNamedInTheError(t *testing.T) {
+	const url = "postgres://user:secret@127.0.0.1:1/shop"
+	for _, err := range []error{
+		pgstore.Migrate(t.Context(), pgstore.Config{URL: url}),
+		func() error { _, err := pgstore.Open(t.Context(), pgstore.Config{URL: url}); return err }(),
+	} {
+		if !errors.Is(err, event.ErrUnavailable) {
+			t.Errorf("%v is not unavailable", err)
+		}
+
+		if !strings.Contains(err.Error(), "127.0.0.1:1") || !strings.Contains(err.Error(), "CQRSFLOW_POSTGRES_URL") ||
+			strings.Contains(err.Error(), "secret") {
+			t.Errorf("the message is %q, want the address and the setting, but no password", err)
+		}
+	}
+
+	if _, err := pgstore.Open(t.Context(), pgstore.Config{
+		URL: "postgres://user:secret@host:port/",
+	}); !errors.Is(err, event.ErrConfig) || strings.Contains(err.Error(), "secret") {
+		t.Errorf("a bad URL: %v, want ErrConfig without the password", err)
+	}
+}
+
+// A migration without a transaction finds its schema, and does not wait for the transaction that holds the lock. The
+// migration is rejected if the connection uses a pooler.
+func TestMigrationWithoutTransaction(t *testing.T) {
+	url, m := pgtest.URL(t), waiting
+	m.Migrations = fstest.MapFS{
+		"00001_create.sql": {Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text);")},
+		"00002_index.sql": {
+			Data: []byte("-- +goose NO TRANSACTION\n-- +goose Up\nCREATE INDEX CONCURRENTLY ON waiting (id);"),
+		},
+	}
+	pooled, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // the mode that is used behind a pooler
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{PoolConfig: pooled},
+		pgmodel.FromSpec(m)); !errors.Is(err, event.ErrConfig) ||
+		!strings.Contains(err.Error(), "through a pooler") {
+		t.Errorf("through a pooler: %v, want ErrConfig", err)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, pgmodel.FromSpec(m)),
+		pgstore.Migrate(ctx, pgstore.Config{PoolConfig: pooled}, pgmodel.FromSpec(m))); err != nil {
+		t.Error(err)
+	}
+}

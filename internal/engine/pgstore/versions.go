@@ -1,0 +1,303 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
+)
+
+// Versions manages the versions of a read model. It is safe for concurrent use, also by several processes.
+type Versions struct {
+	store *Store
+	model pgmodel.ReadModel
+}
+
+var _ rebuild.Store = (*Versions)(nil)
+
+// Versions returns the Versions of a read model, which must also be passed to Migrate. Errors wrap event.ErrConfig.
+func (s *Store) Versions(m pgmodel.ReadModel) (*Versions, error) {
+	if err := pgmodel.CheckModel(m); err != nil {
+		return nil, err
+	}
+
+	return &Versions{store: s, model: m}, nil
+}
+
+// versionColumns selects the fields of rebuild.Version. The last column, the storage ID, is the OID of the version's
+// schema. It is empty if Store.Withdraw has disabled the projection, if a required table is missing, or if the
+// version is active and a view is missing. An interrupted migration can leave tables without views.
+const versionColumns = `version, schema_version, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
+	CASE WHEN (SELECT withdrawn FROM {meta}.consumers p WHERE p.consumer = v.consumer)
+			OR EXISTS (SELECT FROM unnest($2::text[]) AS t
+				WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL)
+			OR state = 'active' AND EXISTS (SELECT FROM unnest($4::text[]) AS name
+				WHERE to_regclass(format('%I.%I', $5::text, name)) IS NULL)
+		THEN ''
+		ELSE to_regnamespace(quote_ident($3 || '_v' || v.version))::oid::text END`
+
+// Versions implements rebuild.Store.
+func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
+	out, err := v.store.versionsOf(ctx, v.store.pool, v.model)
+	if pgerror.Missing(pgerror.Code(err)) {
+		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
+	}
+	if err != nil {
+		return nil, v.store.wrapError("list the versions of "+v.model.Name(), err)
+	}
+
+	return out, nil
+}
+
+// Index implements rebuild.Store. It creates the indexes of an Indexed read model.
+func (v *Versions) Index(ctx context.Context, version int) error {
+	m, ok := v.model.(pgmodel.Indexed)
+	if !ok || len(m.Indexes()) == 0 {
+		return nil
+	}
+
+	// The lock makes other processes wait until the indexes exist. It is separate from the lock for migrations, because
+	// creating indexes can take long, and must not block migrations.
+	return pgmigrate.WithLock(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
+		func(_ pgx.Tx, conn *pgx.Conn) error {
+			return v.store.index(ctx, conn, m, version)
+		})
+}
+
+// querier is a pool or a transaction.
+type querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+// versionsOf returns the versions of a read model, oldest first.
+func (s catalog) versionsOf(ctx context.Context, q querier, m pgmodel.ReadModel) ([]rebuild.Version, error) {
+	rows, _ := q.Query(ctx,
+		s.SQL(`SELECT `+versionColumns+` FROM {meta}.versions v WHERE v.consumer = $1 ORDER BY v.version`),
+		m.Name(), requiredTables(m), s.Of(m.Name()), viewNames(m), s.Views())
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Version])
+}
+
+// Begin implements rebuild.Store.
+func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
+	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+
+		var isBuilding bool
+		version, isBuilding = rebuild.Of(versions, rebuild.Building)
+		if isBuilding {
+			return nil
+		}
+
+		for _, old := range versions {
+			if old.State == rebuild.Retired {
+				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
+					return err
+				}
+			}
+		}
+
+		began = true
+		version, err = v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
+		return err
+	})
+	if err != nil {
+		return version, false, v.wrapError("begin a version", err)
+	}
+
+	return version, began, nil
+}
+
+// insertVersion records the request for a version. The projection's row must be locked.
+func (s catalog) insertVersion(
+	ctx context.Context,
+	tx pgx.Tx,
+	projection string,
+	schemaVersion int,
+	state rebuild.State,
+) (rebuild.Version, error) {
+	version := rebuild.Version{SchemaVersion: schemaVersion, State: state}
+	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
+			UPDATE {meta}.consumers SET last_version = last_version + 1 WHERE consumer = $1 RETURNING last_version
+		)
+		INSERT INTO {meta}.versions (consumer, version, schema_version, state)
+		SELECT $1, last_version, $2, $3 FROM next
+		RETURNING version, began_at`), projection, schemaVersion, string(state)).Scan(&version.Number, &version.Began)
+	if err != nil {
+		return version, err
+	}
+
+	// Even a new version can have tables, if the table of versions was lost but the schemas were not.
+	return version, s.Names.Drop(ctx, tx, s.Version(projection, version.Number))
+}
+
+// Cancel implements rebuild.Store.
+func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
+	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+
+		building, ok := rebuild.Of(versions, rebuild.Building)
+		if !ok {
+			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
+		}
+
+		version = building.Number
+		if !building.Switched.IsZero() { // it was active before, so keep it for another rollback
+			return v.setState(ctx, tx, version, rebuild.Retired)
+		}
+
+		return v.store.drop(ctx, tx, v.model.Name(), version)
+	})
+	if err != nil {
+		return 0, v.wrapError("cancel a version", err)
+	}
+
+	return version, nil
+}
+
+// Drop implements rebuild.Store.
+func (v *Versions) Drop(ctx context.Context, version int) error {
+	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
+		if err != nil {
+			return err
+		}
+
+		if err := rebuild.CheckDroppable(versions, v.model.Name(), version); err != nil {
+			return err
+		}
+
+		return v.store.drop(ctx, tx, v.model.Name(), version)
+	})
+	if err != nil {
+		return v.wrapError("drop a version", err)
+	}
+
+	return nil
+}
+
+// dropTimeout is how long a drop waits for the version's readers and writers.
+const dropTimeout = 10 * time.Second
+
+// lock locks the projection's row, so that only one transaction at a time changes its versions, and returns the
+// versions. timeout limits the wait for the lock.
+func (s catalog) lock(
+	ctx context.Context,
+	tx pgx.Tx,
+	model pgmodel.ReadModel,
+	timeout time.Duration,
+) ([]rebuild.Version, error) {
+	if err := setLockTimeout(ctx, tx, timeout); err != nil {
+		return nil, err
+	}
+
+	var active int
+	err := tx.QueryRow(ctx, s.SQL(`SELECT active_version FROM {meta}.consumers WHERE consumer = $1 FOR UPDATE`),
+		model.Name()).Scan(&active)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, fmt.Errorf("%w: there is no projection %s in this database", event.ErrNotFound, model.Name())
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	return s.versionsOf(ctx, tx, model)
+}
+
+// setLockTimeout limits how long each further statement of the transaction waits for a lock.
+func setLockTimeout(ctx context.Context, tx pgx.Tx, timeout time.Duration) error {
+	_, err := tx.Exec(ctx, `SELECT set_config('lock_timeout', $1::text, true)`, fmt.Sprint(timeout.Milliseconds()))
+	return err
+}
+
+// blockWriters waits until no transaction writes to a version, and blocks new writers until the transaction ends.
+const blockWriters = `SELECT pg_advisory_xact_lock(hashtext($1::text), $2::int)`
+
+// drop removes a version with its tables, checkpoints and dead letters. It locks the version's row first, as prepare
+// does. In another order, drop and prepare could deadlock. PostgreSQL would not detect that deadlock, because prepare
+// uses two connections.
+func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, s.SQL(`DELETE FROM {meta}.versions WHERE consumer = $1 AND version = $2`), projection,
+		version); err != nil {
+		return err
+	}
+
+	if err := s.deleteProgress(ctx, tx, projection, version); err != nil {
+		return err
+	}
+
+	return s.Names.Drop(ctx, tx, s.Version(projection, version))
+}
+
+// deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.
+func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if _, err := tx.Exec(ctx, blockWriters, s.Of(projection), version); err != nil {
+		return err
+	}
+
+	for _, table := range []string{"checkpoints", "dead_letters", "waiting", "dropped"} {
+		if _, err := tx.Exec(ctx, s.SQL("DELETE FROM {meta}."+table+" WHERE consumer = $1 AND version = $2"),
+			projection, version); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// Prepare implements rebuild.Store.
+func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
+	v.store.migrateMu.Lock()
+	defer v.store.migrateMu.Unlock()
+	if err := v.store.prepare(ctx, v.store.cfg, v.model, version); err != nil {
+		return nil, err
+	}
+
+	return v.store.Sink(v.model, version)
+}
+
+// Checkpoints implements rebuild.Store.
+func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Checkpoint, error) {
+	out, err := v.store.checkpointsOf(ctx, v.store.pool, v.model.Name(), version)
+	if err != nil {
+		return nil, v.store.wrapError("read the checkpoints of "+v.model.Name(), err)
+	}
+
+	return out, nil
+}
+
+// checkpointsOf returns the checkpoints of all partitions of a version.
+func (s catalog) checkpointsOf(
+	ctx context.Context,
+	q querier,
+	projection string,
+	version int,
+) ([]rebuild.Checkpoint, error) {
+	rows, _ := q.Query(ctx, s.SQL(`SELECT aggregate, source, partition, topic_id, next_offset FROM {meta}.checkpoints
+		WHERE consumer = $1 AND version = $2`), projection, version)
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Checkpoint])
+}
+
+// wrapError adds the operation and the projection's name to an error of the database. Errors about the caller's request
+// or the configuration are returned unchanged, because they already explain the problem.
+func (v *Versions) wrapError(operation string, err error) error {
+	if errors.Is(err, event.ErrNotFound) || errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrConfig) {
+		return err
+	}
+
+	return v.store.wrapError(operation+" of "+v.model.Name(), err)
+}

@@ -1,0 +1,418 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+)
+
+// This file stores the waiting events of subscribers with RetryFor (docs/adr/0065). Every transaction that changes the
+// waiting events of a partition first locks the row of its checkpoint, and keeps these invariants:
+//
+//   - Only the first waiting event of a stream has a due_at.
+//   - A key is failing while one of its events has attempts. Its events without attempts are then due at infinity.
+//   - No waiting event follows a dead letter of its stream.
+
+// The parameters $1 to $5 of these statements are the primary key of the partition's checkpoint.
+const (
+	inPartition = ` consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 `
+
+	// keyIsFailing is a condition on the waiting event w.
+	keyIsFailing = `EXISTS (SELECT FROM {meta}.waiting f WHERE f.attempts > 0
+		AND (f.consumer, f.aggregate, f.partition, f.key) = (w.consumer, w.aggregate, w.partition, w.key))`
+
+	// selectedStreams are the streams in $6, or all streams if $6 is NULL.
+	selectedStreams = `coalesce($6::text[], ARRAY(SELECT DISTINCT stream FROM {meta}.waiting WHERE` + inPartition + `))`
+
+	// promoteStreams gives a due_at to the first event of the selected streams.
+	promoteStreams = `UPDATE {meta}.waiting w
+		SET due_at = (CASE WHEN ` + keyIsFailing + ` THEN 'infinity' ELSE '-infinity' END)::timestamptz
+		WHERE` + inPartition + `AND due_at IS NULL AND "offset" = ANY (ARRAY(
+			SELECT (SELECT min("offset") FROM {meta}.waiting WHERE consumer = $1 AND aggregate = $3 AND stream = name)
+			FROM unnest(` + selectedStreams + `) AS name))`
+
+	// blockKeys makes the events of the keys in $6 wait without a call.
+	blockKeys = `UPDATE {meta}.waiting w SET due_at = 'infinity'
+		WHERE` + inPartition + `AND due_at = '-infinity' AND attempts = 0 AND key = ANY ($6::text[]) AND ` + keyIsFailing
+
+	// releaseKeys makes the events of the keys in $6 due, unless their key still fails. NULL selects all keys.
+	releaseKeys = `UPDATE {meta}.waiting w SET due_at = '-infinity'
+		WHERE` + inPartition + `AND due_at = 'infinity' AND ($6::text[] IS NULL OR key = ANY ($6)) AND NOT ` +
+		keyIsFailing
+
+	// deadLetterStreams turns the events of the selected streams into dead letters. $7 marks them for a retry.
+	deadLetterStreams = `WITH moved AS (
+			DELETE FROM {meta}.waiting WHERE` + inPartition + `AND stream = ANY (` + selectedStreams + `) RETURNING *
+		)
+		INSERT INTO {meta}.dead_letters
+			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, dead_lettered_at)
+		SELECT consumer, version, aggregate, source, partition, "offset", stream,
+			CASE WHEN attempts > 0 THEN reason ELSE 'behind an earlier event of its stream' END, attempts, $7, now()
+		FROM moved ON CONFLICT DO NOTHING`
+)
+
+// queueWaiting queues the statements that store the waiting events of a batch. They fail with event.ErrFenced if one of
+// the streams has been dead-lettered since the runner read the dead letters.
+func (s *session) queueWaiting(statements *pgx.Batch, events []runner.WaitingEvent) {
+	var (
+		offsets       []int64
+		streams, keys []string
+		records       [][]byte
+		since         []time.Time
+	)
+	for _, e := range events {
+		offsets = append(offsets, e.Offset)
+		streams = append(streams, string(e.Stream))
+		keys = append(keys, postgres.Text(e.Key))
+		records = append(records, e.Record)
+		since = append(since, e.Since)
+	}
+
+	insert := s.queue(statements, `INSERT INTO {meta}.waiting
+			(consumer, version, aggregate, source, partition, "offset", stream, key, record, waiting_since)
+		SELECT $1::text, $2::integer, $3::text, $4::text, $5::integer, e.*
+		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::bytea[], $10::timestamptz[]) AS e ("offset", stream)
+		WHERE NOT EXISTS (SELECT FROM {meta}.dead_letters d
+			WHERE d.consumer = $1 AND d.aggregate = $3 AND d.stream = e.stream AND d."offset" < e."offset")`,
+		offsets, streams, keys, records, since)
+	insert.Exec(func(tag pgconn.CommandTag) error {
+		if tag.RowsAffected() != int64(len(events)) {
+			return fmt.Errorf("%w: a stream of %s has been dead-lettered meanwhile", event.ErrFenced, s.partition)
+		}
+
+		return nil
+	})
+	s.queue(statements, promoteStreams, streams)
+}
+
+// queueDiscard queues the statements that delete the dead letters and waiting events outside the offsets [from, to).
+func (s *session) queueDiscard(statements *pgx.Batch, from, to int64) {
+	for _, table := range []string{"dead_letters", "waiting"} {
+		s.queue(statements, `DELETE FROM {meta}.`+table+` WHERE`+inPartition+`AND ("offset" < $6 OR "offset" >= $7)`,
+			from, to)
+	}
+
+	// An event stays dropped unless it is read again. Erasures rely on that.
+	s.queue(statements, `DELETE FROM {meta}.dropped WHERE`+inPartition+`AND "offset" >= $6`, to)
+	s.queue(statements, promoteStreams, nil)
+	s.queue(statements, releaseKeys, nil)
+}
+
+// queue queues a statement whose first parameters are the primary key of the partition's checkpoint.
+func (s *session) queue(statements *pgx.Batch, sql string, args ...any) *pgx.QueuedQuery {
+	return statements.Queue(s.sink.store.SQL(sql), append(s.key(), args...)...)
+}
+
+// Queue contains the waiting events of a partition. Unlike a runner.Session, it is safe for concurrent use.
+type Queue struct {
+	session *session
+	// seek is the number of the last seek when the queue was opened. After another seek, changes fail with
+	// event.ErrFenced.
+	seek int64
+}
+
+// QueueOf returns the queue of a session that a Sink has opened.
+func QueueOf(opened runner.Session) Queue {
+	own := opened.(*session)
+	return Queue{session: &session{sink: own.sink, partition: own.partition}, seek: own.checkpoint.Seek.Number}
+}
+
+// change runs the statements that fill adds, in a transaction that has locked the partition's checkpoint. The commit
+// does not wait for the disk: if a crash undoes it, events are handled again.
+func (q Queue) change(ctx context.Context, operation string, fill func(*pgx.Batch)) error {
+	store := q.session.sink.store
+	var statements pgx.Batch
+	statements.Queue(setTransactionOptions, store.synchronousCommit(false))
+	lock := q.session.queue(&statements,
+		`SELECT FROM {meta}.checkpoints WHERE`+inPartition+`AND seek[1] = $6 FOR UPDATE`, q.seek)
+	lock.Exec(func(tag pgconn.CommandTag) error {
+		if tag.RowsAffected() == 0 {
+			return fmt.Errorf("%w: the checkpoint of %s has been moved", event.ErrFenced, q.session.partition)
+		}
+
+		return nil
+	})
+	fill(&statements)
+
+	err := pgx.BeginFunc(ctx, store.pool, func(tx pgx.Tx) error { return tx.SendBatch(ctx, &statements).Close() })
+	if err != nil {
+		return q.session.sink.wrapError(ctx, operation, err)
+	}
+
+	return nil
+}
+
+// Dissolve turns all waiting events into dead letters that are marked for a retry. A release whose subscriber has no
+// RetryFor then handles them in order.
+func (q Queue) Dissolve(ctx context.Context) error {
+	return q.change(ctx, "take over the waiting events", func(statements *pgx.Batch) {
+		q.session.queue(statements, deadLetterStreams, nil, true)
+	})
+}
+
+// CheckProgress returns an error that wraps event.ErrFenced if the stored checkpoint is before an offset.
+func (q Queue) CheckProgress(ctx context.Context, next int64) error {
+	const read = `SELECT coalesce(max(next_offset), 0) FROM {meta}.checkpoints WHERE` + inPartition
+	var stored int64
+	if err := q.session.sink.store.pool.QueryRow(ctx, read, q.session.key()...).Scan(&stored); err != nil {
+		return q.session.sink.wrapError(ctx, "read the checkpoint", err)
+	}
+	if stored < next {
+		return fmt.Errorf("%w: PostgreSQL has lost progress of %s", event.ErrFenced, q.session.partition)
+	}
+
+	return nil
+}
+
+// Now reads PostgreSQL's clock.
+func (q Queue) Now(ctx context.Context) (now time.Time, err error) {
+	if err := q.session.sink.store.pool.QueryRow(ctx, `SELECT clock_timestamp()`).Scan(&now); err != nil {
+		return now, q.session.sink.wrapError(ctx, "read the time", err)
+	}
+
+	return now, nil
+}
+
+// Backlog counts the waiting events.
+func (q Queue) Backlog(ctx context.Context) (backlog runner.Backlog, err error) {
+	const count = `SELECT count(*), coalesce(min("offset"), 0) FROM {meta}.waiting WHERE` + inPartition
+	err = q.session.sink.store.pool.QueryRow(ctx, count, q.session.key()...).Scan(&backlog.Events, &backlog.First)
+	if err != nil {
+		return backlog, q.session.sink.wrapError(ctx, "count the waiting events", err)
+	}
+
+	return backlog, nil
+}
+
+// Unfinished returns the offsets of the partition's waiting events and dead letters.
+func (q Queue) Unfinished(ctx context.Context) ([]int64, error) {
+	rows, _ := q.session.sink.store.pool.Query(ctx, `SELECT "offset" FROM {meta}.waiting WHERE`+inPartition+
+		`UNION ALL SELECT "offset" FROM {meta}.dead_letters WHERE`+inPartition, q.session.key()...)
+	offsets, err := pgx.CollectRows(rows, pgx.RowTo[int64])
+	if err != nil {
+		return nil, q.session.sink.wrapError(ctx, "list the unfinished events", err)
+	}
+
+	return offsets, nil
+}
+
+// Attempt is the result of a call for a waiting event.
+type Attempt struct {
+	runner.WaitingEvent
+	// Reason is the error of the call, or "" if the event has been handled.
+	Reason string
+	// RetryAt is when an event that has failed is due again. If it is zero, the event's stream is dead-lettered.
+	RetryAt time.Time
+}
+
+// Demand selects the events that may be called next.
+type Demand struct {
+	Now   time.Time
+	Limit int
+	// The events with the Running offsets and those of the BusyKeys are left out. So are all retries if SkipRetries is
+	// set.
+	Running     []int64
+	BusyKeys    []string
+	SkipRetries bool
+	// ReviewsKeys makes the events of all keys due that have stopped failing. Attempts usually do that, but not if a
+	// former owner of the partition has stored a failure of the same event.
+	ReviewsKeys bool
+}
+
+// Exchange stores the results of attempts, and returns the next events that are due. isEmpty is true if no event waits.
+func (q Queue) Exchange(
+	ctx context.Context, attempts []Attempt, demand Demand,
+) (due []runner.WaitingEvent, isEmpty bool, err error) {
+	err = q.change(ctx, "update the waiting events", func(statements *pgx.Batch) {
+		q.queueAttempts(statements, attempts)
+		if demand.ReviewsKeys {
+			q.session.queue(statements, releaseKeys, nil)
+		}
+
+		q.session.queue(statements, `SELECT "offset", stream, key, record, waiting_since, attempts FROM {meta}.waiting
+			WHERE`+inPartition+`AND due_at <= $6 AND "offset" <> ALL (coalesce($7::bigint[], '{}'))
+				AND key <> ALL (coalesce($8::text[], '{}')) AND (attempts = 0 OR NOT $9)
+			ORDER BY due_at, "offset" LIMIT $10`,
+			demand.Now, demand.Running, demand.BusyKeys, demand.SkipRetries, demand.Limit,
+		).Query(func(rows pgx.Rows) (err error) {
+			due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[runner.WaitingEvent])
+			return err
+		})
+		q.session.queue(statements, `SELECT NOT EXISTS (SELECT FROM {meta}.waiting WHERE`+inPartition+`)`).
+			QueryRow(func(row pgx.Row) error { return row.Scan(&isEmpty) })
+	})
+	return due, isEmpty, err
+}
+
+// queueAttempts queues the statements that store the results of attempts.
+func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
+	var handled []int64
+	var handledStreams, deadStreams, failingKeys, recoveredKeys, releasedKeys []string
+	for _, attempt := range attempts {
+		if attempt.Reason == "" {
+			handled = append(handled, attempt.Offset)
+			handledStreams = append(handledStreams, string(attempt.Stream))
+			if attempt.Attempts > 0 {
+				recoveredKeys = append(recoveredKeys, attempt.Key)
+				releasedKeys = append(releasedKeys, attempt.Key)
+			}
+
+			continue
+		}
+
+		q.session.queue(statements, `UPDATE {meta}.waiting SET attempts = $7, reason = $8, due_at = $9
+			WHERE`+inPartition+`AND "offset" = $6 AND due_at IS NOT NULL`,
+			attempt.Offset, attempt.Attempts+1, postgres.Text(attempt.Reason), attempt.RetryAt)
+		if attempt.RetryAt.IsZero() {
+			deadStreams = append(deadStreams, string(attempt.Stream))
+			releasedKeys = append(releasedKeys, attempt.Key)
+		} else {
+			failingKeys = append(failingKeys, attempt.Key)
+		}
+	}
+
+	if len(handled) > 0 {
+		// If a crash of PostgreSQL has brought back an earlier event of the stream, the event must follow it again.
+		q.session.queue(statements,
+			`DELETE FROM {meta}.waiting WHERE`+inPartition+`AND "offset" = ANY ($6) AND due_at IS NOT NULL`, handled)
+		q.session.queue(statements, promoteStreams, handledStreams)
+	}
+	if len(deadStreams) > 0 {
+		q.session.queue(statements, deadLetterStreams, deadStreams, false)
+		// The rest of an operator's retry must not go on, or the stream would be retried for ever.
+		q.session.queue(statements,
+			`UPDATE {meta}.dead_letters SET retry = false WHERE`+inPartition+`AND stream = ANY ($6)`, deadStreams)
+	}
+	if len(recoveredKeys) > 0 { // The other failed events of these keys need not wait for their pauses.
+		q.session.queue(statements, `UPDATE {meta}.waiting SET due_at = '-infinity'
+			WHERE`+inPartition+`AND attempts > 0 AND key = ANY ($6)`, recoveredKeys)
+	}
+	if len(failingKeys) > 0 {
+		q.session.queue(statements, blockKeys, failingKeys)
+	}
+	if len(releasedKeys) > 0 {
+		q.session.queue(statements, releaseKeys, releasedKeys)
+	}
+}
+
+// dropWaiting turns the selected streams into dead letters if their first waiting event has failed, so that an operator
+// can drop that event.
+func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection) error {
+	rows, _ := tx.Query(ctx, s.SQL(`SELECT consumer, version, aggregate, source, partition FROM {meta}.checkpoints
+		WHERE (consumer, version, aggregate, source, partition) IN (
+			SELECT consumer, version, aggregate, source, partition FROM {meta}.waiting`+whereSelected+` AND attempts > 0)
+		ORDER BY aggregate FOR UPDATE`), selection.args()...)
+	keys, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]any, error) { return row.Values() })
+	if err != nil {
+		return err
+	}
+
+	for _, key := range keys {
+		var statements pgx.Batch
+		key = key[:len(key):len(key)]
+		statements.Queue(s.SQL(deadLetterStreams), append(key, []string{string(selection.Stream)}, false)...)
+		statements.Queue(s.SQL(releaseKeys), append(key, nil)...)
+		if err := tx.SendBatch(ctx, &statements).Close(); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// WaitingStream is a stream whose events wait for a subscriber.
+type WaitingStream struct {
+	Consumer, Aggregate string
+	Stream              event.StreamKey
+	Key                 string
+	Events, Attempts    int
+	Reason              string
+	Since               time.Time
+	// RetryAt is nil unless the stream's first event has failed, and is not due yet.
+	RetryAt *time.Time
+}
+
+// WaitingStreams returns the selected streams whose first waiting event has failed, oldest first, and at most limit for
+// each subscriber. If the selection has a stream, that stream is also returned if it waits for another reason.
+func (s *Store) WaitingStreams(ctx context.Context, selection Selection, limit int) ([]WaitingStream, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT consumer, aggregate, stream, key,
+			(SELECT count(*) FROM {meta}.waiting o
+				WHERE (o.consumer, o.aggregate, o.stream) = (w.consumer, w.aggregate, w.stream)),
+			attempts,
+			coalesce(nullif(reason, ''),
+				(SELECT 'a call for another event of its key has failed: ' || f.reason FROM {meta}.waiting f
+					WHERE (f.consumer, f.aggregate, f.partition, f.key) = (w.consumer, w.aggregate, w.partition, w.key)
+						AND f.attempts > 0 LIMIT 1),
+				'its call is due or in progress'),
+			waiting_since, CASE WHEN isfinite(due_at) THEN due_at END
+		FROM (
+			SELECT *, row_number() OVER (PARTITION BY consumer ORDER BY waiting_since, stream) AS place
+			FROM {meta}.waiting`+whereSelected+` AND due_at IS NOT NULL AND (attempts > 0 OR $4 <> '')
+		) w WHERE place <= $5 ORDER BY consumer, place`, append(selection.args(), limit)...)
+	streams, err := pgx.CollectRows(rows, pgx.RowToStructByPos[WaitingStream])
+	if err != nil {
+		return nil, s.wrapError("list the waiting streams", err)
+	}
+
+	return streams, nil
+}
+
+// CountWaiting returns the number of waiting events, by subscriber.
+func (s *Store) CountWaiting(ctx context.Context) (map[string]int, error) {
+	counts := map[string]int{}
+	var consumer string
+	var count int
+	rows, _ := s.pool.Query(ctx, `SELECT consumer, count(*) FROM {meta}.waiting GROUP BY consumer`)
+	_, err := pgx.ForEachRow(rows, []any{&consumer, &count}, func() error {
+		counts[consumer] = count
+		return nil
+	})
+	if err != nil {
+		return nil, s.wrapError("count the waiting events", err)
+	}
+
+	return counts, nil
+}
+
+// Unfinished returns the waiting events and the dead letters of a subscriber. It reads both at the same moment, because
+// events move between them in both directions.
+func (s *Store) Unfinished(ctx context.Context, consumer string) ([]runner.PendingEvent, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, "offset", true FROM {meta}.waiting WHERE consumer = $1
+		UNION ALL SELECT aggregate, partition, "offset",
+			bool_or(retry) OVER of_stream OR first_value(attempts) OVER of_stream = 0
+		FROM {meta}.dead_letters WHERE consumer = $1
+		WINDOW of_stream AS (PARTITION BY aggregate, stream ORDER BY "offset"
+			ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)
+		ORDER BY 1, 2, 3`, consumer)
+	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (pending runner.PendingEvent, err error) {
+		err = row.Scan(&pending.Event.Aggregate, &pending.Event.Partition, &pending.Event.Offset, &pending.IsDue)
+		return pending, err
+	})
+	if err != nil {
+		return nil, s.wrapError("list the unfinished events of "+consumer, err)
+	}
+
+	return events, nil
+}
+
+// Dropped returns the events that an operator has dropped for a subscriber.
+func (s *Store) Dropped(ctx context.Context, consumer string) ([]event.Position, error) {
+	rows, _ := s.pool.Query(ctx,
+		`SELECT aggregate, partition, "offset" FROM {meta}.dropped WHERE consumer = $1 ORDER BY 1, 2, 3`, consumer)
+	positions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (at event.Position, err error) {
+		err = row.Scan(&at.Aggregate, &at.Partition, &at.Offset)
+		return at, err
+	})
+	if err != nil {
+		return nil, s.wrapError("list the dropped events of "+consumer, err)
+	}
+
+	return positions, nil
+}

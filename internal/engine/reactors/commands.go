@@ -1,0 +1,166 @@
+package reactors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// maxCommandBytes is the maximum size of a command's body. It is the default limit of Kafka's clients and brokers,
+// minus room for the headers.
+const maxCommandBytes = 900 << 10
+
+// commandTarget is the target that sends commands to the commands topics of Config.Targets.
+type commandTarget struct {
+	reactor *Reactor
+	// partitionCounts contains the number of partitions of each commands topic, by aggregate type or boundary.
+	partitionCounts map[string]int32
+}
+
+// countTargetPartitions returns the number of partitions of each target's commands topic.
+func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (map[string]int32, error) {
+	counts := map[string]int32{}
+	for _, target := range r.cfg.Targets {
+		topic := topology.TopicsOf(r.cfg.Prefix, target).Commands
+		details, err := adm.ListTopics(ctx, topic)
+		if err == nil {
+			err = details.Error()
+		}
+
+		n := len(details[topic].Partitions)
+		if err == nil && n == 0 {
+			err = errors.New("the topic has none")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: %s: partitions of %s: %w", event.ErrUnavailable, r, topic, err)
+		}
+
+		counts[target] = int32(n)
+	}
+
+	return counts, nil
+}
+
+func (c *commandTarget) partitions() kadm.TopicsSet {
+	var all kadm.TopicsSet
+	for aggregate, count := range c.partitionCounts {
+		for n := range count {
+			all.Add(topology.TopicsOf(c.reactor.cfg.Prefix, aggregate).Commands, n)
+		}
+	}
+
+	return all
+}
+
+// await returns at once, because cqrsflow's own topics do not change.
+func (c *commandTarget) await(context.Context) error { return nil }
+
+// rejection returns nil. The topics accept every command that deriveCommands returns, unless they are misconfigured.
+func (c *commandTarget) rejection(error) error { return nil }
+
+func (c *commandTarget) records(
+	enc *record.Encoder, e *event.Recorded, only []runner.PendingCommand,
+) ([]*kgo.Record, error) {
+	caused, err := c.reactor.deriveCommands(e)
+	if err == nil && only != nil {
+		caused, err = selectPending(caused, only, e)
+	}
+
+	out := make([]*kgo.Record, len(caused))
+	for i := range caused {
+		out[i] = caused[i].record(enc, c.reactor.cfg.Prefix, c.partitionCounts)
+	}
+
+	return out, err
+}
+
+// outgoing is a signed command with its body.
+type outgoing struct {
+	event.Command
+	body Command
+}
+
+// record returns the command's record. partitions contains the number of partitions of each target.
+func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[string]int32) *kgo.Record {
+	return enc.Command(&o.Command, topology.TopicsOf(prefix, o.body.To.Log()).Commands,
+		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
+}
+
+// deriveCommands returns the commands that an event causes.
+func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
+	caused, err := decodeAndCall(&r.cfg, defaultTimeout, *recorded, r.cfg.React)
+	if err != nil {
+		return nil, err
+	}
+
+	if len(caused) > 0 && recorded.Reactions >= r.cfg.MaxReactions {
+		return nil, fmt.Errorf("%w: %d reactors in a row led to event %s: they probably trigger each other in a "+
+			"loop. If they do not, raise MaxReactions",
+			event.ErrInvalid, recorded.Reactions, recorded.ID())
+	}
+
+	counts := map[string]int{} // by type
+	for _, command := range caused {
+		counts[command.Type]++
+	}
+
+	out := make([]outgoing, 0, len(caused))
+	for i, command := range caused {
+		switch {
+		case !slices.Contains(r.cfg.Targets, command.To.Log()):
+			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
+				event.ErrConfig, command.To.Log())
+		case len(command.Data) > maxCommandBytes:
+			return nil, fmt.Errorf("%w: it caused a %s of %d bytes; at most %d are allowed",
+				event.ErrInvalid, command.Type, len(command.Data), maxCommandBytes)
+		}
+
+		if err := command.To.Check(); err != nil {
+			return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
+		}
+
+		envelope := event.Command{
+			ID:            CommandID(r.cfg.Name, &recorded.Envelope, i),
+			Type:          command.Type,
+			Time:          recorded.Time,
+			After:         recorded.RecordedTime,
+			CausationID:   recorded.ID(),
+			CorrelationID: cmp.Or(recorded.CorrelationID, recorded.CausationID),
+			Reactions:     recorded.Reactions + 1,
+			Awaited:       recorded.Awaited,
+			ReturnState:   recorded.Awaited,
+			TraceParent:   recorded.TraceParent,
+			Origin:        recorded.ChainOrigin(),
+			Metadata:      recorded.Metadata,
+			Cause: event.Cause{
+				Reactor: r.cfg.Name,
+				Event: event.Position{
+					Aggregate: recorded.Address().Log(),
+					Partition: recorded.Partition,
+					Offset:    recorded.Offset,
+				},
+				Count: counts[command.Type],
+			},
+		}
+		envelope.SendTo(command.To)
+		if r.cfg.Sign != nil {
+			if err := r.cfg.Sign(&envelope, command.ContentType, command.Data); err != nil {
+				return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
+			}
+		}
+
+		out = append(out, outgoing{envelope, command})
+	}
+
+	return out, nil
+}

@@ -1,0 +1,45 @@
+// Package reactors is the engine that runs reactors and outbound topics. Applications use the packages reactor and
+// outbound instead.
+//
+// A reactor is a consumer group on events topics that produces records and commits its offsets in the same Kafka
+// transaction. Its target (target.go) determines the records: commands (commands.go), or public records in a topic that
+// cqrsflow does not own (outbound.go).
+//
+// A transaction commits the offsets of all polled records (see package txn). So a reactor polls one batch, produces the
+// records, ends the transaction, and only then polls again. If ending a transaction fails, its outcome is unknown. The
+// session is then closed. The next session waits until the transaction has ended, and starts from the committed
+// offsets. So the records for an event are committed exactly once, which outbound topics rely on. A batch that causes
+// no records needs no transaction (skip.go).
+//
+// # Dead-lettered events
+//
+// If an event cannot be decoded, or the reaction returns an error or panics, the event and all later events of its
+// stream are dead-lettered. For each of these events, the reactor writes a pointer, which is a record with the event's
+// offset. The pointer goes to the aggregate type's dead-letter topic, into the partition with the same number as the
+// event's partition. It is part of the transaction that commits the offset past the event (deadletters.go, pointer.go).
+// When a partition is assigned, its dead letters are restored from that topic, as soon as no former owner can commit
+// any more (restore.go).
+//
+// To retry or drop dead letters, operators write requests, which are called marks, to the same topic, outside
+// transactions (operator.go). Between batches, the partition's owner reads the marks, reads the events of the marked
+// streams again, and reacts to them in order. Pointers, marks and records change in one transaction (drain.go). That
+// transaction has no new offset to commit, so it commits the old offset again. That commit makes the transaction fail
+// if the member is no longer in the group (txn.Transaction.Recommit).
+//
+// If an outbound topic rejects a record, the whole transaction fails. The reactor finds the responsible events before
+// it aborts the transaction, and dead-letters them when it polls them again (rejected.go).
+//
+// # Dead-lettered commands
+//
+// A command can fail for a reason other than a rejection by its aggregate: during a rolling update, its type may not
+// be registered in the processor yet. The processor then writes the command to the dead-letter topic of the command's
+// aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
+// (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
+// Later commands do not wait for a dead-lettered command.
+//
+// # Where a reactor starts
+//
+// Reading old events again must not cause commands or public records by accident. So a reactor records that it has
+// run, and never uses Config.First a second time (state.go). If it loses its offsets, it waits until an operator sets
+// new ones (seek.go), without stopping the process.
+package reactors

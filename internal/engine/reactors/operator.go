@@ -1,0 +1,267 @@
+package reactors
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// DeadLetter is an event that the reactor has dead-lettered, or a command of the reactor that the processor has
+// dead-lettered.
+type DeadLetter struct {
+	Aggregate string
+	Partition int32
+	// Source is runner.Events for an event, and the constant Commands for a command. For a command, the aggregate,
+	// stream and offset refer to the command, not to its event.
+	Source runner.Source
+	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
+	// processed the mark yet.
+	runner.DeadLetter
+}
+
+// Name returns the reactor's name.
+func (r *Reactor) Name() string { return r.cfg.Name }
+
+// DeadLetters returns the reactor's dead letters on all partitions, ordered by aggregate type, partition and offset.
+// That includes events that wait behind a failed one. The reactor need not be running. Errors wrap event.ErrUnavailable
+// or event.ErrCorrupt.
+func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
+	var out []DeadLetter
+	addEvents := func(aggregate string, at topicPartition, index *deadLetterIndex) {
+		for _, ptr := range index.list() {
+			out = append(out, DeadLetter{
+				Aggregate:  aggregate,
+				Partition:  at.partition,
+				Source:     runner.Events,
+				DeadLetter: ptr.DeadLetter,
+			})
+		}
+	}
+	addCommands := func(_ *kgo.Client, commands []record.DeadLetter) error {
+		for _, c := range commands {
+			letter := runner.DeadLetter{
+				Stream:         c.Stream,
+				Offset:         c.Offset,
+				Attempts:       c.Cause.Failures,
+				Reason:         c.Command + ": " + c.Reason,
+				DeadLetteredAt: c.DeadLetteredAt,
+			}
+			out = append(out, DeadLetter{
+				Aggregate:  c.Aggregate,
+				Partition:  c.Partition,
+				Source:     Commands,
+				DeadLetter: letter,
+			})
+		}
+
+		return nil
+	}
+
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addEvents); err != nil {
+		return sortDeadLetters(out), err
+	}
+
+	const anyAggregate, anyStream = "", ""
+	err := r.withCommands(ctx, anyAggregate, anyStream, addCommands)
+	return sortDeadLetters(out), err
+}
+
+// sortDeadLetters sorts letters in place by aggregate type, partition and offset, and returns them.
+func sortDeadLetters(letters []DeadLetter) []DeadLetter {
+	slices.SortFunc(letters, func(a, b DeadLetter) int {
+		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.Offset, b.Offset))
+	})
+	return letters
+}
+
+// Retry marks the dead letters of a stream, or of all streams if aggregate and stream are empty. The owner of their
+// partition then retries them in order. Retry also resends the dead-lettered commands that are addressed to the stream.
+// It returns the number of these events and commands, not counting dropped events.
+func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
+	count, err := r.writeMarks(ctx, retry, aggregate, stream)
+	if err != nil {
+		return count, err
+	}
+
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, commands []record.DeadLetter) error {
+		count += len(commands)
+		return r.resend(ctx, cl, commands, byOperator)
+	})
+	return count, err
+}
+
+// Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
+// the stream has no dead-lettered event, Drop drops the first dead-lettered command to the stream. It returns 1, or 0
+// if there was nothing to drop. If several operators drop the same event at the same time, the next event is not
+// dropped as well.
+func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
+	if aggregate == "" || stream == "" {
+		return 0, fmt.Errorf("%w: dropping a dead letter needs an aggregate type and a stream", event.ErrInvalid)
+	}
+
+	count, err := r.writeMarks(ctx, drop, aggregate, stream)
+	if err != nil || count > 0 {
+		return count, err
+	}
+
+	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, commands []record.DeadLetter) error {
+		if len(commands) == 0 {
+			return nil
+		}
+
+		count = 1
+		return r.write(ctx, cl, commands[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters))
+	})
+	return count, err
+}
+
+// writeMarks writes an operator's request (a mark) for each selected stream, and returns the number of affected events.
+// An empty aggregate or stream selects all. It does not change the dead letters, because only the partition's owner may
+// do that.
+func (r *Reactor) writeMarks(
+	ctx context.Context,
+	requested action,
+	aggregate string,
+	stream event.StreamKey,
+) (int, error) {
+	var recs []*kgo.Record
+	var encodeErr error
+	eventCount := 0
+	addMarks := func(indexAggregate string, partition topicPartition, index *deadLetterIndex) {
+		if aggregate != "" && indexAggregate != aggregate {
+			return
+		}
+
+		for key, queue := range index.queues {
+			if stream != "" && key != stream {
+				continue
+			}
+
+			// The first event stays dropped, and the events behind it are retried anyway.
+			if requested == retry && index.requestedAction(key) == drop {
+				eventCount += len(*queue) - 1
+				continue
+			}
+
+			first := (*queue)[0]
+			request := mark{action: requested, offset: first.Offset, attempts: first.Attempts}
+			rec, err := partition.mark(r.cfg.Name, key, request)
+			if err != nil {
+				encodeErr = err
+				continue
+			}
+
+			recs = append(recs, rec)
+			if requested == drop {
+				eventCount++
+			} else {
+				eventCount += len(*queue)
+			}
+		}
+	}
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addMarks); err != nil {
+		return 0, err
+	}
+	if encodeErr != nil {
+		return 0, encodeErr
+	}
+	if len(recs) == 0 {
+		return eventCount, nil
+	}
+
+	client, err := r.newWriter()
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	if err := r.write(ctx, client, recs...); err != nil {
+		return 0, err
+	}
+
+	return eventCount, nil
+}
+
+// newWriter returns a client that writes outside transactions.
+func (r *Reactor) newWriter() (*kgo.Client, error) {
+	cl, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
+	}
+
+	return cl, nil
+}
+
+// write produces records outside any transaction, and waits for the result.
+func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record) error {
+	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
+		return fmt.Errorf("%w: %s: retry or drop dead letters: %w", event.ErrUnavailable, r, err)
+	}
+
+	return nil
+}
+
+// lister is a method of kadm.Client that returns the offsets up to which topics are read. With ListEndOffsets, reading
+// waits for open transactions. With ListCommittedOffsets, it stops before them.
+type lister func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)
+
+// readDeadLetters reads the committed records of the dead-letter topics, and calls visit with the dead letters of each
+// partition.
+func (r *Reactor) readDeadLetters(
+	ctx context.Context,
+	listEnds lister,
+	visit func(aggregate string, at topicPartition, p *deadLetterIndex),
+) error {
+	fail := func(err error) error {
+		return fmt.Errorf("%w: %s: dead letters: %w", event.ErrUnavailable, r, err)
+	}
+	client, err := kafkaclient.New(r.cfg.Client...)
+	if err != nil {
+		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
+	}
+	defer client.Close()
+	adm := kadm.NewClient(client)
+	for _, aggregate := range r.topics {
+		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
+		ends, err := listEnds(adm, ctx, topic)
+		if err != nil {
+			return fail(err)
+		}
+
+		if err := ends.Error(); err != nil {
+			return fail(err)
+		}
+
+		reading, ctx := errgroup.WithContext(ctx)
+		var partitions []topicPartition
+		var indexes []*deadLetterIndex
+		ends.Each(func(end kadm.ListedOffset) {
+			index := newDeadLetterIndex(r.cfg.Name)
+			partitions = append(partitions, topicPartition{topic, end.Partition})
+			indexes = append(indexes, index)
+			span := partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
+			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, index.apply) })
+		})
+		if err := reading.Wait(); err != nil {
+			return fmt.Errorf("%s: dead letters: %w", r, err)
+		}
+
+		for i, partition := range partitions {
+			visit(aggregate, partition, indexes[i])
+		}
+	}
+
+	return nil
+}

@@ -1,0 +1,188 @@
+package reactors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Outbound describes an outbound topic: a topic that cqrsflow does not own, and to which a reactor publishes records.
+type Outbound struct {
+	// Topic is the name of the topic in Kafka.
+	Topic string
+	// Records returns new records for an event, without their topic and partition. If it returns an error, panics or
+	// exceeds Timeout, the event and the later events of its stream are dead-lettered.
+	Records func(*event.Recorded) ([]*kgo.Record, error)
+	// Timeout (default 5 s) limits the time for decoding an event and calling Records.
+	Timeout time.Duration
+}
+
+// blockedLogInterval is how often the reactor logs that its outbound topic cannot be written.
+const blockedLogInterval = time.Minute
+
+// outboundTarget is the target that publishes to Config.Outbound.
+type outboundTarget struct {
+	reactor *Reactor
+	client  *kgo.Client
+	// described is the topic at the start of the session, and checkedAt is when it was last compared with Kafka.
+	described topicDescription
+	checkedAt time.Time
+}
+
+// topicDescription is the state of an outbound topic in Kafka.
+type topicDescription struct {
+	foreigntopic.Topic
+	// problem explains why the topic cannot be written. If it is not empty, Topic is zero.
+	problem string
+}
+
+// openOutbound describes the outbound topic. It also succeeds if the topic cannot be written.
+// The session then joins the group without polling, because the offsets of a group without members expire.
+func (r *Reactor) openOutbound(ctx context.Context, client *kgo.Client) (target, error) {
+	o := &outboundTarget{reactor: r, client: client, checkedAt: time.Now()}
+	var err error
+	if o.described, err = o.describe(ctx); err != nil {
+		return nil, fmt.Errorf("%s: %w", r, err)
+	}
+
+	return o, nil
+}
+
+// describe requests the state of the topic. Errors wrap event.ErrUnavailable.
+func (o *outboundTarget) describe(ctx context.Context) (topicDescription, error) {
+	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	topic, err := foreigntopic.Describe(ctx, o.client, o.reactor.Topic(), foreigntopic.Write)
+	switch {
+	case errors.Is(err, event.ErrConfig):
+		return topicDescription{problem: err.Error()}, nil
+	case err == nil && topic.Partitions == 0:
+		err = fmt.Errorf("%w: the topic %s has no partitions yet", event.ErrUnavailable, o.reactor.Topic())
+	}
+
+	return topicDescription{Topic: topic}, err
+}
+
+func (o *outboundTarget) partitions() kadm.TopicsSet {
+	var all kadm.TopicsSet
+	for n := range o.described.Partitions {
+		all.Add(o.reactor.Topic(), n)
+	}
+
+	return all
+}
+
+func (o *outboundTarget) await(ctx context.Context) error {
+	cfg := &o.reactor.cfg
+	if o.described.problem == "" {
+		return o.checkUnchanged(ctx)
+	}
+
+	o.reactor.recordFailure(errors.New(o.described.problem))
+	o.reactor.setBlocked(true)
+	defer o.reactor.setBlocked(false)
+
+	var loggedAt time.Time
+	for {
+		if time.Since(loggedAt) >= blockedLogInterval {
+			loggedAt = time.Now()
+			cfg.Logger.Error("the outbound topic cannot be written; its events wait", "error", o.described.problem)
+		}
+
+		if backoff.Sleep(ctx, cfg.TopicCheckInterval) != nil {
+			return context.Cause(ctx)
+		}
+
+		if err := o.checkUnchanged(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// setBlocked sets Status.Blocked.
+func (r *Reactor) setBlocked(blocked bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.status.Blocked = blocked
+}
+
+// checkUnchanged returns errTargetChanged if the topic was created, deleted or recreated, or if its partitions or ACLs
+// have changed. It requests the topic's state at most once per Config.TopicCheckInterval.
+func (o *outboundTarget) checkUnchanged(ctx context.Context) error {
+	cfg := &o.reactor.cfg
+	if time.Since(o.checkedAt) < cfg.TopicCheckInterval {
+		return nil
+	}
+
+	current, err := o.describe(ctx)
+	o.checkedAt = time.Now()
+	switch {
+	case err != nil: // If Kafka is unavailable, the next poll or transaction reports that.
+		cfg.Logger.Debug("cannot check whether the outbound topic has changed", "error", err)
+		return nil
+	case current == o.described:
+		return nil
+	case current.problem != "": // The next session logs the problem.
+	case o.described.problem == "" && current.ID != o.described.ID:
+		cfg.Logger.Warn("the outbound topic was recreated; its earlier records are not published again",
+			"topic", o.reactor.Topic())
+	default:
+		cfg.Logger.Info("the outbound topic has changed", "topic", o.reactor.Topic(), "partitions", current.Partitions)
+	}
+
+	return errTargetChanged
+}
+
+func (o *outboundTarget) records(
+	_ *record.Encoder, e *event.Recorded, _ []runner.PendingCommand,
+) ([]*kgo.Record, error) {
+	cfg := &o.reactor.cfg
+	records, err := decodeAndCall(cfg, cmp.Or(cfg.Outbound.Timeout, defaultTimeout), *e, cfg.Outbound.Records)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, rec := range records {
+		// Records without a key could go to any partition. Those of one stream stay together, to keep their order.
+		key := rec.Key
+		if key == nil {
+			key = []byte(e.Key())
+		}
+
+		rec.Topic = o.reactor.Topic()
+		rec.Partition = topology.PartitionOf(key, o.described.Partitions)
+	}
+
+	return records, nil
+}
+
+func (o *outboundTarget) rejection(err error) error {
+	kafkaErr, _ := errors.AsType[*kerr.Error](err)
+	var explanation string
+	switch kafkaErr {
+	case kerr.MessageTooLarge, kerr.RecordListTooLarge:
+		explanation = "it is larger than the topic's max.message.bytes, or than 1 MB"
+	case kerr.InvalidRecord:
+		explanation = "it has no key although the topic is compacted, or it has failed another check of the broker"
+	case kerr.InvalidTimestamp:
+		explanation = "its time is outside the range that the topic allows"
+	default:
+		return nil
+	}
+
+	return fmt.Errorf("%w: the topic %s rejects the event's record (%s): %s",
+		event.ErrInvalid, o.reactor.Topic(), kafkaErr.Message, explanation)
+}

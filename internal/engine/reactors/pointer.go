@@ -1,0 +1,207 @@
+package reactors
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+)
+
+// pointer is a dead letter of a reactor. It does not contain the event, but points to it: it contains the event's
+// offset, and the reason for the failure. The event is in the events topic, in the partition with the same number as
+// the partition of the dead-letter topic that contains the pointer.
+type pointer struct {
+	runner.DeadLetter
+	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
+	// topic.
+	version event.Version
+	// commands contains the commands that remain to be sent. It is set after a backup was restored in
+	// which the event's other commands had been decided. nil means all commands.
+	commands []runner.PendingCommand
+}
+
+// action is what an operator requests for a dead-lettered stream.
+type action string
+
+const (
+	retry action = "retry" // react to the stream's dead letters again
+	drop  action = "drop"  // skip the first dead letter, and retry the others
+)
+
+// mark is an operator's request for the first dead letter of a stream. It has no effect if that event has been retried
+// or dropped since.
+type mark struct {
+	action action
+	// offset and attempts are those of the dead letter at the time of the request.
+	offset   int64
+	attempts int
+}
+
+// format is the version of the format in docs/format/dead-letters.md. Readers reject later versions.
+const format = 1
+
+// pointerValue is the JSON value of a pointer's record.
+type pointerValue struct {
+	Format         int                     `json:"format"`
+	Stream         event.StreamKey         `json:"stream"`
+	Version        event.Version           `json:"version"`
+	Reason         string                  `json:"reason"`
+	Attempts       int                     `json:"attempts"`
+	Retry          bool                    `json:"retry,omitempty"`
+	DeadLetteredAt time.Time               `json:"deadLetteredAt"`
+	Commands       []runner.PendingCommand `json:"commands,omitempty"`
+}
+
+// markValue is the JSON value of a mark's record.
+type markValue struct {
+	Format   int    `json:"format"`
+	Action   action `json:"action"`
+	Offset   int64  `json:"offset"`
+	Attempts int    `json:"attempts"`
+}
+
+// The separators after the reactor's name in a record's key. Reactors share the topic, and their names cannot contain
+// either.
+const (
+	pointerSeparator = "@"
+	markSeparator    = "!"
+)
+
+// pointerKey returns the record key of a pointer, such as "purchases@42".
+func pointerKey(reactor string, offset int64) []byte {
+	return strconv.AppendInt([]byte(reactor+pointerSeparator), offset, 10)
+}
+
+// markKey returns the record key of a mark, such as "purchases!o-1".
+func markKey(reactor string, stream event.StreamKey) []byte {
+	return []byte(reactor + markSeparator + string(stream))
+}
+
+// topicPartition is a partition of a topic.
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+// record returns a record for this partition. A nil value removes the pointer or mark with that key.
+func (p topicPartition) record(key, value []byte) *kgo.Record {
+	r := &kgo.Record{Topic: p.topic, Partition: p.partition, Key: key, Value: value}
+	if value != nil {
+		r.Headers = []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}}
+	}
+
+	return r
+}
+
+// put returns the record for a pointer.
+func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
+	value, err := json.Marshal(pointerValue{
+		Format:         format,
+		Stream:         ptr.Stream,
+		Version:        ptr.version,
+		Reason:         ptr.Reason,
+		Attempts:       ptr.Attempts,
+		Retry:          ptr.Retry,
+		DeadLetteredAt: ptr.DeadLetteredAt.UTC(),
+		Commands:       ptr.commands,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
+	}
+
+	return p.record(pointerKey(reactor, ptr.Offset), value), nil
+}
+
+// mark returns the record for a mark.
+func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*kgo.Record, error) {
+	v, err := json.Marshal(markValue{Format: format, Action: m.action, Offset: m.offset, Attempts: m.attempts})
+	if err != nil {
+		return nil, fmt.Errorf("encode the mark of %s: %w", stream, err)
+	}
+
+	return p.record(markKey(reactor, stream), v), nil
+}
+
+// parsePointer decodes the value of a pointer's record. eventOffset comes from the record's key.
+func parsePointer(eventOffset int64, value []byte) (pointer, error) {
+	var decoded pointerValue
+	if err := parse(value, &decoded, &decoded.Format); err != nil {
+		return pointer{}, err
+	}
+
+	if err := decoded.Stream.In("").Check(); err != nil {
+		return pointer{}, err
+	}
+
+	return pointer{
+		version:  decoded.Version,
+		commands: decoded.Commands,
+		DeadLetter: runner.DeadLetter{
+			Stream: decoded.Stream, Offset: eventOffset, Reason: decoded.Reason, Attempts: decoded.Attempts,
+			Retry: decoded.Retry, DeadLetteredAt: decoded.DeadLetteredAt,
+		},
+	}, nil
+}
+
+// parseMark decodes the value of a mark's record.
+func parseMark(value []byte) (mark, error) {
+	var v markValue
+	if err := parse(value, &v, &v.Format); err != nil {
+		return mark{}, err
+	}
+
+	if v.Action != retry && v.Action != drop {
+		return mark{}, fmt.Errorf("its action is %q", v.Action)
+	}
+
+	return mark{action: v.Action, offset: v.Offset, attempts: v.Attempts}, nil
+}
+
+// parse decodes the JSON in value into target, and verifies the format version. targetFormat must point to the Format
+// field of target.
+func parse(value []byte, target any, targetFormat *int) error {
+	if err := json.Unmarshal(value, target); err != nil {
+		return err
+	}
+	if *targetFormat < 1 || *targetFormat > format {
+		return fmt.Errorf("it has format %d; this program reads up to %d", *targetFormat, format)
+	}
+
+	return nil
+}
+
+// maxReasonBytes is the maximum length in bytes of the stored reason of a dead letter.
+const maxReasonBytes = 1000
+
+// failedPointer returns the pointer to an event whose reaction failed with err.
+func failedPointer(stream event.StreamKey, offset int64, version event.Version, err error, attempts int) pointer {
+	reason := err.Error()
+	if len(reason) > maxReasonBytes {
+		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "")
+	}
+
+	return pointer{
+		version: version,
+		DeadLetter: runner.DeadLetter{
+			Stream:         stream,
+			Offset:         offset,
+			Reason:         reason,
+			Attempts:       attempts,
+			DeadLetteredAt: time.Now(),
+		},
+	}
+}
+
+// blockedPointer returns the pointer to an event that waits behind the failed event at firstOffset.
+func blockedPointer(stream event.StreamKey, offset int64, version event.Version, firstOffset int64) pointer {
+	return pointer{version: version, DeadLetter: runner.DeadLetter{
+		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),
+		Reason: fmt.Sprintf("behind the event at offset %d", firstOffset),
+	}}
+}

@@ -1,0 +1,351 @@
+package reactors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Commands is the Source of a dead-lettered command.
+const Commands runner.Source = "commands"
+
+// maxAutomaticResends is how often a dead-lettered command is sent again without an operator: by default, for about an
+// hour and a half.
+const maxAutomaticResends = 10
+
+// deadLetteredCommands contains the reactor's dead-lettered commands. It is built from the dead-letter topics of the
+// reactor's targets. It is not safe for concurrent use.
+type deadLetteredCommands struct {
+	reactor  *Reactor
+	commands map[commandKey]record.DeadLetter
+	// next contains the offset of the next record to read in each partition.
+	next map[topicPartition]int64
+}
+
+// commandKey identifies a dead-lettered command by the partition and the key of its record.
+type commandKey struct {
+	topicPartition
+	key string
+}
+
+func (r *Reactor) newDeadLetteredCommands() *deadLetteredCommands {
+	return &deadLetteredCommands{
+		reactor:  r,
+		commands: map[commandKey]record.DeadLetter{},
+		next:     map[topicPartition]int64{},
+	}
+}
+
+// read reads the records that have been committed since the last call. Usually there are no new records, and read then
+// needs only one request to Kafka.
+func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, listEnds lister) error {
+	if len(d.reactor.cfg.Targets) == 0 { // an outbound topic has no commands
+		return nil
+	}
+
+	targets := map[string]string{}
+	for _, aggregate := range d.reactor.cfg.Targets {
+		targets[topology.TopicsOf(d.reactor.cfg.Prefix, aggregate).DeadLetters] = aggregate
+	}
+
+	ends, err := listEnds(kadm.NewClient(client), ctx, slices.Collect(maps.Keys(targets))...)
+	if err == nil {
+		err = ends.Error()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s: dead-lettered commands: %w", event.ErrUnavailable, d.reactor, err)
+	}
+
+	ends.Each(func(end kadm.ListedOffset) {
+		partition := topicPartition{end.Topic, end.Partition}
+		if err != nil || end.Offset == d.next[partition] {
+			return
+		}
+
+		span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, From: d.next[partition], To: end.Offset}
+		if span.From > span.To { // the topic was recreated
+			span.From = 0
+		}
+
+		err = partitionlog.Read(ctx, d.reactor.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
+			if !record.IsDeadLetter(rec, d.reactor.cfg.Name) {
+				return nil
+			}
+
+			key := commandKey{partition, string(rec.Key)}
+			if rec.Value == nil {
+				delete(d.commands, key)
+				return nil
+			}
+
+			d.commands[key], err = record.ParseDeadLetter(rec, targets[end.Topic])
+			return err
+		})
+		if err == nil {
+			d.next[partition] = end.Offset
+		}
+	})
+	return err
+}
+
+// list returns the commands for which keep is true, in the order in which they were sent.
+func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []record.DeadLetter) {
+	for _, c := range d.commands {
+		if keep(c) {
+			out = append(out, c)
+		}
+	}
+
+	slices.SortFunc(out, func(a, b record.DeadLetter) int {
+		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.Offset, b.Offset))
+	})
+	return out
+}
+
+// withCommands calls visit with a client for writing, and with the dead-lettered commands that are addressed to a
+// stream. If aggregate and stream are empty, it passes all dead-lettered commands.
+func (r *Reactor) withCommands(
+	ctx context.Context,
+	aggregate string,
+	stream event.StreamKey,
+	visit func(*kgo.Client, []record.DeadLetter) error,
+) error {
+	client, err := r.newWriter()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	letters := r.newDeadLetteredCommands()
+	if err := letters.read(ctx, client, (*kadm.Client).ListCommittedOffsets); err != nil {
+		return err
+	}
+
+	return visit(client, letters.list(func(c record.DeadLetter) bool {
+		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
+	}))
+}
+
+// retryCommands sends dead-lettered commands again when they are due, until ctx ends. A command is sent by the member
+// that owns its event's partition. If two members send it, the processor recognizes the duplicate by its ID.
+func (r *Reactor) retryCommands(ctx context.Context) {
+	client, err := r.newWriter()
+	if err != nil { // Run fails for the same reason
+		return
+	}
+	defer client.Close()
+	letters := r.newDeadLetteredCommands()
+
+	// A command stays dead-lettered until the processor has decided it again. sent prevents another resend meanwhile.
+	sent := map[record.DeadLetter]bool{}
+	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
+		if err := letters.read(ctx, client, (*kadm.Client).ListCommittedOffsets); err != nil {
+			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for dead-lettered commands", "error", err)
+			continue
+		}
+
+		own := letters.list(func(command record.DeadLetter) bool {
+			cause := command.Cause.Event
+			topic := topology.TopicsOf(r.cfg.Prefix, cause.Aggregate).Events
+			return r.assignments.Load().get(topicPartition{topic, cause.Partition}) != nil
+		})
+		r.commandDeadLetters.Store(int64(len(own)))
+		var due []record.DeadLetter
+		stillSent := map[record.DeadLetter]bool{}
+		for _, command := range own {
+			stillSent[command] = sent[command]
+			if !sent[command] && r.isResendDue(command) {
+				due = append(due, command)
+			}
+		}
+
+		sent = stillSent
+		err := r.resend(ctx, client, due, automatically)
+		if err != nil && ctx.Err() == nil {
+			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
+		}
+
+		for _, command := range due {
+			sent[command] = !errors.Is(err, event.ErrUnavailable)
+		}
+	}
+}
+
+// isResendDue reports whether a dead-lettered command is to be sent again without an operator.
+func (r *Reactor) isResendDue(c record.DeadLetter) bool {
+	failures := c.Cause.Failures
+	if !c.Automatic || failures < 1 || failures > maxAutomaticResends {
+		return false
+	}
+
+	delay := r.cfg.ResendAfter << (failures - 1) // doubles with each failure
+	return time.Since(c.DeadLetteredAt) >= delay
+}
+
+// initiator says who has requested that a command is sent again.
+type initiator int
+
+const (
+	automatically initiator = iota
+	byOperator
+)
+
+// resend derives commands from their events again, with the current code, and sends them in order. If some commands
+// cannot be derived, it sends the others and returns an error about the first failure.
+func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []record.DeadLetter, by initiator) error {
+	if len(letters) == 0 {
+		return nil
+	}
+
+	partitions, err := r.countTargetPartitions(ctx, kadm.NewClient(client))
+	if err != nil {
+		return err
+	}
+
+	var firstErr error
+	for chunk := range slices.Chunk(letters, drainLimit) {
+		events, err := r.readCauses(ctx, kadm.NewClient(client), chunk)
+		if err != nil {
+			return err
+		}
+
+		var enc record.Encoder
+		var commands, tombstones []*kgo.Record
+		for _, letter := range chunk {
+			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event], by)
+			if err != nil {
+				if firstErr == nil {
+					firstErr = fmt.Errorf("%w: the dead-lettered command %s to %s cannot be sent again: %w",
+						event.ErrInvalid, letter.Command, letter.Stream.In(letter.Aggregate), err)
+				}
+
+				continue
+			}
+
+			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
+			// Normally, the processor removes the dead letter when it decides the command. If the current code sends
+			// the command to another stream, the processor may look in the wrong partition, so the dead letter is
+			// removed here.
+			if command.body.To != letter.Stream.In(letter.Aggregate) {
+				tombstones = append(tombstones,
+					letter.Tombstone(topology.TopicsOf(r.cfg.Prefix, letter.Aggregate).DeadLetters))
+			}
+		}
+
+		if err := r.write(ctx, client, commands...); err != nil {
+			return err
+		}
+
+		if err := r.write(ctx, client, tombstones...); err != nil {
+			return err
+		}
+	}
+
+	return firstErr
+}
+
+// readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.
+func (r *Reactor) readCauses(
+	ctx context.Context,
+	adm *kadm.Client,
+	letters []record.DeadLetter,
+) (map[event.Position]*kgo.Record, error) {
+	// A dead letter may name an offset in an open transaction. Without a timeout, reading would wait for its end.
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	offsets := map[event.Position][]int64{} // by partition
+	for _, c := range letters {
+		if e := c.Cause.Event; r.wants[e.Aggregate] != nil {
+			partition := event.Position{Aggregate: e.Aggregate, Partition: e.Partition}
+			offsets[partition] = append(offsets[partition], e.Offset)
+		}
+	}
+
+	out := map[event.Position]*kgo.Record{}
+	for position, eventOffsets := range offsets {
+		slices.Sort(eventOffsets)
+		topic := topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events
+		recs, err := partitionlog.Existing(ctx, adm, r.cfg.Client, topic, position.Partition,
+			slices.Compact(eventOffsets))
+		if err != nil {
+			return nil, fmt.Errorf("%s: the events of dead-lettered commands: %w", r, err)
+		}
+
+		for _, rec := range recs {
+			position.Offset = rec.Offset
+			out[position] = rec
+		}
+	}
+
+	return out, nil
+}
+
+// deriveAgain reacts to the event of a dead-lettered command with the current code, and returns the command with the
+// same ID. rec is the event's record, or nil if the log does not contain it.
+func (r *Reactor) deriveAgain(
+	ctx context.Context,
+	letter record.DeadLetter,
+	rec *kgo.Record,
+	by initiator,
+) (*outgoing, error) {
+	if rec == nil {
+		return nil, fmt.Errorf("the log has no event at %s; drop the command", letter.Cause.Event)
+	}
+
+	var recorded event.Recorded
+	if err := record.ParseEvent(rec, letter.Cause.Event.Aggregate, nil, &recorded.Envelope); err != nil {
+		return nil, err
+	}
+
+	if err := r.decrypt(ctx, &recorded); err != nil {
+		return nil, err
+	}
+
+	const isPartial = true
+	if err := r.checkErased(&recorded, isPartial); err != nil {
+		return nil, err
+	}
+
+	caused, err := r.deriveCommands(&recorded)
+	if err != nil {
+		return nil, err
+	}
+
+	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == letter.CommandID })
+	if i < 0 || !caused[i].replaces(letter, by) {
+		return nil, fmt.Errorf("in this release of the program, event %s does not cause the same commands; retry it "+
+			"with the release that sent it, or drop the command", recorded.ID())
+	}
+
+	caused[i].Cause.Failures = letter.Cause.Failures
+	return &caused[i], nil
+}
+
+// replaces reports whether a command that has been derived again takes the place of the dead-lettered command with the
+// same ID. The ID alone does not show that: it names only a position among the event's commands, and another release
+// may put a command there that has been decided already.
+func (o *outgoing) replaces(letter record.DeadLetter, by initiator) bool {
+	if o.Type != letter.Command || o.Cause.Count != letter.Cause.Count {
+		return false
+	}
+	if o.body.To == letter.Stream.In(letter.Aggregate) {
+		return true
+	}
+
+	// A new release may have corrected the recipient. That is unambiguous only if there is no other such command.
+	return by == byOperator && o.Cause.Count == 1
+}

@@ -1,0 +1,294 @@
+package reactors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// transactionTimeout is how long the brokers wait before they abort the transaction of a dead member.
+const transactionTimeout = 10 * time.Second
+
+// endGrace is how long a transaction may take to end after the reactor was stopped.
+const endGrace = 6 * time.Second
+
+// runSession runs one transactional member of the group until ctx ends or an error occurs.
+func (r *Reactor) runSession(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	admin, err := kafkaclient.New(r.cfg.Client...)
+	if err != nil {
+		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
+	}
+	defer admin.Close()
+
+	target, err := r.openTarget(ctx, admin)
+	if err != nil {
+		return err
+	}
+
+	// A hanging transaction is still open in a partition although its coordinator has completed it (see txn.Hanging).
+	// The reactor must end those in the target's topics itself, because no other role writes transactions there.
+	written, err := txn.OffsetsOf(ctx, kadm.NewClient(admin), r.group)
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, r, err)
+	}
+
+	targetPartitions := target.partitions()
+	written.Merge(targetPartitions)
+	transactions := transactor{reactor: r, target: target, admin: admin, assignments: &assignments{}}
+	transactions.session, err = txn.Open(ctx, txn.Config{
+		Kafka:    r.cfg.Client,
+		Consumer: transactions.consumerOptions(cancel),
+		Group:    r.group,
+		ID:       r.group + "-" + r.cfg.Instance,
+		Timeout:  transactionTimeout,
+		Hanging:  r.hanging(admin),
+		Written:  func() kadm.TopicsSet { return written },
+		Topics:   slices.Concat(r.deadLetterTopics(), targetPartitions.Topics()),
+		Assigned: transactions.onAssigned,
+		Revoked:  transactions.assignments.remove,
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", r, err)
+	}
+
+	r.assignments.Store(transactions.assignments)
+	defer r.assignments.Store(&assignments{})
+	defer func() {
+		if err := transactions.session.Close(); err != nil {
+			r.cfg.Logger.Info(
+				"leaving the consumer group failed; its other members wait until this one's session times out",
+				"error", err)
+		}
+	}()
+
+	for ctx.Err() == nil {
+		if err := target.await(ctx); err != nil {
+			return err
+		}
+
+		if err := transactions.pollOnce(ctx); err != nil {
+			return err
+		}
+
+		r.clearFailureIfRecovered(transactions.assignments)
+	}
+
+	return context.Cause(ctx)
+}
+
+// consumerOptions returns the options of the session's consumer. fail ends the session with an error.
+func (t *transactor) consumerOptions(fail context.CancelCauseFunc) []kgo.Opt {
+	cfg := &t.reactor.cfg
+	return []kgo.Opt{
+		kgo.ConsumeTopics(slices.Collect(maps.Keys(t.reactor.topics))...),
+		kgo.SessionTimeout(cfg.SessionTimeout),
+		kgo.HeartbeatInterval(min(time.Second, cfg.SessionTimeout/3)),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.FetchMaxWait(time.Second), // a newly assigned partition waits for the fetch in flight
+		kgo.KeepControlRecords(),      // so that the committed offset passes a transaction's marker and lag becomes 0
+		kgo.AdjustFetchOffsetsFn(func(
+			ctx context.Context,
+			offsets map[string]map[int32]kgo.Offset,
+		) (map[string]map[int32]kgo.Offset, error) {
+			// The pause is read as a member. A process that was frozen during a seek thus does not run from the new
+			// offsets, and no further seek succeeds while it is a member.
+			err := cfg.CheckPause(ctx)
+			if err == nil {
+				err = t.commitStartOffsets(ctx, offsets)
+			}
+			if err == nil {
+				err = t.restoreAssigned(ctx, offsets)
+			}
+			if err != nil && ctx.Err() == nil { // after a rebalance, which ends ctx, the client calls it again
+				fail(err)
+			}
+
+			return offsets, err
+		}),
+	}
+}
+
+// onAssigned records that the group has been joined, and the membership for commitStartOffsets, which runs next.
+func (t *transactor) onAssigned(consumer *kgo.Client, added map[string][]int32) {
+	t.member.id, t.member.generation = consumer.GroupMetadata()
+	t.assignments.expect(added)
+	t.reactor.mu.Lock()
+	defer t.reactor.mu.Unlock()
+	t.reactor.mu.status.Joined = true
+}
+
+// commitStartOffsets commits the start offsets of newly assigned partitions that prepare could not commit, now as a
+// member of the group, and sets them in offsets.
+func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]map[int32]kgo.Offset) error {
+	starts := kadm.Offsets{}
+	for topic, partitions := range offsets {
+		for number, offset := range partitions {
+			if start, ok := t.reactor.uncommittedStarts.Lookup(topic, number); ok && offset.EpochOffset().Offset < 0 {
+				starts.Add(start)
+				partitions[number] = kgo.NewOffset().At(start.At)
+			}
+		}
+	}
+
+	if len(starts) == 0 {
+		return nil
+	}
+
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = t.reactor.group
+	req.MemberID = t.member.id
+	req.Generation = t.member.generation
+	for topic, partitions := range starts {
+		requestTopic := kmsg.NewOffsetCommitRequestTopic()
+		requestTopic.Topic = topic
+		for number, offset := range partitions {
+			requestPartition := kmsg.NewOffsetCommitRequestTopicPartition()
+			requestPartition.Partition = number
+			requestPartition.Offset = offset.At
+			requestPartition.Metadata = kmsg.StringPtr(offset.Metadata)
+			requestTopic.Partitions = append(requestTopic.Partitions, requestPartition)
+		}
+
+		req.Topics = append(req.Topics, requestTopic)
+	}
+
+	if err := txn.SendOffsetCommit(ctx, t.admin, req); err != nil {
+		return fmt.Errorf("%w: %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor, err)
+	}
+
+	t.reactor.cfg.Logger.Info("start offsets were committed", "partitions", len(starts.Sorted()))
+	return nil
+}
+
+// hanging returns the helper that finds and ends the hanging transactions of this reactor's members.
+func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
+	return txn.Hanging{Admin: admin, Kafka: r.cfg.Client, Prefix: r.group + "-", Log: r.cfg.Logger}
+}
+
+// deadLetterTopics returns the dead-letter topics of the logs that the reactor reads.
+func (r *Reactor) deadLetterTopics() []string {
+	var names []string
+	for _, source := range r.topics {
+		names = append(names, topology.TopicsOf(r.cfg.Prefix, source).DeadLetters)
+	}
+
+	return names
+}
+
+// transactor runs the transactions of one session. Only one goroutine uses it, except for commitStartOffsets and
+// restoreAssigned, which the Kafka client calls.
+type transactor struct {
+	reactor *Reactor
+	target  target
+	session *txn.Session
+	// assignments contains the partitions that the group has assigned to this session.
+	assignments *assignments
+	// limit reduces the number of events in a transaction, if the target needs that.
+	limit batchLimit
+	// admin is a second client, for requests outside the session's transactions.
+	admin *kgo.Client
+	// enc encodes commands. It reuses its memory after each transaction.
+	enc record.Encoder
+	// names caches strings that occur in many records, to save allocations.
+	names record.Names
+	// member is the session's identity in the group. It is only used by the client's callbacks.
+	member struct {
+		id         string
+		generation int32
+	}
+	// marksReadAt is when operators' marks were last read.
+	marksReadAt time.Time
+	// committed reports whether the last transaction was committed.
+	committed bool
+	// ended is when the last transaction for polled events ended. awaited reports whether a caller waits for the
+	// reactions to these events.
+	ended   time.Time
+	awaited bool
+	// skippedSince is when the oldest skipped event whose offset is not committed yet was polled. It is zero if there
+	// is no such event.
+	skippedSince time.Time
+}
+
+// pollOnce polls a batch and processes it in one transaction. Then it retries dead letters that operators have marked.
+func (t *transactor) pollOnce(ctx context.Context) error {
+	// The poll ends regularly, so that operators' marks are read even if no event arrives. This is done even if there
+	// are no dead letters now, because a partition with dead letters may be assigned during the poll.
+	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
+	fetches := t.session.Poll(waiting, t.limit.apply(t.reactor.cfg.BatchRecords))
+	cancel()
+	if ctx.Err() != nil || fetches.IsClientClosed() {
+		return context.Cause(ctx)
+	}
+
+	for _, fetchErr := range fetches.Errors() {
+		if !errors.Is(fetchErr.Err, context.DeadlineExceeded) {
+			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fetchErr.Topic, fetchErr.Partition,
+				fetchErr.Err)
+		}
+	}
+
+	if t.wantsNone(fetches) {
+		if err := t.skipUnwanted(ctx, fetches.NumRecords()); err != nil {
+			return err
+		}
+	} else {
+		if err := t.processBatch(ctx, fetches); err != nil {
+			return &recordsError{lastOffsets: lastOffsets(fetches), err: err}
+		}
+		if !t.committed {
+			return nil
+		}
+
+		t.pauseIfBusy(ctx, fetches.NumRecords())
+	}
+
+	t.assignments.advance(lastOffsets(fetches))
+
+	hasDeadLetters := t.assignments.deadLetteredStreams() > 0
+	marksDue := hasDeadLetters && time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval
+	if !marksDue {
+		return nil
+	}
+
+	if err := t.readMarks(ctx); err != nil {
+		return err
+	}
+
+	return t.drain(ctx)
+}
+
+const (
+	// A reactor is busy if two transactions end within busyInterval. It then pauses for busyPause, unless the second
+	// transaction had at least largeBatch records.
+	busyInterval = 100 * time.Millisecond
+	busyPause    = 40 * time.Millisecond
+	largeBatch   = 100
+)
+
+// pauseIfBusy lets the next batch of a busy reactor grow. Each transaction of the reactor causes a transaction in a
+// processor and another in the read models, and a transaction costs about the same for one command as for a hundred.
+// There is no pause while a caller waits for reactions.
+func (t *transactor) pauseIfBusy(ctx context.Context, records int) {
+	busy := time.Since(t.ended) < busyInterval && records < t.limit.apply(largeBatch) && !t.awaited
+	t.ended = time.Now()
+	t.awaited = false
+	if busy {
+		_ = backoff.Sleep(ctx, busyPause) // the next poll notices if ctx has ended
+	}
+}

@@ -1,0 +1,203 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// seeker is a partition during a seek.
+type seeker struct {
+	partition Partition
+	session   OnceSession
+	// point is where the partition would continue without the seek.
+	point resumePoint
+	// position is the same for package seek.
+	position seek.Position
+}
+
+// Seek moves the checkpoints of a sink with Config.Once, or only plans that. No process may run the sink.
+//
+// The seek takes effect when the offsets of the consumer group are committed, which Kafka accepts only while the group
+// has no members. The checkpoints are stored afterwards. They contain the number of the seek, so a batch that a frozen
+// former owner has begun fails with event.ErrFenced, even if the seek has returned to that batch's offset.
+func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Request) (seek.Plan, error) {
+	r, err := New(cfg)
+	if err != nil {
+		return seek.Plan{}, err
+	}
+
+	r.client = client
+	r.kafka = kafka{adm: kadm.NewClient(client)}
+	seekers, err := r.openForSeek(ctx)
+	if err != nil {
+		return seek.Plan{}, err
+	}
+
+	positions := make([]seek.Position, len(seekers))
+	for i, s := range seekers {
+		positions[i] = s.position
+	}
+
+	log := seek.Log{Admin: r.kafka.adm, Kafka: cfg.Client}
+	plan, err := log.Plan(ctx, request, positions)
+	if err != nil {
+		return plan, err
+	}
+
+	var offsets kadm.Offsets
+	var moved []*seeker
+	for _, move := range plan.Moves {
+		i := slices.IndexFunc(positions, func(p seek.Position) bool {
+			return p.Topic == move.Topic && p.Partition == move.Partition
+		})
+		offset, removed, err := seekers[i].moveTo(ctx, move.To)
+		if err != nil {
+			return plan, err
+		}
+
+		plan.DeadLetters += removed
+		offsets.Add(offset)
+		moved = append(moved, seekers[i])
+	}
+
+	if !request.Execute {
+		return plan, nil
+	}
+
+	if err := log.Commit(ctx, r.cfg.group(), offsets); err != nil {
+		return plan, err
+	}
+
+	plan.Executed = true
+	for _, s := range moved {
+		if _, err := moveCheckpoint(ctx, s.session, s.partition, s.point); err != nil {
+			plan.Note("PostgreSQL does not have the new position yet, so it is stored when the subscriber is "+
+				"resumed: %v.", err)
+			break
+		}
+	}
+
+	return plan, nil
+}
+
+// openForSeek returns all partitions. Their sessions are not started, so they need not be closed.
+func (r *Runner) openForSeek(ctx context.Context) ([]*seeker, error) {
+	ends, err := r.kafka.ends(ctx, readCommitted, r.topics...)
+	if err != nil {
+		return nil, err
+	}
+
+	recoveries, err := topology.ReadRecoveries(ctx, r.client, r.cfg.Client, r.cfg.Prefix)
+	if err != nil {
+		return nil, err
+	}
+
+	var seekers []*seeker
+	for _, end := range ends.Offsets().Sorted() {
+		partition := r.partitionByTopic[end.Topic]
+		partition.Number = end.Partition
+		opened, err := r.openSeeker(ctx, partition, recoveries)
+		if err != nil {
+			return nil, err
+		}
+
+		// The end of the plan lies before open transactions, whose events must not be skipped.
+		opened.position.End = end.At
+		seekers = append(seekers, opened)
+	}
+
+	return seekers, nil
+}
+
+func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topology.Recoveries) (*seeker, error) {
+	topicID, err := r.kafka.topicID(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+
+	recovery := recoveries.Of(p.Aggregate, p.Number)
+	p.TopicID = recovery.LogID(p.Topic, topicID)
+	session, err := r.cfg.Sink.Open(ctx, p)
+	if err != nil {
+		return nil, fmt.Errorf("open %s: %w", p, err)
+	}
+
+	bounds, err := r.readRange(ctx, p, recovery.LostAt(p.Topic))
+	if err != nil {
+		return nil, err
+	}
+
+	point, err := r.findResumePoint(ctx, session, p, bounds)
+	if err != nil {
+		return nil, err
+	}
+
+	stored, _ := session.Checkpoint()
+	if point.next > bounds.end || (point.isStored && stored.TopicID != p.TopicID) {
+		return nil, fmt.Errorf("%w: %s has lost events that were read; run `cqrsflow recover` first",
+			event.ErrInvalid, p)
+	}
+
+	position := seek.Position{
+		Topic:     p.Topic,
+		Partition: p.Number,
+		Start:     bounds.start,
+		Earliest:  point.next,
+		Latest:    max(point.next, point.doubtEnd),
+		Doubt:     point.doubt,
+		Wants:     newReader(&r.cfg, p).wantsRecord,
+	}
+	return &seeker{partition: p, session: session.(OnceSession), point: point, position: position}, nil
+}
+
+// readRange returns the current range of a partition.
+func (r *Runner) readRange(ctx context.Context, p Partition, recoveredAt int64) (logRange, error) {
+	starts, err := partitionlog.Starts(ctx, r.kafka.adm, p.Number, p.Topic)
+	if err != nil {
+		return logRange{}, err
+	}
+
+	ends, err := partitionlog.Ends(ctx, r.kafka.adm, p.Number, p.Topic)
+	return logRange{start: starts[p.Topic], end: ends[p.Topic], recoveredAt: recoveredAt}, err
+}
+
+// moveTo changes s.point. It returns the offset to commit, and the number of dead letters and waiting events that are
+// read again.
+func (s *seeker) moveTo(ctx context.Context, next int64) (_ kadm.Offset, removed int, err error) {
+	unfinished, err := s.session.Unfinished(ctx)
+	if err != nil {
+		return kadm.Offset{}, 0, err
+	}
+
+	// If an earlier replay has not ended, its remaining events are still replays.
+	from := max(s.position.Earliest, s.point.seek.From)
+	s.point.seek = topology.Seek{Number: s.point.seek.Number + 1, From: from, To: next}
+	s.point.next = next
+
+	state := topology.SubscriberState{Checkpoint: next, Seek: s.point.seek}
+	for _, offset := range unfinished {
+		if offset >= next {
+			removed++
+		} else if offset >= s.point.firstValid {
+			state.AddDeadLetter(offset)
+		}
+	}
+
+	offset := kadm.Offset{
+		Topic:       s.partition.Topic,
+		Partition:   s.partition.Number,
+		At:          next,
+		LeaderEpoch: unknownEpoch,
+		Metadata:    state.Metadata(),
+	}
+	return offset, removed, nil
+}

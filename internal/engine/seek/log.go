@@ -1,0 +1,143 @@
+package seek
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+)
+
+// Position is where a consumer stands in a partition of an events topic.
+type Position struct {
+	Topic     string
+	Partition int32
+	// Start and End are the bounds of the partition.
+	Start, End int64
+	// The consumer has read the events before Earliest, and has not read those from Latest on. The two offsets are
+	// equal, unless the consumer waits for an operator.
+	Earliest, Latest int64
+	// Doubt is the reason why the consumer waits for an operator, or "".
+	Doubt string
+	// Wants reports whether the consumer handles a record.
+	Wants func(*kgo.Record) bool
+}
+
+// Log plans the seeks of consumers of events.
+type Log struct {
+	Admin *kadm.Client
+	Kafka []kgo.Opt
+}
+
+// maxCountedOffsets limits the records of a partition that are read to count the wanted events.
+const maxCountedOffsets = 200_000
+
+// Plan returns the plan for a request, without changing anything. Errors wrap event.ErrInvalid or
+// event.ErrUnavailable.
+func (l Log) Plan(ctx context.Context, request Request, positions []Position) (Plan, error) {
+	if request.To.Name == Committed || request.To.Offsets != nil {
+		return Plan{}, fmt.Errorf("%w: only an inbound topic accepts committed or offsets; use --to start, end or a "+
+			"time", event.ErrInvalid)
+	}
+
+	var doubt string
+	for _, position := range positions {
+		if position.Doubt != "" {
+			doubt = position.Doubt
+		}
+	}
+
+	var plan Plan
+	onlyDoubtful := doubt != "" && !request.All
+	if onlyDoubtful {
+		plan.Note("The consumer waits, because %s. This seek decides only about the events in doubt; --all moves all "+
+			"partitions, without that limit.", doubt)
+	}
+
+	for _, position := range positions {
+		if onlyDoubtful && position.Doubt == "" {
+			continue
+		}
+
+		to, err := l.offsetOf(ctx, request.To, position)
+		if err != nil {
+			return Plan{}, err
+		}
+		if onlyDoubtful {
+			to = min(max(to, position.Earliest), position.Latest)
+		}
+
+		if err := l.addMove(ctx, &plan, position, to); err != nil {
+			return Plan{}, err
+		}
+	}
+
+	return plan, nil
+}
+
+func (l Log) offsetOf(ctx context.Context, target Target, position Position) (int64, error) {
+	switch target.Name {
+	case Start:
+		return position.Start, nil
+	case End:
+		return position.End, nil
+	}
+
+	since, err := partitionlog.Since(ctx, l.Admin, position.Partition, target.Time.UnixMilli(), position.Topic)
+	// Kafka also searches behind open transactions, whose events would then be skipped.
+	return min(since[position.Topic], position.End), err
+}
+
+// addMove adds the move of a partition to an offset, with the numbers of the events that it repeats and skips.
+func (l Log) addMove(ctx context.Context, plan *Plan, position Position, to int64) error {
+	count := func(from, end int64) (events int64, err error) {
+		if end-from > maxCountedOffsets {
+			plan.UpperBound = true
+			return end - from, nil
+		}
+
+		span := partitionlog.Span{Topic: position.Topic, Partition: position.Partition, From: from, To: end}
+		err = partitionlog.Read(ctx, l.Kafka, span, nil, func(record *kgo.Record) error {
+			if position.Wants(record) {
+				events++
+			}
+
+			return nil
+		})
+		return events, err
+	}
+
+	move := Move{Topic: position.Topic, Partition: position.Partition, To: to}
+	if position.Doubt == "" {
+		move.From = &position.Latest
+	}
+
+	var repeatsErr, skipsErr error
+	move.Repeats, repeatsErr = count(to, position.Latest)
+	move.Skips, skipsErr = count(position.Earliest, to)
+	plan.Add(move)
+	return errors.Join(repeatsErr, skipsErr)
+}
+
+// Commit sets the offsets of a consumer group. Kafka accepts that only while the group has no members, so no former
+// owner can commit afterwards. The error wraps event.ErrInvalid if the group has members.
+func (l Log) Commit(ctx context.Context, group string, offsets kadm.Offsets) error {
+	err := l.Admin.CommitAllOffsets(ctx, group, offsets)
+	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) {
+		return ErrStillRunning
+	}
+	if err != nil {
+		return fmt.Errorf("%w: set the offsets of the consumer group %s: %w", event.ErrUnavailable, group, err)
+	}
+
+	return nil
+}
+
+// ErrStillRunning means that a consumer was paused, but a process has not stopped it yet.
+var ErrStillRunning = fmt.Errorf("%w: a process still runs the consumer, so nothing was changed; try again when "+
+	"`cqrsflow consumer list` shows it as paused", event.ErrInvalid)

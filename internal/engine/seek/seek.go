@@ -1,0 +1,119 @@
+// Package seek defines an operator's request to move a consumer, and the plan that describes its effect. Each engine
+// moves its own positions (docs/adr/0064).
+package seek
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Request asks to move a consumer. If some of its partitions wait for an operator, only these are moved, unless All is
+// set. Otherwise all partitions are moved.
+type Request struct {
+	To  Target
+	All bool
+	// Execute is false if only the plan is wanted. If it is true, the consumer has been paused.
+	Execute bool
+}
+
+// Target is where a consumer continues. Exactly one field is set.
+type Target struct {
+	// Name is Start, End or Committed.
+	Name string
+	// Time selects the first record of each partition that is not older.
+	Time time.Time
+	// Offsets contains the offsets of some partitions of an inbound topic.
+	Offsets map[int32]int64
+}
+
+// The values of Target.Name.
+const (
+	Start = "start"
+	End   = "end"
+	// Committed is the first record of an inbound topic that has not been read.
+	Committed = "committed"
+)
+
+// ParseTarget parses a name, a time in RFC 3339, or offsets such as "0=17,2=40". Errors wrap event.ErrInvalid.
+func ParseTarget(text string, now time.Time) (Target, error) {
+	switch {
+	case text == Start, text == End, text == Committed:
+		return Target{Name: text}, nil
+	case strings.Contains(text, "="):
+		offsets, err := parseOffsets(text)
+		return Target{Offsets: offsets}, err
+	}
+
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil || at.UnixMilli() < 0 {
+		return Target{}, fmt.Errorf("%w: --to is %q; it must be start, end, or a time with its zone, such as "+
+			"2026-01-31T09:00:00Z; an inbound topic also accepts committed, and offsets such as 0=17,1=40",
+			event.ErrInvalid, text)
+	}
+
+	// Kafka would return the end, so a mistyped date or time zone would skip all records.
+	if at.After(now) {
+		return Target{}, fmt.Errorf("%w: --to %s is in the future (it is now %s); to skip all records, use --to end",
+			event.ErrInvalid, text, now.UTC().Format(time.RFC3339))
+	}
+
+	return Target{Time: at}, nil
+}
+
+func parseOffsets(list string) (map[int32]int64, error) {
+	offsets := map[int32]int64{}
+	for pair := range strings.SplitSeq(list, ",") {
+		partitionText, offsetText, _ := strings.Cut(pair, "=")
+		partition, partitionErr := strconv.ParseInt(partitionText, 10, 32)
+		offset, offsetErr := strconv.ParseInt(offsetText, 10, 64)
+		if partitionErr != nil || offsetErr != nil {
+			return nil, fmt.Errorf("%w: --to contains %q; it must be PARTITION=OFFSET", event.ErrInvalid, pair)
+		}
+
+		if _, isRepeated := offsets[int32(partition)]; isRepeated {
+			return nil, fmt.Errorf("%w: --to names partition %d twice", event.ErrInvalid, partition)
+		}
+
+		offsets[int32(partition)] = offset
+	}
+
+	return offsets, nil
+}
+
+// Plan describes what a seek repeats and skips.
+type Plan struct {
+	Moves       []Move   `json:"moves" nullable:"false"`
+	Repeats     int64    `json:"repeats" doc:"Number of events or records that are handled again."`
+	Skips       int64    `json:"skips" doc:"Number of events or records that are never handled."`
+	UpperBound  bool     `json:"upperBound,omitempty" doc:"True if the real numbers can be lower than repeats and skips."`
+	DeadLetters int      `json:"deadLetters" doc:"Number of dead letters and waiting events or records that are removed, because they are read again."`
+	Notes       []string `json:"notes,omitempty" doc:"Further consequences, as sentences for the operator."`
+	Executed    bool     `json:"executed" doc:"False if nothing has been changed."`
+}
+
+// Move is the change of a consumer's position in one partition.
+type Move struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	From      *int64 `json:"from,omitempty" doc:"The offset of the next record before the seek. Absent if it is not known."`
+	To        int64  `json:"to" doc:"The offset of the next record after the seek."`
+	Repeats   int64  `json:"repeats"`
+	Skips     int64  `json:"skips"`
+}
+
+// Add adds a move to the plan and to its totals.
+func (p *Plan) Add(move Move) {
+	p.Moves = append(p.Moves, move)
+	p.Repeats += move.Repeats
+	p.Skips += move.Skips
+	p.UpperBound = p.UpperBound || move.From == nil
+}
+
+// Note adds a sentence for the operator.
+func (p *Plan) Note(format string, args ...any) {
+	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,95 @@
+package subscribers
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+	"github.com/cqrsflow/cqrsflow/schemas"
+)
+
+// defaultTimeout limits the handlers of an event if the subscriber sets no timeout.
+const defaultTimeout = 30 * time.Second
+
+// Subscriber is a subscriber with what it needs from its process. All fields except Cipher are required.
+type Subscriber struct {
+	subscribe.Spec
+	// HandlerContext derives the context for each call of a handler.
+	HandlerContext func(context.Context) context.Context
+	// Aggregates and Cipher decode the waiting events. They are those of runner.Config.
+	Aggregates map[string]*aggregates.Type
+	Cipher     personal.Cipher
+	// TimeAt converts a time of PostgreSQL's clock to the application's time, which tests can advance.
+	TimeAt func(time.Time) time.Time
+	Log    *slog.Logger
+}
+
+// errErased dead-letters an event whose personal fields have been erased.
+var errErased = consumers.DeadLetter(personal.ErrErased)
+
+// handle calls the handlers for the event's type. usercode.ResultOf gives the meaning of the error, which is nil for a
+// skipped event. isReplay is cause.Cause.IsReplay.
+func (s *Subscriber) handle(ctx context.Context, recorded *event.Recorded, isReplay bool) error {
+	body, ok := recorded.Body.(proto.Message)
+	if !ok { // The application no longer uses the event's type.
+		return nil
+	}
+	if recorded.Erased && !s.AcceptErased {
+		return errErased
+	}
+
+	copied := *recorded // the batch's memory is reused, and the handler may outlive it
+	copied.Data = bytes.Clone(recorded.Data)
+	callHandlers := func(ctx context.Context) (struct{}, error) {
+		for _, handler := range s.On {
+			if handler.Event != schemas.Name(body) {
+				continue
+			}
+
+			if err := handler.Call(ctx, &copied); err != nil && usercode.ResultOf(err) != usercode.Skipped {
+				return struct{}{}, err
+			}
+		}
+
+		return struct{}{}, nil
+	}
+
+	_, err := usercode.Call(s.contextFor(ctx, &copied, isReplay), cmp.Or(s.Timeout, defaultTimeout), callHandlers)
+	if usercode.IsPanic(err) {
+		s.Log.Error("a subscriber panicked", "consumer", s.Name, "event", copied.ID(), "error", err,
+			usercode.Stack(err))
+	}
+	if errors.Is(err, personal.ErrErased) { // the handler has read a state that a retry cannot bring back
+		return errErased
+	}
+
+	return err
+}
+
+// contextFor returns the context of the handlers of an event.
+func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, isReplay bool) context.Context {
+	ctx = principal.WithTenant(s.HandlerContext(ctx), e.Tenant)
+	ctx = personal.WithSourceTime(ctx, e.RecordedTime)
+	ctx = personal.WithHandling(ctx, personal.Handling{Subscriber: s.Name, AcceptErased: s.AcceptErased})
+	ctx = event.WithMetadata(ctx, e.Metadata)
+	if parent, isTraced := tracing.Parse(e.TraceParent); isTraced {
+		ctx = trace.ContextWithRemoteSpanContext(ctx, parent)
+	}
+
+	return cause.NewContext(ctx, &cause.Cause{Subscriber: s.Name, Event: &e.Envelope, IsReplay: isReplay})
+}

@@ -1,0 +1,152 @@
+package subscribers_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+)
+
+// failingFor returns a recorder with RetryFor whose calls for one stream fail.
+func failingFor(stream string) *recorder {
+	return &recorder{retryFor: time.Hour, fails: func(id string) error {
+		if strings.HasPrefix(id, stream+"/") {
+			return errors.New("the endpoint is down")
+		}
+
+		return nil
+	}}
+}
+
+// handledInOrder returns a condition that holds when exactly these calls have succeeded, in this order.
+func (w *recorder) handledInOrder(want ...string) func() bool {
+	return func() bool {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return slices.Equal(w.handled, want)
+	}
+}
+
+func (f *fixture) awaitWaiting(events int) {
+	f.t.Helper()
+	logtest.Until(f.t, "the events wait", func() bool {
+		counts, err := f.store.CountWaiting(f.t.Context())
+		return err == nil && counts["mails"] == events
+	})
+}
+
+// leaveWaiting makes two events of the stream "a" wait, and stops the subscriber.
+func (f *fixture) leaveWaiting() {
+	f.t.Helper()
+	stop := f.run(failingFor("a"), consumers.Start)
+	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
+	f.ship("a", "a")
+	f.awaitWaiting(2)
+	stop()
+}
+
+func TestAStreamIsDeadLetteredAfterRetryFor(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), failingFor("a")
+	w.retryFor = time.Second
+	f.ship("a", "a", "b")
+	f.run(w, consumers.Start)
+
+	logtest.Until(t, "the other stream is handled", w.handledExactly("b/1"))
+	logtest.Until(t, "both events are dead letters", func() bool {
+		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
+		return err == nil && len(streams) == 1 && streams[0].Events == 2 &&
+			streams[0].Reason == "gave up after 1s: the endpoint is down"
+	})
+
+	w.mu.Lock()
+	w.fails = nil
+	w.mu.Unlock()
+	f.ship("a")
+	_, err := f.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"})
+	require.NoError(t, err)
+	logtest.Until(t, "the stream is handled in order", w.handledInOrder("b/1", "a/1", "a/2", "a/3"))
+}
+
+func TestMaxWaitingHoldsThePartition(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), failingFor("a")
+	w.maxWaiting = 1
+	w.unreadyAfter = 100 * time.Millisecond
+	driver, _ := f.start(w, consumers.Start)
+	f.ship("a")
+	f.awaitWaiting(1)
+
+	f.ship("a")
+	logtest.Until(t, "the limit is reported", func() bool { return strings.Contains(driver.Problem(), "MaxWaiting") })
+	f.awaitWaiting(1)
+
+	w.mu.Lock()
+	w.fails = nil
+	w.mu.Unlock()
+	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+}
+
+func TestAReleaseWithoutRetryForHandlesTheWaitingEvents(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), &recorder{}
+	f.leaveWaiting()
+	f.ship("a")
+	f.run(w, consumers.Start)
+	logtest.Until(t, "the stream is handled in order", w.handledInOrder("a/1", "a/2", "a/3"))
+}
+
+// A crash of PostgreSQL can undo that an event was handled, while the next event of its stream is being handled.
+func TestARepeatedEventIsFollowedByTheLaterOnesAgain(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.leaveWaiting()
+	f.exec(`CREATE TABLE before_crash AS TABLE cqrsflow_meta.waiting`)
+
+	crash := sync.OnceFunc(func() {
+		f.exec(`DELETE FROM cqrsflow_meta.waiting; INSERT INTO cqrsflow_meta.waiting TABLE before_crash`)
+	})
+	w := &recorder{retryFor: time.Hour, hangs: func(_ context.Context, id string) error {
+		if id == "a/2" {
+			crash()
+		}
+
+		return nil
+	}}
+	f.run(w, consumers.Start)
+	logtest.Until(t, "the stream ends with its last event", w.handledInOrder("a/1", "a/2", "a/1", "a/2"))
+}
+
+// A former owner can block a key with the failure of an event that the new owner then handles.
+func TestAKeyWithoutAFailingEventDoesNotStayBlocked(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), &recorder{retryFor: time.Hour}
+	f.leaveWaiting()
+	f.exec(`UPDATE cqrsflow_meta.waiting SET attempts = 0, due_at = 'infinity' WHERE due_at IS NOT NULL`)
+	f.run(w, consumers.Start)
+	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+}
+
+func TestAFailoverAfterASeekDoesNotLoseWaitingEvents(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), &recorder{retryFor: time.Hour}
+	f.leaveWaiting()
+	f.seek(seek.Target{Name: seek.End})
+	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
+		DELETE FROM cqrsflow_meta.waiting`)
+	f.requireWaiting(w, "PostgreSQL has lost a seek")
+
+	f.seek(seek.Target{Name: seek.Start})
+	f.run(w, consumers.Start)
+	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+}

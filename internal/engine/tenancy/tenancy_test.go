@@ -1,0 +1,43 @@
+package tenancy_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
+)
+
+func TestModelKeepsOptionalInterfaces(t *testing.T) {
+	t.Parallel()
+	apply := func(context.Context, pgx.Tx, *postgres.Batch) error { return nil }
+	for _, spec := range []postgres.Spec{
+		{Name: "on"},
+		{Name: "on_parallel", Parallel: true},
+		{Name: "on_durable", Durable: true},
+		{Name: "on_parallel_durable", Parallel: true, Durable: true},
+		{Name: "apply", Apply: apply},
+		{Name: "apply_parallel", Apply: apply, Parallel: true},
+		{Name: "apply_durable", Apply: apply, Durable: true},
+		{Name: "apply_parallel_durable", Apply: apply, Parallel: true, Durable: true},
+	} {
+		t.Run(spec.Name, func(t *testing.T) {
+			t.Parallel()
+			inner := pgmodel.FromSpec(spec)
+			wrapped := tenancy.Model(inner)
+
+			assert.Equal(t, spec.Parallel, implements[pgmodel.Parallel](wrapped), "Parallel")
+			assert.Equal(t, spec.Durable, implements[pgmodel.Durable](wrapped), "Durable")
+			assert.Equal(t, implements[pgmodel.Queued](inner), implements[pgmodel.Queued](wrapped), "Queued")
+		})
+	}
+}
+
+func implements[Interface any](m pgmodel.ReadModel) bool {
+	_, ok := m.(Interface)
+	return ok
+}

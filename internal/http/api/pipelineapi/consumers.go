@@ -1,0 +1,155 @@
+package pipelineapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+)
+
+// ConsumerList is the response to GET /v1/pipeline/consumers.
+type ConsumerList struct {
+	Items []Consumer `json:"items" nullable:"false"`
+}
+
+// SeekRequest asks to move a consumer. SeekParams describes the fields.
+type SeekRequest struct {
+	Consumer string `json:"consumer"`
+	To       string `json:"to"`
+	All      bool   `json:"all,omitempty"`
+	Yes      bool   `json:"yes,omitempty"`
+}
+
+// Changed is the response to a request that has paused, resumed or forgotten a consumer.
+type Changed struct {
+	Consumer string `json:"consumer"`
+}
+
+// The query parameters of the operations in this file.
+var (
+	ConsumersParams = []apicore.QueryParam{
+		apicore.TextParam("aggregate", "The aggregate type or boundary of the stream."),
+		apicore.TextParam("stream", "Only the consumers of this stream, as the status of the pipeline names it. Their "+
+			"field streams then contains only this stream. This requires the parameter aggregate."),
+	}
+	PauseParams = []apicore.QueryParam{
+		apicore.TextParam("reason", "Why the consumer is paused, for other operators."),
+	}
+	SeekParams = []apicore.QueryParam{
+		apicore.TextParam("to", "start, end, or a time in RFC 3339. An inbound topic also accepts committed, and "+
+			"offsets such as 0=17,2=40. Required."),
+		apicore.TextParam("all", "true moves all partitions, even if only some of them wait for an operator."),
+		apicore.TextParam("yes", "true executes the seek, which requires a pause. Otherwise nothing is changed."),
+	}
+)
+
+// Consumers is GET /v1/pipeline/consumers.
+func (h *Handler) Consumers(call *apicore.Call) error {
+	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.read"); err != nil {
+		return err
+	}
+
+	aggregate, stream := streamParams(call)
+	if err := call.Params.Err(); err != nil {
+		return err
+	}
+
+	consumers, err := h.cfg.Pipeline.Consumers(call.Request.Context(), aggregate, stream)
+	if err != nil {
+		return err
+	}
+
+	disclosed := h.disclosedStatus(call, &PipelineStatus{Consumers: consumers})
+	return call.WriteJSON(http.StatusOK, ConsumerList{Items: append([]Consumer{}, disclosed.Consumers...)})
+}
+
+// streamParams returns the query parameters that select a stream.
+func streamParams(call *apicore.Call) (aggregate string, stream event.StreamKey) {
+	aggregate = call.Params.Text("aggregate")
+	stream = event.StreamKey(call.Params.Text("stream"))
+	if stream != "" {
+		if err := stream.In(aggregate).Check(); err != nil {
+			call.Params.Fail("stream", apicore.ValidationMessage(err))
+		}
+	}
+
+	if (aggregate == "") != (stream == "") {
+		call.Params.Fail("stream", "aggregate and stream can only be given together")
+	}
+
+	return aggregate, stream
+}
+
+// Pause is POST /v1/pipeline/{consumer}/pause.
+func (h *Handler) Pause(call *apicore.Call) error {
+	reason := call.Params.Text("reason")
+	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
+		return Changed{Consumer: consumer}, h.cfg.Pipeline.Pause(ctx, consumer, reason)
+	})
+}
+
+// Resume is POST /v1/pipeline/{consumer}/resume.
+func (h *Handler) Resume(call *apicore.Call) error {
+	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
+		return Changed{Consumer: consumer}, h.cfg.Pipeline.Resume(ctx, consumer)
+	})
+}
+
+// Forget is POST /v1/pipeline/{consumer}/forget.
+func (h *Handler) Forget(call *apicore.Call) error {
+	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
+		return Changed{Consumer: consumer}, h.cfg.Pipeline.Forget(ctx, consumer)
+	})
+}
+
+// Seek is POST /v1/pipeline/{consumer}/seek.
+func (h *Handler) Seek(call *apicore.Call) error {
+	request := SeekRequest{To: call.Params.Text("to"), All: flagParam(call, "all"), Yes: flagParam(call, "yes")}
+	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
+		request.Consumer = consumer
+		return h.cfg.Pipeline.Seek(ctx, request)
+	})
+}
+
+func flagParam(call *apicore.Call, name string) bool {
+	value := call.Params.Text(name)
+	if value != "" && value != "true" && value != "false" {
+		call.Params.Fail(name, "must be true or false")
+	}
+
+	return value == "true"
+}
+
+// control checks the caller's permission, changes the consumer in the path, and responds with the result.
+func (h *Handler) control(call *apicore.Call, change func(context.Context, string) (any, error)) error {
+	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.control"); err != nil {
+		return err
+	}
+
+	if err := call.Params.Err(); err != nil {
+		return err
+	}
+
+	result, err := change(call.Request.Context(), call.Vars["consumer"])
+	if err != nil {
+		return operatorProblem(err)
+	}
+
+	return call.WriteJSON(http.StatusOK, result)
+}
+
+// operatorProblem converts the errors that operators can cause. Their texts are written for operators, so they are
+// disclosed.
+func operatorProblem(err error) error {
+	switch {
+	case errors.Is(err, event.ErrNotFound):
+		return apicore.NewProblem(apicore.CodeNotFound, strings.TrimPrefix(err.Error(), event.ErrNotFound.Error()+": "))
+	case errors.Is(err, event.ErrInvalid):
+		return apicore.NewProblem(apicore.CodeMalformed, strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
+	}
+
+	return err
+}

@@ -1,0 +1,184 @@
+// Package consumerstate stores the pauses and the problems of consumers in a Kafka topic, so that all processes see
+// them, including those without PostgreSQL (docs/format/consumers.md).
+package consumerstate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Pause is an operator's decision that a consumer does not run.
+type Pause struct {
+	Since  time.Time `json:"since"`
+	By     string    `json:"by,omitempty" doc:"The principal who has paused the consumer. Absent if that was done on the operations port."`
+	Reason string    `json:"reason,omitempty"`
+}
+
+// problem is the reason why a consumer cannot continue, as a process has seen it at a time.
+type problem struct {
+	Reason string    `json:"reason"`
+	Seen   time.Time `json:"seen"`
+}
+
+// ProblemLifetime is how long a reported problem lasts, because its process may end without clearing it.
+const ProblemLifetime = time.Minute
+
+// The key of a record is one of these prefixes, followed by the consumer's name.
+const (
+	pausePrefix   = "pause/"
+	problemPrefix = "problem/"
+)
+
+// requestTimeout limits each read and write.
+const requestTimeout = 10 * time.Second
+
+// State is the content of the topic at some time. It must not be modified.
+type State struct {
+	// Pauses contains the paused consumers, by name.
+	Pauses   map[string]Pause
+	problems map[string]problem
+	// next is the offset up to which the topic has been read.
+	next int64
+}
+
+// Problem returns the current problem of a consumer, or "".
+func (s *State) Problem(consumer string) string {
+	reported := s.problems[consumer]
+	if time.Since(reported.Seen) > ProblemLifetime {
+		return ""
+	}
+
+	return reported.Reason
+}
+
+// apply changes the state according to a record. A pause whose value cannot be decoded still pauses its consumer.
+func (s *State) apply(record *kgo.Record) error {
+	if name, isPause := strings.CutPrefix(string(record.Key), pausePrefix); isPause {
+		set(s.Pauses, name, record.Value)
+	}
+	if name, isProblem := strings.CutPrefix(string(record.Key), problemPrefix); isProblem {
+		set(s.problems, name, record.Value)
+	}
+
+	return nil
+}
+
+func set[T any](entries map[string]T, name string, value []byte) {
+	if value == nil {
+		delete(entries, name)
+		return
+	}
+
+	var entry T
+	_ = json.Unmarshal(value, &entry)
+	entries[name] = entry
+}
+
+// Topic reads and writes the topic of one system. It is safe for concurrent use. Errors wrap event.ErrUnavailable.
+type Topic struct {
+	client *kgo.Client
+	kafka  []kgo.Opt
+	name   string
+	last   atomic.Pointer[State]
+}
+
+// New returns the Topic of the system with a prefix. It sends its frequent requests with client. It creates further
+// clients with the options in kafka, only when it has to read or write records.
+func New(client *kgo.Client, kafka []kgo.Opt, prefix string) *Topic {
+	return &Topic{client: client, kafka: kafka, name: topology.ConsumersTopic(prefix)}
+}
+
+// Read returns a state that includes all changes which were made before the call. If nothing has changed, it needs one
+// request.
+func (t *Topic) Read(ctx context.Context) (*State, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	last := t.last.Load()
+	ends, err := partitionlog.Ends(ctx, kadm.NewClient(t.client), 0, t.name)
+	if err != nil {
+		return nil, fmt.Errorf("read the pauses of consumers: %w", err)
+	}
+
+	end := ends[t.name]
+	if last != nil && last.next == end {
+		return last, nil
+	}
+
+	state := &State{Pauses: map[string]Pause{}, problems: map[string]problem{}, next: end}
+	span := partitionlog.Span{Topic: t.name, To: end}
+	if last != nil && last.next < end { // Otherwise the topic has been recreated.
+		maps.Copy(state.Pauses, last.Pauses)
+		maps.Copy(state.problems, last.problems)
+		span.From = last.next
+	}
+
+	if err := partitionlog.Read(ctx, t.kafka, span, nil, state.apply); err != nil {
+		return nil, fmt.Errorf("read the pauses of consumers: %w", err)
+	}
+
+	t.last.CompareAndSwap(last, state)
+	return state, nil
+}
+
+// PauseRecord returns the record that pauses a consumer of the system with a prefix.
+func PauseRecord(prefix, consumer string, pause Pause) *kgo.Record {
+	value, _ := json.Marshal(pause) // only a year beyond 9999 fails
+	return &kgo.Record{Topic: topology.ConsumersTopic(prefix), Key: []byte(pausePrefix + consumer), Value: value}
+}
+
+// Pause pauses a consumer.
+func (t *Topic) Pause(ctx context.Context, consumer string, pause Pause) error {
+	record := PauseRecord("", consumer, pause)
+	return t.write(ctx, string(record.Key), record.Value)
+}
+
+// Resume removes the pause of a consumer.
+func (t *Topic) Resume(ctx context.Context, consumer string) error {
+	return t.write(ctx, pausePrefix+consumer, nil)
+}
+
+// Report publishes the problem of a consumer for ProblemLifetime. An empty reason clears the problem.
+func (t *Topic) Report(ctx context.Context, consumer, reason string) error {
+	var value []byte
+	if reason != "" {
+		value, _ = json.Marshal(problem{Reason: reason, Seen: time.Now().UTC()}) // cannot fail for the current time
+	}
+
+	return t.write(ctx, problemPrefix+consumer, value)
+}
+
+// write uses a new client, because only closing its client ends the wait for a record that has been sent.
+func (t *Topic) write(ctx context.Context, key string, value []byte) error {
+	client, err := kafkaclient.New(t.kafka...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var result kgo.FirstErrPromise
+	client.Produce(ctx, &kgo.Record{Topic: t.name, Key: []byte(key), Value: value}, result.Promise())
+	if err = client.Flush(ctx); err == nil {
+		err = result.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: write to %s: %w", event.ErrUnavailable, t.name, err)
+	}
+
+	return nil
+}

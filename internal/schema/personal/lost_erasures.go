@@ -1,0 +1,46 @@
+package personal
+
+import (
+	"context"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// LostErasures contains the times of the erasures whose Forgotten events the log may lack, because the system was
+// restored to an earlier state, or its log lost data. The inputs from which the erased data came may be processed
+// again, such as the records of an inbound topic. The command processor then repeats the erasure (docs/adr/0059).
+type LostErasures map[Scope]time.Time
+
+// Scope is the data that one erasure covers.
+type Scope struct {
+	Tenant, Aggregate string
+	Stream            event.StreamID
+	// Subject is empty for all subjects of the stream.
+	Subject string
+}
+
+// Covers reports whether the data of a new key was erased after sourceTime, which is when its input came into being.
+func (l LostErasures) Covers(key *Key, sourceTime time.Time) bool {
+	for _, subject := range []string{key.Subject, ""} {
+		erasedAt, found := l[Scope{key.Address.Tenant, key.Address.Aggregate, key.Address.Stream, subject}]
+		if found && !sourceTime.After(erasedAt) {
+			return true
+		}
+	}
+
+	return false
+}
+
+type sourceTimeKey struct{}
+
+// WithSourceTime returns a context whose commands get the given event.Command.SourceTime.
+func WithSourceTime(ctx context.Context, sourceTime time.Time) context.Context {
+	return context.WithValue(ctx, sourceTimeKey{}, sourceTime)
+}
+
+// SourceTime returns the time that WithSourceTime has added to a context, or the zero time.
+func SourceTime(ctx context.Context) time.Time {
+	sourceTime, _ := ctx.Value(sourceTimeKey{}).(time.Time)
+	return sourceTime
+}

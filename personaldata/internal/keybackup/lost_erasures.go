@@ -1,0 +1,81 @@
+package keybackup
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
+)
+
+// laterErasures contains the Forgotten events of the increments that a restore leaves out, by stream.
+type laterErasures map[event.Address][]*event.Envelope
+
+func newLaterErasures(events []*event.Envelope) laterErasures {
+	byStream := laterErasures{}
+	for _, e := range events {
+		byStream[e.Address()] = append(byStream[e.Address()], e)
+	}
+
+	return byStream
+}
+
+// addTo adds the erasures of the events' streams to a batch. The key file does not show all of these erasures, because
+// it has no keys of events that were clear text.
+func (l laterErasures) addTo(batch *keystore.Erasures, events []*event.Envelope) error {
+	added := map[event.Address]bool{}
+	for _, e := range events {
+		if added[e.Address()] {
+			continue
+		}
+
+		added[e.Address()] = true
+		for _, forgotten := range l[e.Address()] {
+			if err := batch.Add(forgotten); err != nil {
+				return err
+			}
+		}
+	}
+
+	return nil
+}
+
+// Recovered implements app.Feature.Recovered.
+func Recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, err error) {
+	if err := keystore.Migrate(ctx, deployment.Database(system.Settings), namesOf(system)); err != nil {
+		return nil, err
+	}
+
+	return recordLostErasures(ctx, system, loss.Since, nil)
+}
+
+// recordLostErasures makes the command processors repeat the erasures that happened at or after a time, and those of
+// further Forgotten events. It returns a sentence for the operator if there are any.
+func recordLostErasures(
+	ctx context.Context, system app.BackupSystem, since time.Time, forgotten []*event.Envelope,
+) (notes []string, err error) {
+	var further keystore.Erasures
+	for _, e := range forgotten {
+		if err := further.Add(e); err != nil {
+			return nil, err
+		}
+	}
+
+	since = since.Add(-event.MaxClockSkew) // the erasures have the times of other machines
+	database := deployment.Database(system.Settings)
+	streams, err := keystore.RecordLostErasures(ctx, database, namesOf(system), since, &further)
+	if err != nil || streams == 0 {
+		return nil, err
+	}
+
+	note := fmt.Sprintf("%d streams have erasures that the log may lack. If inbound topics, reactors, subscribers or "+
+		"schedules derive the erased data again, it is erased at once.", streams)
+	if len(system.Program.Inbounds()) > 0 {
+		note += " The stored records of inbound topics are clear text until they are processed or dropped."
+	}
+
+	return []string{note}, nil
+}

@@ -1,0 +1,67 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// SchemasTopic returns the name of the topic in which every release of the application records its schemas
+// (docs/format/schemas.md). It has one compacted partition. An empty prefix means DefaultPrefix.
+func SchemasTopic(prefix string) string {
+	return cmp.Or(prefix, DefaultPrefix) + ".schemas"
+}
+
+// ConsumersTopic returns the name of the topic with the pauses and problems of consumers (docs/format/consumers.md). It
+// has one compacted partition. An empty prefix means DefaultPrefix.
+func ConsumersTopic(prefix string) string {
+	return cmp.Or(prefix, DefaultPrefix) + ".consumers"
+}
+
+// CheckSchemasTopic returns an error that wraps ErrNotApplied if the schemas topic does not exist, and one that wraps
+// event.ErrConfig if Kafka would delete its records by age. Otherwise it returns the same errors as Check.
+func (t *Topology) CheckSchemasTopic(ctx context.Context) error {
+	return t.checkCompacted(ctx, SchemasTopic(t.cfg.Prefix), "the recorded schemas")
+}
+
+// CheckConsumersTopic is like CheckSchemasTopic, for the consumers topic.
+func (t *Topology) CheckConsumersTopic(ctx context.Context) error {
+	return t.checkCompacted(ctx, ConsumersTopic(t.cfg.Prefix), "the pauses of consumers")
+}
+
+// checkCompacted checks that a topic exists and is compacted. contents describes its records for the error.
+func (t *Topology) checkCompacted(ctx context.Context, topic, contents string) error {
+	found, err := t.describe(ctx, []string{topic})
+	if err != nil {
+		return t.wrapError("look for the topic "+topic, err)
+	}
+	if len(found) == 0 {
+		return fmt.Errorf("%w: missing topic: %s; run `cqrsflow topology apply`", ErrNotApplied, topic)
+	}
+
+	if err := t.loadSettingsIfAllowed(ctx, found); err != nil {
+		return err
+	}
+
+	if policy, known := found[topic].settings[cleanupPolicy]; known && policy != "compact" {
+		return fmt.Errorf("%w: %s of topic %s is %s, so Kafka would delete %s; set it to compact",
+			event.ErrConfig, cleanupPolicy, topic, policy, contents)
+	}
+
+	return nil
+}
+
+// planCompacted adds the creation of a compacted topic with one partition to a plan, if checkErr, the result of its
+// check, says that the topic is missing. It returns any other error.
+func (t *Topology) planCompacted(plan *Plan, topic string, checkErr error) error {
+	if !errors.Is(checkErr, ErrNotApplied) {
+		return checkErr
+	}
+
+	// All compacted topics have the same settings as a snapshots topic.
+	plan.Changes = append(plan.Changes, t.cfg.createChange("", topic, snapshotsKind, 1))
+	return nil
+}

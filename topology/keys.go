@@ -1,0 +1,62 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+)
+
+// KeysTopic returns the name of the topic with copies of the recent keys of personal data
+// (docs/format/personal-data.md). It has one partition, and exists only if a log has personal data. An empty prefix
+// means DefaultPrefix.
+func KeysTopic(prefix string) string {
+	return cmp.Or(prefix, DefaultPrefix) + ".keys"
+}
+
+// CheckKeysTopic returns an error that wraps ErrNotApplied if a log has personal data, but the keys topic does not
+// exist. Otherwise it returns the same errors as Check.
+func (t *Topology) CheckKeysTopic(ctx context.Context) error {
+	if len(t.cfg.Personal) == 0 {
+		return nil
+	}
+
+	topic := KeysTopic(t.cfg.Prefix)
+	found, err := t.describe(ctx, []string{topic})
+	if err != nil {
+		return t.wrapError("look for the topic "+topic, err)
+	}
+	if len(found) == 0 {
+		return fmt.Errorf("%w: missing topic: %s; run `cqrsflow topology apply`", ErrNotApplied, topic)
+	}
+
+	return nil
+}
+
+// planKeysTopic adds the creation of the keys topic to a plan, if that is needed.
+func (t *Topology) planKeysTopic(ctx context.Context, plan *Plan) error {
+	err := t.CheckKeysTopic(ctx)
+	if !errors.Is(err, ErrNotApplied) {
+		return err
+	}
+
+	// The copy of a key is kept as long as its command, which has the same data in clear text.
+	change := t.cfg.createChange(t.cfg.Personal[0], KeysTopic(t.cfg.Prefix), commandsKind, 1)
+	change.Aggregate = ""
+	plan.Changes = append(plan.Changes, change)
+	return nil
+}
+
+// PlanSharedTopics adds the creation of the missing topics that belong to no log: those for schemas, consumers and
+// keys. It returns the same errors as Plan.
+func (t *Topology) PlanSharedTopics(ctx context.Context, plan *Plan) error {
+	if err := t.planCompacted(plan, SchemasTopic(t.cfg.Prefix), t.CheckSchemasTopic(ctx)); err != nil {
+		return err
+	}
+
+	if err := t.planCompacted(plan, ConsumersTopic(t.cfg.Prefix), t.CheckConsumersTopic(ctx)); err != nil {
+		return err
+	}
+
+	return t.planKeysTopic(ctx, plan)
+}

@@ -1,0 +1,64 @@
+// Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions
+// (decider.Variant) on recorded history. It replays the commands in the log against both variants, and reports where
+// their decisions differ, how that affects business metrics, and which variant is faster. It writes nothing to the log.
+// See docs/reference/compare.md. To compare variants on live traffic, use package experiments.
+package compare
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
+)
+
+// Metric is a number by which variants are compared, such as revenue. The rate of rejections is always compared.
+type Metric struct {
+	// Aggregate is the aggregate type, such as "order".
+	Aggregate string
+	// Name selects the metric in the flag --metric. It must be lower case.
+	Name string
+	// Title is shown in reports.
+	Title string
+	// Of returns the amount that the events of one decision add to the metric. It must be pure and safe for concurrent
+	// use.
+	Of func(events []proto.Message) float64
+}
+
+// Part adds the subcommand, for applications that use package cli.
+func Part(metrics ...Metric) cqrsflow.Part {
+	commands := func(program *app.Program) []app.Command {
+		settings := subcommand.DecryptingSettings(program, "General", "Kafka")
+		return []app.Command{
+			{
+				Name:    "compare",
+				Group:   "Variants",
+				Help:    "Compare two variants of an aggregate's decisions on recorded commands.",
+				Grammar: &compareCmd{Settings: settings, metrics: metrics},
+			},
+		}
+	}
+	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: commands})
+}
+
+// metricsOf returns the application's metrics of an aggregate type.
+func (c *compareCmd) metricsOf(e *subcommand.Env, t *aggregates.Type) (out []replay.Metric, err error) {
+	for _, m := range c.metrics {
+		if _, known := e.Program.Lookup(m.Aggregate); !known || m.Of == nil {
+			return nil, fmt.Errorf(
+				"%w: the compare.Metric %q needs Of, and one of the program's aggregate types instead of %q",
+				event.ErrConfig, m.Name, m.Aggregate)
+		}
+
+		if m.Aggregate == t.Name || m.Aggregate == t.Plural {
+			out = append(out, replay.Sum(m.Name, m.Title, m.Of))
+		}
+	}
+
+	return out, nil
+}

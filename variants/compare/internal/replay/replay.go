@@ -1,0 +1,408 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// batchSize is the number of decisions that a variant makes at a time.
+const batchSize = 512
+
+// reasonErased is the key of Report.Skipped for commands that an erasure of personal data affects. It is also the value
+// of entry.broken for a stream with an erased event, because the states that were live cannot be computed any more.
+const reasonErased = "erased"
+
+// replay compares the variants on one partition. It is not safe for concurrent use.
+type replay struct {
+	cfg        *Config
+	partition  int32
+	join       *join
+	states     *states
+	evaluators [2]*evaluator
+	chosen     map[event.StreamKey]bool // nil means all streams
+	tally      *tally
+	samples    *reservoir
+
+	names record.Names
+	// batch contains the tasks that the next call of flush decides.
+	batch []task
+	// begun reports whether a command with a known decision time has been read.
+	begun bool
+}
+
+// run replays the partition up to the offsets at which it ended when the comparison began.
+func (r *replay) run(ctx context.Context) error {
+	var rec recordedCommand
+	for {
+		more, err := r.join.next(ctx, &rec, r.foldWithoutCommand)
+		if err != nil {
+			return err
+		}
+		if !more || rec.incomplete {
+			break
+		}
+
+		if err := r.addCommand(&rec); err != nil {
+			return err
+		}
+
+		if err := r.flushAndTrim(len(r.batch) == batchSize); err != nil {
+			return err
+		}
+		if r.evaluators[control].excluded.Load() {
+			break // without a control, there is nothing to compare
+		}
+	}
+
+	return r.flush()
+}
+
+// foldWithoutCommand folds an event whose command no longer exists.
+func (r *replay) foldWithoutCommand(envelope *recordedEvent) error {
+	if !r.needsState(envelope.Key()) {
+		return nil
+	}
+
+	isCompared := envelope.Aggregate == r.cfg.Type.Name || envelope.Transaction.Type != ""
+	if isCompared && envelope.LastOfCommand && r.cfg.inRange(envelope.RecordedTime) {
+		r.tally.expired++
+		if envelope.CommandOffset == lostCommand {
+			r.tally.lost++
+		}
+	}
+
+	if err := r.fold(envelope); err != nil {
+		return err
+	}
+
+	const batchIsFull = false
+	return r.flushAndTrim(batchIsFull)
+}
+
+// flushAndTrim decides the batch and then frees memory, if the batch is full or the states exceed their memory limit.
+func (r *replay) flushAndTrim(full bool) error {
+	if !full && r.states.used <= r.states.limit {
+		return nil
+	}
+
+	if err := r.flush(); err != nil {
+		return err
+	}
+
+	return r.states.trim()
+}
+
+// needsState reports whether the state of a stream is needed. In a boundary, all states are needed, because a
+// transaction may load any stream.
+func (r *replay) needsState(stream event.StreamKey) bool {
+	return r.chosen == nil || r.chosen[stream] || r.cfg.Log.Members != nil
+}
+
+// classify reports whether a command is to be compared, and whether it is a transaction.
+func (r *replay) classify(command *kgo.Record) (wanted, isTransaction bool) {
+	if r.cfg.Log.Members == nil {
+		return r.needsState(event.StreamKey(command.Key)), false
+	}
+
+	key := record.KeyOf(command)
+	typ := r.cfg.Log.Member(key.In(r.cfg.Log.Name).Aggregate)
+	if typ == nil || (r.chosen != nil && !r.chosen[key]) {
+		return false, false
+	}
+
+	commandType, _ := typ.CommandOf(string(record.CommandType(command)))
+	return commandType.Transaction || typ.Name == r.cfg.Type.Name, commandType.Transaction
+}
+
+// addCommand adds a command to the batch if it can be compared, and folds its recorded events. With Diverge, it does
+// not fold the events of a compared command, because each variant continues from its own events.
+func (r *replay) addCommand(rec *recordedCommand) error {
+	wanted, isTransaction := r.classify(rec.command)
+	if !wanted {
+		return r.foldAll(rec.events)
+	}
+
+	if isTransaction { // a transaction must be alone in its batch
+		if err := r.flush(); err != nil {
+			return err
+		}
+	}
+
+	decidedAt, skipReason := r.decisionTime(rec)
+	if !r.begun && !decidedAt.IsZero() {
+		r.begun = true
+		if r.join.commands.from > 0 { // earlier commands no longer exist
+			r.tally.since = decidedAt
+		}
+	}
+
+	if skipReason != "" || !r.cfg.inRange(decidedAt) {
+		return r.skip(rec, decidedAt, skipReason)
+	}
+
+	added, skipReason, err := r.newTask(rec, decidedAt)
+	if err != nil {
+		return err
+	}
+	if skipReason != "" {
+		return r.skip(rec, decidedAt, skipReason)
+	}
+
+	if isTransaction {
+		added.tx, err = r.newTransaction(rec, &added)
+		if err != nil {
+			return err
+		}
+	}
+
+	added.entry.inBatch = true
+	r.batch = append(r.batch, added)
+	if isTransaction {
+		if err := r.flush(); err != nil {
+			return err
+		}
+	}
+
+	if added.tx.needsErasedStream() {
+		return r.skip(rec, decidedAt, reasonErased)
+	}
+
+	r.tally.includeTime(decidedAt)
+	if len(rec.events) > 0 {
+		r.tally.withEvents++
+	}
+
+	if r.cfg.Diverge {
+		return nil
+	}
+
+	return r.foldAll(rec.events)
+}
+
+// skip folds the events of a command that is not compared. It counts the command as skipped, unless the command is
+// known to be outside the time range.
+func (r *replay) skip(rec *recordedCommand, decidedAt time.Time, skipReason string) error {
+	if skipReason != "" && (decidedAt.IsZero() || r.cfg.inRange(decidedAt)) {
+		r.tally.skipped[skipReason]++
+	}
+
+	return r.foldAll(rec.events)
+}
+
+// foldAll folds the events of those streams whose states are needed.
+func (r *replay) foldAll(events []recordedEvent) error {
+	for i := range events {
+		if !r.needsState(events[i].Key()) {
+			continue
+		}
+
+		if err := r.fold(&events[i]); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// decisionTime returns the time at which a command was decided. skipReason is empty if the command can be compared.
+// Otherwise, it is a key of Report.Skipped.
+func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipReason string) {
+	outcome := rec.outcome
+	if len(rec.events) > 0 {
+		decidedAt = rec.events[0].RecordedTime
+	} else if outcome != nil {
+		decidedAt = outcome.RecordedTime
+	}
+
+	isErased := func(e recordedEvent) bool { return e.erased }
+	switch {
+	case string(record.CommandType(rec.command)) == personal.ForgetType, slices.ContainsFunc(rec.events, isErased):
+		return decidedAt, reasonErased
+	case outcome == nil && len(rec.events) == 0:
+		return decidedAt, "without_outcome"
+	case outcome == nil:
+		return decidedAt, "" // it has events, so it was accepted
+	case outcome.Replayed:
+		return decidedAt, "repeated"
+	case outcome.Kind == event.Accepted && len(outcome.Events) != len(rec.events):
+		return decidedAt, "without_events"
+	case outcome.Kind == event.Rejected &&
+		(outcome.Code == codeUndecodable || outcome.Code == aggregates.CodeNotUnique):
+		return decidedAt, outcome.Code // the processor rejected the command, not a variant
+	case outcome.Kind == event.Accepted || outcome.Kind == event.Rejected:
+		return decidedAt, ""
+	}
+
+	return decidedAt, outcome.Kind.String()
+}
+
+// newTask returns the command as the processor saw it, or the reason why it cannot be compared.
+func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task, skipReason string, err error) {
+	if r.evaluators[candidate].excluded.Load() {
+		r.tally.uncompared++
+		return built, "version_left_behind", nil
+	}
+
+	command, contentType, err := record.ParseCommand(rec.command, r.cfg.Log.Name, r.cfg.Log.Members != nil, &r.names)
+	if err != nil {
+		return built, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
+	}
+
+	body, err := r.decode(&command, contentType, rec.command.Value)
+	if err != nil {
+		return built, "unreadable", nil //nolint:nilerr // as above
+	}
+
+	stream, err := r.states.get(command.Address().Key())
+	if err != nil {
+		return built, "", err
+	}
+	if stream.broken == reasonErased {
+		return built, reasonErased, nil
+	}
+	if stream.broken != "" {
+		return built, codeUndecodable, nil
+	}
+
+	if r.cfg.Diverge && stream.inBatch { // its state is still being decided
+		if err := r.flush(); err != nil {
+			return built, "", err
+		}
+
+		if r.evaluators[candidate].excluded.Load() { // the candidate got stuck, so the state has not advanced
+			r.tally.uncompared++
+			return built, "version_left_behind", nil
+		}
+	}
+
+	if command.Time.IsZero() {
+		command.Time = decidedAt
+	}
+
+	command.Time = command.Time.Truncate(time.Microsecond)
+	command.RecordedTime = decidedAt
+	command.Principal = rec.principal()
+	command.Auth = ""
+	built = task{entry: stream, body: body, needsStates: r.cfg.Diverge, offset: rec.command.Offset}
+	for i := range built.command {
+		snapshot := stream.snapshot(i)
+		command.Version = snapshot.Version
+		built.command[i] = command
+		built.state[i] = snapshot.State
+	}
+
+	if outcome := rec.outcome; outcome != nil {
+		built.assignment = outcome.Variant
+		built.live = result{rejected: outcome.Kind == event.Rejected, code: outcome.Code, message: outcome.Message}
+	} else {
+		built.assignment = rec.events[0].Variant
+	}
+
+	if len(rec.events) > 0 {
+		built.live.events = make([]encodedEvent, len(rec.events))
+		for i := range rec.events {
+			ev := &rec.events[i]
+			built.live.events[i] = encodedEvent{
+				stream:      ev.Key(),
+				typ:         ev.Type,
+				contentType: ev.ContentType,
+				data:        ev.Data,
+			}
+		}
+	}
+
+	return built, "", nil
+}
+
+// principal returns the principal that the processor had verified.
+func (rec *recordedCommand) principal() string {
+	if rec.outcome != nil {
+		return rec.outcome.Principal
+	}
+
+	return rec.events[0].Principal
+}
+
+// decode decodes a command. A panic of the codec becomes an error.
+func (r *replay) decode(c *event.Command, content string, data []byte) (body any, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			body = nil
+			err = fmt.Errorf("%w: panic: %v", event.ErrMalformed, reason)
+		}
+	}()
+	return r.cfg.Log.Member(c.Aggregate).Codec.DecodeCommand(c.Type, content, data)
+}
+
+// fold applies a recorded event to its stream, under both variants.
+func (r *replay) fold(env *recordedEvent) error {
+	stream, err := r.states.get(env.Key())
+	if err != nil || stream.broken != "" {
+		return err
+	}
+
+	if r.cfg.Diverge && stream.inBatch {
+		if err := r.flush(); err != nil {
+			return err
+		}
+	}
+
+	if env.erased {
+		stream.broken = reasonErased
+		return nil
+	}
+
+	r.tally.folded++
+	snapshots := stream.snapshotCount()
+	for i := range snapshots {
+		stream.snapshots[i], err = r.extend(stream.typ, stream.snapshots[i], &env.Envelope, r.cfg.Diverge)
+		if errors.Is(err, event.ErrCorrupt) {
+			return fmt.Errorf("partition %d: %w", r.partition, err)
+		}
+
+		if err != nil {
+			stream.broken = err.Error()
+			return nil
+		}
+	}
+
+	r.states.grow(stream, snapshots*len(env.Data))
+	return nil
+}
+
+// extend applies an event to a snapshot. A panic becomes an error. If ignoreVersion is set, the event may have any
+// stream version, because with Diverge a variant's stream may have more or fewer events than the live stream.
+func (r *replay) extend(
+	typ *aggregates.Type,
+	snapshot aggregates.Snapshot,
+	env *event.Envelope,
+	ignoreVersion bool,
+) (next aggregates.Snapshot, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("%w: fold %s: panic: %s", event.ErrUndecodable, env.ID(), redact.Panic(reason))
+		}
+	}()
+	snapshot.State = typ.Funcs.Copy(snapshot.State) // variants may still be reading the old state
+	if !ignoreVersion {
+		return typ.Extend(snapshot, env)
+	}
+
+	state, err := typ.Replay(snapshot.State, env)
+	if err != nil {
+		return snapshot, err
+	}
+
+	return aggregates.Snapshot{State: state, Version: snapshot.Version + 1, RecordedTime: env.RecordedTime}, nil
+}

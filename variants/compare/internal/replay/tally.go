@@ -1,0 +1,181 @@
+package replay
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/variants/compare/internal/stats"
+)
+
+// tally contains the results of one partition.
+type tally struct {
+	// commands is the number of compared commands, which is agree + differ. uncompared is the number of commands that
+	// were left out because a variant had got stuck.
+	commands, agree, differ, uncompared int64
+	differences                         differences
+	// metrics contains the sums of each metric, in the order of Config.Metrics.
+	metrics []stats.Sums
+	// streams is the number of streams with a compared command.
+	streams int64
+	// variants contains the tallies of the control and the candidate.
+	variants [2]variantTally
+
+	// checked is the number of the control's decisions that the same variant had made live. mismatches is the
+	// number of these decisions that differ from the live decisions.
+	checked, mismatches int64
+	mismatchExamples    []Example
+	// skipped counts the commands that were not compared, by reason.
+	skipped map[string]int64
+	// expired is the number of commands in the range that no longer exist, although their events do.
+	expired int64
+	// lost is the number of expired commands that were lost with their topic.
+	lost int64
+	// withEvents is the number of compared commands that have events.
+	withEvents int64
+	// since is the time at which the oldest existing command was decided. It is zero if no older command has been
+	// deleted.
+	since time.Time
+	// first and last are the earliest and the latest time at which a compared command was decided.
+	first, last time.Time
+	// folded is the number of events that were applied to states.
+	folded int64
+}
+
+// variantTally counts the decisions of one variant. A decision is unstable if it was different when it was repeated,
+// and stuck if it did not finish in time.
+type variantTally struct {
+	accepted, rejected, panics, unstable, stuck int64
+	panicExample, stuckExample, unstableExample *Example
+}
+
+// add counts a result, and keeps the first example of a panic and of an unstable decision.
+func (v *variantTally) add(res *result, newExample func() Example) {
+	if res.rejected {
+		v.rejected++
+	} else {
+		v.accepted++
+	}
+
+	if res.panicked != "" {
+		v.panics++
+		if v.panicExample == nil {
+			v.panicExample = new(newExample())
+		}
+	}
+
+	if res.unstable {
+		v.unstable++
+		if v.unstableExample == nil {
+			v.unstableExample = new(newExample())
+		}
+	}
+}
+
+func (v *variantTally) merge(other *variantTally) {
+	v.accepted += other.accepted
+	v.rejected += other.rejected
+	v.panics += other.panics
+	v.unstable += other.unstable
+	v.stuck += other.stuck
+	v.panicExample = cmp.Or(v.panicExample, other.panicExample)
+	v.stuckExample = cmp.Or(v.stuckExample, other.stuckExample)
+	v.unstableExample = cmp.Or(v.unstableExample, other.unstableExample)
+}
+
+func newTally(metrics int) *tally {
+	return &tally{differences: differences{}, metrics: make([]stats.Sums, metrics), skipped: map[string]int64{}}
+}
+
+// merge adds the tally of another partition.
+func (t *tally) merge(other *tally, maxExamples int) {
+	t.commands += other.commands
+	t.agree += other.agree
+	t.differ += other.differ
+	t.uncompared += other.uncompared
+	t.differences.merge(other.differences, maxExamples)
+	for i := range t.metrics {
+		mergeSums(&t.metrics[i], &other.metrics[i])
+	}
+
+	t.streams += other.streams
+	for i := range t.variants {
+		t.variants[i].merge(&other.variants[i])
+	}
+
+	t.checked += other.checked
+	t.mismatches += other.mismatches
+	t.mismatchExamples = append(t.mismatchExamples, other.mismatchExamples...)
+	t.mismatchExamples = t.mismatchExamples[:min(len(t.mismatchExamples), maxExamples)]
+	for k, n := range other.skipped {
+		t.skipped[k] += n
+	}
+
+	t.expired += other.expired
+	t.lost += other.lost
+	t.withEvents += other.withEvents
+	if other.since.After(t.since) {
+		t.since = other.since
+	}
+	if t.first.IsZero() || (!other.first.IsZero() && other.first.Before(t.first)) {
+		t.first = other.first
+	}
+	if other.last.After(t.last) {
+		t.last = other.last
+	}
+
+	t.folded += other.folded
+}
+
+// includeTime extends the range from first to last, so that it includes the time of a decision.
+func (t *tally) includeTime(at time.Time) {
+	if t.first.IsZero() || at.Before(t.first) {
+		t.first = at
+	}
+	if at.After(t.last) {
+		t.last = at
+	}
+}
+
+// sample is a decision to repeat and measure.
+type sample struct {
+	command [2]event.Command
+	body    any
+	state   [2]any
+	tx      *transaction
+}
+
+// reservoir selects a fixed number of decisions at random, all with the same probability (Vitter's algorithm R). It is
+// safe for concurrent use.
+type reservoir struct {
+	mu      sync.Mutex
+	size    int    // the number of decisions to select
+	seen    uint64 // the number of decisions that have been offered
+	rand    *rand.Rand
+	samples []sample
+}
+
+func newReservoir(size int) *reservoir {
+	return &reservoir{size: size, rand: rand.New(rand.NewPCG(1, 2))}
+}
+
+// offer considers each task for the sample. Once the sample is full, a selected task replaces an earlier one.
+func (r *reservoir) offer(tasks []task) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range tasks {
+		t := &tasks[i]
+		r.seen++
+		offered := sample{command: t.command, body: t.body, state: t.state, tx: t.tx}
+		if len(r.samples) < r.size {
+			r.samples = append(r.samples, offered)
+			continue
+		}
+
+		if slot := r.rand.Uint64N(r.seen); slot < uint64(r.size) {
+			r.samples[slot] = offered
+		}
+	}
+}

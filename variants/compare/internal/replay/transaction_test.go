@@ -1,0 +1,77 @@
+package replay_test
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/school"
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
+)
+
+// The variant belongs to one step of a transaction whose subject is another aggregate type. Each transaction is
+// replayed on the states that existed when it was decided.
+func TestTransactionsAreCompared(t *testing.T) {
+	overbooked := school.Courses.With(decider.Variant("overbooked",
+		decider.Handle(func(_ decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
+			if s.Taken > s.Capacity {
+				return nil, event.Reject("course_full", "it is overbooked")
+			}
+
+			return decider.Events{&schoolv1.SeatTaken{}}, nil
+		})))
+	courses := aggregates.MustTypeOf(overbooked)
+	logs, err := aggregates.Logs([]*aggregates.Type{
+		courses,
+		aggregates.MustTypeOf(school.Students),
+		aggregates.MustTypeOf(school.Counters),
+		aggregates.MustTypeOf(school.Invoices),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	f := newFixture(t, 1)
+	f.serve(logs[0], func(f liveSystem) {
+		do := func(aggregate string, id event.StreamID, body proto.Message) {
+			data, _ := proto.Marshal(body)
+			if _, err := f.pub.Do(f.context(), event.Command{
+				Boundary:  "school",
+				Aggregate: aggregate,
+				Stream:    id,
+				Type:      schemas.Name(body),
+			}, aggregate, record.Protobuf, data); err != nil {
+				t.Fatal(err)
+			}
+		}
+		do("course", "go", &schoolv1.OpenCourse{Title: "Go", Capacity: 1, Price: 1})
+		for _, id := range []event.StreamID{"ada", "bob", "eve"} {
+			do("student", id, &schoolv1.RegisterStudent{Name: "x", Email: string(id) + "@example.org"})
+			do("student", id, &schoolv1.Enrol{Course: "go"})
+		}
+
+		do("student", "ada", &schoolv1.Withdraw{Course: "go"})
+		do("student", "eve", &schoolv1.Enrol{Course: "go"})
+	})
+	r := f.run(courses, func(c *replay.Config) { c.Log, c.Metrics = logs[0], nil })
+	if r.Commands != 6 || r.Differ != 2 || !r.Deterministic || len(r.Differences) != 1 ||
+		r.Differences[0].Command != "school.v1.Enrol" {
+		t.Errorf("got the report %+v, want 6 commands, of which 2 enrolments differ", r)
+	}
+
+	// With Diverge, bob takes the extra seat, so the candidate also rejects eve's first enrolment.
+	r = f.run(courses, func(c *replay.Config) {
+		c.Log = logs[0]
+		c.Metrics = nil
+		c.Diverge = true
+	})
+	if r.Commands != 6 || len(r.Differences) == 0 || r.Differences[0].Count != 1 {
+		t.Errorf("got the report %+v, want 6 commands and a first difference that occurs once", r)
+	}
+}

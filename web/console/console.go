@@ -1,0 +1,123 @@
+// Package console is the web console, at /console: streams with their events and past states, lists and full-text
+// search, forms for commands, consumer lag, the dead-letter queue, users and experiments. The console has no separate
+// permissions: every page shows the data that the HTTP API returns to the user. See docs/guides/console.md.
+//
+// Users log in with an account (package accounts) or with a provider (package oidc), or cqrsflow.Config.Authenticate
+// identifies them. An application with its own router must route requests for "/console/" to the App. With the accounts
+// feature, it must also route "/account/" to the App.
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"net/http"
+	"slices"
+
+	_ "embed"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/web/console/internal/pages"
+)
+
+// Config configures the console. If a field is not set, its value comes from its environment variable or from the
+// configuration file. See docs/reference/configuration.md.
+type Config struct {
+	// Keys encrypt the cookies of the console. The format is "<id>:<base64 of 32 bytes>". Separate several keys with
+	// commas, and put the current key first. All processes need the same keys.
+	Keys string `key:"console.keys" secret:"true" format:"keys" help:"Keys that encrypt the console's cookies, the same in all processes: <id>:<base64 of 32 bytes>, … The first one encrypts; the others only decrypt. Without them, there is no console, unless the application has its own login. 'cqrsflow dev' creates one."`
+}
+
+//go:embed routes.yaml
+var routes string
+
+const keysFile = "console-keys"
+
+// Part adds the console, with the default configuration.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is like the function [Part], but uses this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
+		Name:   "console",
+		Routes: routes,
+		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },
+		Start: func(p *app.Process) error {
+			if servesConsole(p) {
+				p.At(app.Serve, func(context.Context) error { return mount(p) })
+			}
+
+			return nil
+		},
+		Settings: config.Section{
+			Title:  "Console",
+			Struct: c,
+			About: "The web console at /console (console.Part), in the role 'gateway' or, in an application without " +
+				"one, 'api': docs/guides/console.md.",
+		},
+	})
+}
+
+// servesConsole reports whether this process serves the console. The pages call the API through the public port, so the
+// gateway serves them if the application has one.
+func servesConsole(p *app.Process) bool {
+	if p.Program.Feature("gateway") != nil {
+		return p.Has("gateway")
+	}
+
+	return p.Has(config.RoleAPI)
+}
+
+func mount(p *app.Process) error {
+	s := p.Settings
+	c := pages.Config{
+		API: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			p.Handler.ServeHTTP(w, r)
+		}),
+		Login:              p.Login,
+		WithoutAccounts:    !p.Has("identity") && !s.Has("gateway.identity"),
+		WithoutExperiments: p.Program.Feature("experiments") == nil,
+		Schedules:          p.Program.Feature("schedule") != nil,
+		Product:            s.Text("identity.product"),
+		Logger:             p.Log,
+	}
+	for _, v := range p.Verifiers {
+		if oidc, ok := v.(interface{ Providers() []*token.Provider }); ok {
+			c.Providers = slices.DeleteFunc(slices.Clone(oidc.Providers()), func(provider *token.Provider) bool {
+				return provider.Console == nil
+			})
+		}
+	}
+
+	keys := &config.Of[Config](s).Keys
+	if err := p.Secret(keys, keysFile, "dev:"); err != nil {
+		return err
+	}
+
+	// If Config.Authenticate is the only login, no cookie has to outlive the process, so a temporary key is enough.
+	if *keys == "" && c.Login != nil && c.WithoutAccounts && len(c.Providers) == 0 {
+		*keys = "own:" + base64.StdEncoding.EncodeToString([]byte(rand.Text()+rand.Text()))
+	}
+
+	if *keys == "" {
+		p.Log.Info("there is no console without keys for its cookies", "setting", s.Name("console.keys"))
+		return nil
+	}
+
+	var err error
+	if c.Keys, err = secret.ParseKeys(*keys); err != nil {
+		return s.InvalidValue("console.keys", err)
+	}
+
+	console, err := pages.New(c)
+	if err != nil {
+		return err
+	}
+
+	p.Mount("console", console, pages.Root, pages.Root+"/", pages.Links+"/")
+	return nil
+}

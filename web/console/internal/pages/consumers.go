@@ -1,0 +1,350 @@
+package pages
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// consumersPath is the API's path of the consumers. Unlike GET /v1/pipeline, it includes the removed consumers.
+const consumersPath = "/v1/pipeline/consumers"
+
+// consumer is the status of a consumer of any kind.
+type consumer struct {
+	Name, Kind string
+	// State is running, failing, stopped, pausing, paused or removed.
+	State   string
+	Running bool
+	// Pause is nil unless an operator has paused the consumer.
+	Pause *struct {
+		Since      time.Time
+		By, Reason string
+	}
+	// Topic is set for an inbound or outbound topic. Problem explains why the consumer cannot continue.
+	Topic, Problem string
+	Reads          []consumerInput
+	Lag, Waiting   int64
+	// Rate is in records per second. P50 and P99 are percentiles of the time until an event is applied, in seconds.
+	Rate, P50, P99 float64
+	DeadLettered   int `json:"deadLetters"` // the number of dead-lettered streams
+	Streams        []blockedStream
+	// Rebuild is the progress of the current rebuild, or nil.
+	Rebuild     *struct{ Version, Done, Total int64 }
+	Rebuildable bool
+	// Inbound is nil unless the consumer reads a foreign topic. DeadLettered then counts records.
+	Inbound *inboundTopic
+}
+
+// blockedStream is a stream with an event that a consumer could not handle.
+type blockedStream struct {
+	Aggregate, Stream, Reason string
+	Events                    int
+	Since                     time.Time
+	Retry                     bool
+	// Waiting is set if the events are retried automatically. Otherwise they are dead letters.
+	Waiting *struct {
+		Key      string
+		Attempts int
+		RetryAt  time.Time
+	}
+}
+
+// inboundTopic is the progress of a consumer in a foreign topic.
+type inboundTopic struct {
+	Partitions []partition
+	Records    []struct {
+		ID, Offset          int64
+		Partition, Attempts int
+		Key, Reason         string
+		Waiting             bool
+		Since               time.Time
+	}
+}
+
+// consumerInput is an aggregate type whose events a consumer reads, with the consumer's lag in these events.
+type consumerInput struct {
+	Aggregate  string
+	Lag        int64
+	Partitions []partition
+}
+
+// Path returns the path of the consumer's page.
+func (c *consumer) Path() string { return consumerPagePath(c.Name) }
+
+func consumerPagePath(name string) string { return Root + "/pipeline/" + url.PathEscape(name) }
+
+// Health returns the condition that needs attention first: removed, paused, stopped, dead-lettered, behind, waiting or
+// fine.
+func (c *consumer) Health() string {
+	switch {
+	case c.State == "removed":
+		return "removed"
+	case c.Pause != nil:
+		return "paused"
+	case !c.Running, c.Problem != "":
+		return "stopped"
+	case c.DeadLettered > 0:
+		return "dead-lettered"
+	case c.Lag >= lagThreshold:
+		return "behind"
+	case c.Waiting > 0 && c.HasPosition(): // A deadline or a schedule also waits for calls that have not failed.
+		return "waiting"
+	}
+
+	return "fine"
+}
+
+// Role returns the role of the processes that run the consumer.
+func (c *consumer) Role() string {
+	switch c.Kind {
+	case "reactor", "outbound":
+		return "react"
+	case "inbound", "deadline", "schedule":
+		return "api"
+	}
+
+	return "project"
+}
+
+// HasPosition reports whether the consumer reads a topic. Only then does it have a lag.
+func (c *consumer) HasPosition() bool { return c.Kind != "deadline" && c.Kind != "schedule" }
+
+// CanSeek reports whether an operator can move the consumer. A read model is rebuilt instead.
+func (c *consumer) CanSeek() bool {
+	return c.HasPosition() && c.Kind != "projection" && c.Kind != "index"
+}
+
+// TimeLeft returns the estimated time until the consumer has caught up, as text. It is empty if the consumer makes no
+// progress.
+func (c *consumer) TimeLeft() string {
+	if c.Rate < 1 {
+		return ""
+	}
+
+	return formatDuration(float64(c.Lag) / c.Rate)
+}
+
+// Percent returns the progress of the rebuild, or 0 if there is no rebuild.
+func (c *consumer) Percent() int64 {
+	if c.Rebuild == nil || c.Rebuild.Total == 0 {
+		return 0
+	}
+
+	return 100 * c.Rebuild.Done / c.Rebuild.Total
+}
+
+// consumerList is the API's response to a GET of consumersPath.
+type consumerList struct{ Items []*consumer }
+
+// consumers shows the consumers of all kinds.
+func (c *call) consumers() error {
+	var list consumerList
+	if err := c.get(consumersPath, &list); err != nil {
+		return err
+	}
+
+	const refreshSeconds = 10 // The API does not cache this list, and reads all dead letters of reactors for it.
+	return c.render("consumers", page{Title: "Consumers", Active: "consumers", Live: refreshSeconds, Data: list.Items})
+}
+
+// findConsumer returns the consumer in the request's path. It tries the status of the pipeline first, because that
+// status is cached and contains the rates.
+func (c *call) findConsumer() (*consumer, error) {
+	name := c.r.PathValue("name")
+	var status pipeline
+	if err := c.get("/v1/pipeline", &status); err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(status.Consumers, func(c consumer) bool { return c.Name == name }); i >= 0 {
+		return &status.Consumers[i], nil
+	}
+
+	var list consumerList
+	if err := c.get(consumersPath, &list); err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(list.Items, func(c *consumer) bool { return c.Name == name }); i >= 0 {
+		return list.Items[i], nil
+	}
+
+	return nil, notFound("There is no consumer with this name.")
+}
+
+// consumerPage shows the status of a consumer, with the forms that operate it.
+func (c *call) consumerPage() error {
+	found, err := c.findConsumer()
+	if err != nil {
+		return err
+	}
+
+	return c.render("consumer", page{Title: found.Name, Active: "consumers", Live: liveInterval, Data: found})
+}
+
+// consumerActions has the form fields that each action passes to the API.
+var consumerActions = map[string][]string{
+	"retry":   {"aggregate", "stream", "record"},
+	"rebuild": nil,
+	"pause":   {"reason"},
+	"resume":  nil,
+	"forget":  nil,
+}
+
+// changeConsumer carries out one of consumerActions.
+func (c *call) changeConsumer() error {
+	if err := c.r.ParseForm(); err != nil {
+		return badRequest("The form could not be read.")
+	}
+
+	name, action := c.r.PathValue("name"), c.r.PathValue("action")
+	fields, exists := consumerActions[action]
+	if !exists {
+		return notFound("This action does not exist.")
+	}
+
+	next := consumerPagePath(name) + "?done=" + action
+	if action == "forget" {
+		if c.r.PostForm.Get("confirm") != name {
+			return badRequest("To forget the consumer, type its name. Nothing was changed.")
+		}
+
+		next = Root + "/consumers?done=forget-consumer"
+	}
+
+	if err := c.postToConsumer(action, fields, nil); err != nil {
+		return err
+	}
+
+	return c.redirect(next)
+}
+
+// postToConsumer requests an action for the consumer in the request's path, with some fields of the parsed form.
+func (c *call) postToConsumer(action string, fields []string, out any) error {
+	query := url.Values{}
+	for _, field := range fields {
+		if value := strings.TrimSpace(c.r.PostForm.Get(field)); value != "" {
+			query.Set(field, value)
+		}
+	}
+
+	path := "/v1/pipeline/" + url.PathEscape(c.r.PathValue("name")) + "/" + action + "?" + query.Encode()
+	_, err := c.requestAsUser(http.MethodPost, strings.TrimSuffix(path, "?"), nil, out)
+	return err
+}
+
+// seekData is the data of the page that moves a consumer.
+type seekData struct {
+	Consumer *consumer
+	To       string
+	All      bool
+	// Plan is nil before the form is sent, and if there is a Problem.
+	Plan    *seekPlan
+	Problem *problem
+}
+
+// seekPlan describes what a seek repeats and skips.
+type seekPlan struct {
+	Moves []struct {
+		Topic              string
+		Partition          int32
+		From               *int64
+		To, Repeats, Skips int64
+	}
+	Repeats, Skips, DeadLetters int64
+	UpperBound, Executed        bool
+	Notes                       []string
+}
+
+// seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
+// field "yes", with which the API executes the plan.
+func (c *call) seek() error {
+	if err := c.r.ParseForm(); err != nil {
+		return badRequest("The form could not be read.")
+	}
+
+	found, err := c.findConsumer()
+	if err != nil {
+		return err
+	}
+
+	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
+	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
+	if c.r.Method == http.MethodPost {
+		err := c.postToConsumer("seek", []string{"to", "all", "yes"}, &data.Plan)
+		if ignoreRejection(err) != nil {
+			return err
+		}
+		if errors.As(err, &data.Problem) {
+			result.Status = data.Problem.Status
+		}
+	}
+
+	return c.render("seek", result)
+}
+
+// streamBlocks says which consumers do not advance in one stream.
+type streamBlocks struct {
+	Items []streamBlock
+	// Unknown is true if the API could not measure the consumers.
+	Unknown bool
+}
+
+// streamBlock is a stream's dead letters or waiting events in one consumer.
+type streamBlock struct {
+	blockedStream
+	Consumer string
+	Paused   bool
+}
+
+// blocksTimeout keeps the page of a stream usable during an outage of Kafka, which the rest of the page does not need.
+const blocksTimeout = 2 * time.Second
+
+// blocksOf returns the consumers in which a stream is blocked. path is the stream's path in the API. The result is
+// empty for users who may not see the pipeline. Call it within concurrently, because it replaces the call's request.
+func (c *call) blocksOf(agg *aggregate, id, path string) streamBlocks {
+	if !c.session.Sees("pipeline") { // Each denied request would add a line to the audit log.
+		return streamBlocks{}
+	}
+
+	ctx, cancel := context.WithTimeout(c.r.Context(), blocksTimeout)
+	defer cancel()
+	c.r = c.r.WithContext(ctx)
+
+	var list consumerList
+	address, err := c.addressOf(agg, id, path)
+	if err == nil {
+		query := url.Values{"aggregate": {address.Log()}, "stream": {string(address.Key())}}
+		err = c.get(consumersPath+"?"+query.Encode(), &list)
+	}
+
+	blocks := streamBlocks{Unknown: ignoreRejection(err) != nil}
+	for _, item := range list.Items {
+		for _, stream := range item.Streams {
+			block := streamBlock{blockedStream: stream, Consumer: item.Name, Paused: item.Pause != nil}
+			blocks.Items = append(blocks.Items, block)
+		}
+	}
+
+	return blocks
+}
+
+// addressOf returns the address of a stream without a tenant. The API's document does not name the boundary of an
+// aggregate type, but the position of each event does.
+func (c *call) addressOf(agg *aggregate, id, path string) (event.Address, error) {
+	address := event.Address{Aggregate: agg.Name, Stream: event.StreamID(id)}
+	var events struct{ Items []struct{ Position string } }
+	if err := c.get(path+"/events?after=0&limit=1", &events); err != nil || len(events.Items) == 0 {
+		return address, err
+	}
+
+	if position, err := event.ParsePosition(events.Items[0].Position); err == nil && position.Aggregate != agg.Name {
+		address.Boundary = position.Aggregate
+	}
+
+	return address, nil
+}

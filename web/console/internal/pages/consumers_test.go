@@ -1,0 +1,227 @@
+package pages_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+)
+
+const (
+	denied = `403 {"status":403,"code":"permission_denied","title":"Permission denied","detail":"You may not do this."}`
+
+	webhooks = `{"name":"webhooks","kind":"subscriber","state":"running","running":true,"waiting":1200,"deadLetters":1,
+		"streams":[{"aggregate":"order","stream":"o-2","reason":"no such customer","events":1},
+		{"aggregate":"order","stream":"o-1","reason":"<503>","events":2,
+			"waiting":{"key":"acme","attempts":17,"retryAt":"2026-05-01T10:05:00Z"}}]}`
+	currentConsumers = webhooks + `,
+		{"name":"billing","kind":"outbound","state":"paused","lag":4000,
+			"pause":{"since":"2026-05-01T10:00:00Z","by":"user:u-2","reason":"wrong prices"}},
+		{"name":"expiry","kind":"deadline","state":"failing","running":true,"problem":"the list is behind"},
+		{"name":"orders","kind":"projection","state":"running","running":true}`
+	removedConsumer = `{"name":"mails","kind":"reactor","state":"removed","deadLetters":1,
+		"streams":[{"aggregate":"order","stream":"o-3","reason":"rejected","events":1}]}`
+)
+
+func newConsumersFixture(t *testing.T) *fixture {
+	t.Helper()
+	b := newFixture(t)
+	b.login()
+	b.api.responses["/v1/pipeline"] = `{"aggregates":[{"aggregate":"order"}],"consumers":[` + currentConsumers + `]}`
+	b.api.responses["/v1/pipeline/consumers"] = `{"items":[` + currentConsumers + `,` + removedConsumer + `]}`
+	return b
+}
+
+func expectPage(t *testing.T, p page, status int, texts ...string) {
+	t.Helper()
+	if p.status != status {
+		t.Fatalf("got the status %d, want %d:\n%s", p.status, status, p.body)
+	}
+
+	for _, text := range texts {
+		if !strings.Contains(p.body, text) {
+			t.Errorf("want %s in this page:\n%s", text, p.body)
+		}
+	}
+}
+
+func expectAbsent(t *testing.T, p page, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if strings.Contains(p.body, text) {
+			t.Errorf("want no %s in this page:\n%s", text, p.body)
+		}
+	}
+}
+
+// expectPosts checks the POST requests that the API has received since the last call of fake.paths.
+func expectPosts(t *testing.T, b *fixture, want string) {
+	t.Helper()
+	var paths []string
+	for _, r := range b.api.paths() {
+		if r.method == http.MethodPost {
+			paths = append(paths, r.path)
+		}
+	}
+
+	if got := strings.Join(paths, " "); got != want {
+		t.Errorf("the API got the POST requests %q, want %q", got, want)
+	}
+}
+
+func TestConsumersOfAllKinds(t *testing.T) {
+	for path, c := range map[string]struct{ shown, absent []string }{
+		"/console/": {shown: []string{"billing is paused: wrong prices", "expiry cannot continue"}},
+		"/console/consumers": {
+			shown: []string{"1,200", "4,000", "wrong prices", "the list is behind", "deadline", "status removed"},
+		},
+		"/console/pipeline/webhooks": {
+			shown:  []string{"&lt;503&gt;", "acme", ">17<", "10:05:00", `value="o-2"`, "/pause", "/seek"},
+			absent: []string{`value="o-1"`, "/resume", "/forget"},
+		},
+		"/console/pipeline/billing": {shown: []string{"u-2: wrong prices", "/resume"}, absent: []string{"/pause"}},
+		"/console/pipeline/expiry":  {shown: []string{"/pause"}, absent: []string{"/seek"}},
+		"/console/pipeline/orders":  {shown: []string{"/pause"}, absent: []string{"/seek"}},
+		"/console/pipeline/mails":   {shown: []string{"o-3", "/forget"}, absent: []string{"/retry", "/pause", "/seek"}},
+	} {
+		t.Run(path, func(t *testing.T) {
+			p := newConsumersFixture(t).get(path)
+			expectPage(t, p, http.StatusOK, c.shown...)
+			expectAbsent(t, p, c.absent...)
+		})
+	}
+}
+
+func TestControlAConsumer(t *testing.T) {
+	form := url.Values{"reason": {"wrong prices"}, "confirm": {"mails"}}
+	for action, c := range map[string]struct{ query, next string }{
+		"pause":  {"?reason=wrong+prices", "/console/pipeline/mails?done=pause"},
+		"resume": {"", "/console/pipeline/mails?done=resume"},
+		"forget": {"", "/console/consumers?done=forget-consumer"},
+	} {
+		t.Run(action, func(t *testing.T) {
+			b := newConsumersFixture(t)
+			b.api.responses["/v1/pipeline/mails/"+action] = `{"consumer":"mails"}`
+			if got := b.post("/console/pipeline/mails/"+action, form).to(); got != c.next {
+				t.Errorf("got a redirect to %q, want %q", got, c.next)
+			}
+
+			expectPosts(t, b, "/v1/pipeline/mails/"+action+c.query)
+
+			b.api.responses["/v1/pipeline/mails/"+action] = denied
+			expectPage(t, b.post("/console/pipeline/mails/"+action, form), http.StatusForbidden, "You may not do this.")
+		})
+	}
+
+	t.Run("forget needs the name", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		expectPage(t, b.post("/console/pipeline/mails/forget", nil), http.StatusBadRequest, "type its name")
+		expectPosts(t, b, "")
+	})
+}
+
+func TestSeek(t *testing.T) {
+	const plan = `"repeats":1500,"notes":["They are published again."],
+		"moves":[{"topic":"events","from":0,"to":7},{"topic":"events","partition":1,"to":9}]}`
+	toStart := url.Values{"to": {"start"}, "all": {"true"}}
+
+	t.Run("the form changes nothing", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		expectPage(t, b.get("/console/pipeline/billing/seek?to=end&yes=true"), http.StatusOK, "Show the plan")
+		expectPosts(t, b, "")
+	})
+
+	t.Run("the plan comes first", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.api.responses["/v1/pipeline/billing/seek"] = `{` + plan
+		expectPage(t, b.post("/console/pipeline/billing/seek", toStart), http.StatusOK,
+			"1,500", "They are published again.", "unknown", `type="hidden" name="all"`, `name="yes"`)
+		expectPosts(t, b, "/v1/pipeline/billing/seek?all=true&to=start")
+	})
+
+	t.Run("the confirmation executes it", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.api.responses["/v1/pipeline/billing/seek"] = `{"executed":true,` + plan
+		p := b.post("/console/pipeline/billing/seek", url.Values{"to": {"start"}, "yes": {"true"}})
+		expectPage(t, p, http.StatusOK, "has been moved", "/resume")
+		expectPosts(t, b, "/v1/pipeline/billing/seek?to=start&yes=true")
+	})
+
+	t.Run("there is no confirmation without a pause", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.api.responses["/v1/pipeline/webhooks/seek"] = `{` + plan
+		p := b.post("/console/pipeline/webhooks/seek", toStart)
+		expectPage(t, p, http.StatusOK, "1,500", "A seek needs a pause.")
+		expectAbsent(t, p, `name="yes"`)
+	})
+
+	t.Run("a rejection keeps the form", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.api.responses["/v1/pipeline/billing/seek"] = denied
+		p := b.post("/console/pipeline/billing/seek", toStart)
+		expectPage(t, p, http.StatusForbidden, "You may not do this.", `value="start"`)
+	})
+}
+
+func TestWhereAStreamIsStuck(t *testing.T) {
+	const (
+		path    = "/console/streams/order/o-1"
+		query   = "/v1/pipeline/consumers?aggregate=order&stream=o-1"
+		blocked = `{"items":[` + webhooks + `]}`
+		title   = "Where this stream is stuck"
+		unknown = "cannot be read"
+	)
+	start := func(t *testing.T, role string) *fixture {
+		t.Helper()
+		b := newFixture(t)
+		b.api.responses["/v1/me"] = `{"id":"u-1","roles":["` + role + `"]}`
+		b.login()
+		b.stream("ring twice")
+		return b
+	}
+
+	t.Run("a page that is open shows a new failure", func(t *testing.T) {
+		b := start(t, "auditor")
+		b.api.responses[query] = `{"items":[{"name":"webhooks"}]}`
+		b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[]}`
+		before := b.get(path)
+		expectAbsent(t, before, title)
+
+		b.api.responses[query] = blocked
+		r := httptest.NewRequest(http.MethodGet, path, nil)
+		r.Header.Set("If-None-Match", before.header.Get("ETag"))
+		expectPage(t, b.do(r), http.StatusOK, title, "/console/pipeline/webhooks", "&lt;503&gt;", ">17<", "10:05:00")
+	})
+
+	t.Run("in a boundary", func(t *testing.T) {
+		b := start(t, "admin")
+		b.api.responses["/v1/orders/o-1/events?after=0&limit=1"] = `{"items":[{"position":"shop/0@5"}]}`
+		b.api.responses["/v1/pipeline/consumers?aggregate=shop&stream="+url.QueryEscape("*/order/o-1")] = blocked
+		expectPage(t, b.get(path), http.StatusOK, title)
+	})
+
+	t.Run("another role causes no denied request", func(t *testing.T) {
+		b := start(t, "clerk")
+		expectPage(t, b.get(path), http.StatusOK)
+		for _, r := range b.api.paths() {
+			if r.path == query {
+				t.Errorf("the console requested %s, want no such request", query)
+			}
+		}
+	})
+
+	t.Run("a policy denies it", func(t *testing.T) {
+		b := start(t, "admin")
+		b.api.responses[query] = denied
+		p := b.get(path)
+		expectPage(t, p, http.StatusOK)
+		expectAbsent(t, p, title, unknown)
+	})
+
+	t.Run("an outage leaves the rest of the page", func(t *testing.T) {
+		b := start(t, "admin")
+		b.api.responses[query] = `503 {"code":"unavailable"}`
+		expectPage(t, b.get(path), http.StatusOK, unknown, "OrderPlaced")
+	})
+}

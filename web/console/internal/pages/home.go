@@ -1,0 +1,234 @@
+package pages
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+// pipeline is the API's response to GET /v1/pipeline.
+type pipeline struct {
+	Time       time.Time
+	Aggregates []flow
+	Consumers  []consumer
+}
+
+// flow contains the statistics of command processing for one aggregate type.
+type flow struct {
+	Aggregate        string
+	Commands, Events float64 // per second
+	P50, P99         float64 // percentiles of the time that callers waited for an outcome, in seconds
+	Minute           []int   // the number of events in each second of the last minute
+	Waiting          int64   // the number of commands that have not been decided yet
+	Rejected         int     `json:"refused"`
+	Partitions       []partition
+	Rejections       []struct {
+		Stream, CommandID, Command, Code, Detail string
+		Time                                     time.Time
+	} `json:"refusals"`
+}
+
+// partition is the status of a Kafka partition. Owner is empty if no process handles the partition.
+type partition struct {
+	Partition int32
+	Owner     string
+	Lag       int64
+}
+
+// lagThreshold is the lag, in records, at which command processing or a consumer counts as behind. A smaller lag is
+// normal.
+const lagThreshold = 100
+
+// liveInterval is the time between two refreshes of a live page, in seconds.
+const liveInterval = 2
+
+// State returns the health of command processing: stopped, behind or fine.
+func (f *flow) State() string {
+	switch {
+	case slices.ContainsFunc(f.Partitions, func(p partition) bool { return p.Owner == "" }):
+		return "stopped"
+	case f.Waiting >= lagThreshold:
+		return "behind"
+	}
+
+	return "fine"
+}
+
+// Line returns the events of the last minute as the points of an SVG polyline that is 100 wide and 20 high.
+func (f *flow) Line() string {
+	const (
+		width      = 100
+		baseline   = 19 // the y coordinate of zero; y grows downwards
+		peakHeight = 18
+	)
+	peak := max(1, slices.Max(append([]int{1}, f.Minute...)))
+	var b strings.Builder
+	for i, n := range f.Minute {
+		fmt.Fprintf(&b, "%d,%d ", i*width/max(1, len(f.Minute)-1), baseline-peakHeight*n/peak)
+	}
+
+	return strings.TrimSpace(b.String())
+}
+
+// lane is a row of the overview: an aggregate type with all consumers of its events.
+type lane struct {
+	*flow
+	CatalogEntry *aggregate
+	Consumers    []laneConsumer
+}
+
+// laneConsumer is a consumer with its lag in a lane.
+type laneConsumer struct {
+	*consumer
+	LaneLag int64
+}
+
+// concern is a condition that needs attention, with a link to the details.
+type concern struct{ State, Text, Link string }
+
+// homeData is the data of the overview page.
+type homeData struct {
+	Catalog  *catalog
+	Lanes    []lane
+	Inbounds []*consumer
+	Concerns []concern
+	Problem  *problem
+}
+
+// home shows the status of the pipeline, and links to the application's lists and queries.
+func (c *call) home() error {
+	known, err := c.loadCatalog()
+	if err != nil {
+		return err
+	}
+
+	data := &homeData{Catalog: known}
+	live := 0
+	if c.session.Sees("pipeline") {
+		live = liveInterval
+		var status pipeline
+		err = c.get("/v1/pipeline", &status)
+		// The endpoint is missing if no process with the "api" role serves it, and custom policies may forbid it.
+		if errors.As(err, &data.Problem) &&
+			(data.Problem.Status == http.StatusNotFound || data.Problem.Status == http.StatusForbidden) {
+			data.Problem, live = nil, 0
+		} else if err != nil && data.Problem == nil {
+			return err
+		}
+
+		data.addLanes(&status)
+		if c.cfg.Schedules && len(data.Lanes) > 0 {
+			data.Concerns = append(data.Concerns, c.scheduleConcerns()...)
+		}
+	}
+
+	return c.render("home", page{Title: "Overview", Active: "home", Live: live, Data: data})
+}
+
+// addLanes groups the pipeline's status into lanes, and collects the concerns. Aggregates with a list come first,
+// because they are usually the application's aggregates and not built-in ones.
+func (d *homeData) addLanes(status *pipeline) {
+	for i := range status.Aggregates {
+		stats := &status.Aggregates[i]
+		row := lane{flow: stats, CatalogEntry: d.Catalog.findAggregate(stats.Aggregate)}
+		for j := range status.Consumers {
+			for _, input := range status.Consumers[j].Reads {
+				if input.Aggregate == stats.Aggregate {
+					row.Consumers = append(row.Consumers, laneConsumer{&status.Consumers[j], input.Lag})
+				}
+			}
+		}
+
+		d.Lanes = append(d.Lanes, row)
+		link := Root + "/pipeline/" + url.PathEscape(stats.Aggregate) + "/commands"
+		switch stats.State() {
+		case "stopped":
+			text := "No process handles the commands of some " + stats.Aggregate + " partitions"
+			d.Concerns = append(d.Concerns, concern{State: "stopped", Text: text, Link: link})
+		case "behind":
+			text := groupDigits(fmt.Sprint(stats.Waiting)) + " commands wait for a decision on " + stats.Aggregate
+			d.Concerns = append(d.Concerns, concern{State: "behind", Text: text, Link: link})
+		}
+	}
+
+	rank := func(row lane) int {
+		if row.CatalogEntry != nil && row.CatalogEntry.HasList {
+			return 0
+		}
+
+		return 1
+	}
+	slices.SortStableFunc(d.Lanes, func(a, b lane) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Aggregate, a.Aggregate))
+	})
+	for i := range status.Consumers {
+		reader := &status.Consumers[i]
+		deadLetterUnit := "stream"
+		if reader.Inbound != nil {
+			d.Inbounds = append(d.Inbounds, reader)
+			deadLetterUnit = "record"
+		}
+
+		text := ""
+		switch reader.Health() {
+		case "paused":
+			text = reader.Name + " is paused"
+			if reader.Pause.Reason != "" {
+				text += ": " + reader.Pause.Reason
+			}
+		case "stopped":
+			if reader.Kind == "schedule" {
+				continue // scheduleConcerns reports it, with a link to the page that can repair it.
+			}
+
+			text = reader.Name + " is not running in any process"
+			if reader.Running {
+				text = reader.Name + " cannot continue: " + reader.Problem
+			} else if reader.Problem != "" {
+				text = reader.Name + " is not running; its last problem: " + reader.Problem
+			}
+		case "dead-lettered":
+			text = fmt.Sprintf("%s has %d dead-lettered %s", reader.Name, reader.DeadLettered, deadLetterUnit)
+			if reader.DeadLettered > 1 {
+				text += "s"
+			}
+		case "behind":
+			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
+			if left := reader.TimeLeft(); left != "" {
+				text += ", for another " + left
+			}
+		case "waiting":
+			text = reader.Name + " has streams or records that wait for a retry"
+		default:
+			continue
+		}
+
+		d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
+	}
+}
+
+// flowPage shows how commands of an aggregate type are decided.
+func (c *call) flowPage() error {
+	var all pipeline
+	if err := c.get("/v1/pipeline", &all); err != nil {
+		return err
+	}
+
+	name := c.r.PathValue("name")
+	i := slices.IndexFunc(all.Aggregates, func(f flow) bool { return f.Aggregate == name })
+	if i < 0 {
+		return notFound("This type does not exist.")
+	}
+
+	return c.render("flow", page{
+		Title:  "Commands of " + name,
+		Active: "home",
+		Live:   liveInterval,
+		Data:   &all.Aggregates[i],
+	})
+}

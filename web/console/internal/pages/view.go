@@ -1,0 +1,305 @@
+package pages
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+//go:embed templates/*.html
+var templateFiles embed.FS
+
+//go:embed assets
+var assetFiles embed.FS
+
+// views are the templates of the pages by name, each combined with the layout.
+type views map[string]*template.Template
+
+// page is the data of every template.
+type page struct {
+	Title string
+	// Active is the part of the navigation that the page belongs to.
+	Active string
+	// Status is the HTTP status; 0 means 200.
+	Status int
+	// Live is how often the script refreshes the page, in seconds; 0 means never.
+	Live int
+	// Done is a message that confirms the user's last action.
+	Done string
+	Data any
+
+	Session *session
+	// Providers are the names of the login providers. The booleans are true if those features are enabled.
+	Providers                        []string
+	Accounts, Experiments, Schedules bool
+	Product                          string
+	// Lists are the aggregates that have a list.
+	Lists []aggregate
+}
+
+// parseViews parses the embedded templates, with the functions that they can call.
+func parseViews() (views, error) {
+	funcs := template.FuncMap{
+		"asset":  assetPath,
+		"at":     timeHTML,
+		"minute": minuteHTML,
+		"second": func(t time.Time) template.HTML { return timeHTML(t.Truncate(time.Second)) },
+		"local":  func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04") },
+		"stamp":  func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
+		"day":    func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) },
+		"days":   func() []int { return []int{2, 3, 4, 5, 6, 7} },
+		"time":   formatDuration,
+		"rate":   formatRate,
+		"title":  capitalize,
+		// The alerts of the Helm chart link to the same pages.
+		"runbook": func() string { return "https://github.com/cqrsflow/cqrsflow/blob/main/docs/runbook" },
+		"short":   func(name string) string { return name[strings.LastIndexByte(name, '.')+1:] },
+		"user": func(principal string) string { // the user's ID; empty for other principals
+			id, ok := strings.CutPrefix(principal, "user:")
+			if !ok {
+				return ""
+			}
+
+			return id
+		},
+		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
+		// status.
+		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
+		"group":  func(n int64) string { return groupDigits(strconv.FormatInt(n, 10)) },
+		"device": deviceName,
+		"dict":   dict,
+	}
+	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html")
+	if err != nil {
+		return nil, fmt.Errorf("console: %w", err)
+	}
+
+	files, err := fs.Glob(templateFiles, "templates/*.html")
+	if err != nil {
+		return nil, err
+	}
+
+	parsed := views{}
+	for _, file := range files {
+		name := strings.TrimSuffix(path.Base(file), ".html")
+		if name == "layout" || name == "parts" {
+			continue
+		}
+
+		t, err := base.Clone()
+		if err != nil {
+			return nil, fmt.Errorf("console: %w", err)
+		}
+
+		t, err = t.ParseFS(templateFiles, file)
+		if err != nil {
+			return nil, fmt.Errorf("console: %w", err)
+		}
+
+		parsed[name] = t
+	}
+
+	return parsed, nil
+}
+
+// groupDigits inserts a comma between every three digits of a number's whole part.
+func groupDigits(n string) string {
+	whole, rest, _ := strings.Cut(n, ".")
+	if rest != "" {
+		rest = "." + rest
+	}
+
+	for i := len(whole) - 3; i > 0 && whole[i-1] != '-'; i -= 3 {
+		whole = whole[:i] + "," + whole[i:]
+	}
+
+	return whole + rest
+}
+
+// deviceName shortens a User-Agent to a name such as "Firefox on Linux". It returns unusual ones unchanged.
+func deviceName(agent string) string {
+	// The arguments of firstMatch are pairs: a text to look for in the User-Agent, and the name to return for it.
+	firstMatch := func(pairs ...string) string {
+		for i := 0; i < len(pairs); i += 2 {
+			if strings.Contains(agent, pairs[i]) {
+				return pairs[i+1]
+			}
+		}
+
+		return ""
+	}
+	browser := firstMatch("Edg/", "Edge", "OPR/", "Opera", "Firefox/", "Firefox", "Chrome/", "Chrome", "Safari/",
+		"Safari")
+	system := firstMatch("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS",
+		"macOS", "Linux", "Linux")
+	if browser == "" || system == "" {
+		return agent
+	}
+
+	return browser + " on " + system
+}
+
+// dict builds a map from pairs of a key and a value. A template takes only one argument, so several values are passed
+// to it as a map.
+func dict(pairs ...any) (map[string]any, error) {
+	out := map[string]any{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		key, ok := pairs[i].(string)
+		if !ok {
+			return nil, errors.New("dict: keys must be strings")
+		}
+
+		out[key] = pairs[i+1]
+	}
+
+	return out, nil
+}
+
+// render writes a page. It executes the template before it writes anything, so that an error can still be reported.
+func (c *call) render(view string, data page) error {
+	for _, provider := range c.cfg.Providers {
+		data.Providers = append(data.Providers, provider.Name)
+	}
+
+	data.Accounts = !c.cfg.WithoutAccounts
+	data.Experiments = !c.cfg.WithoutExperiments
+	data.Schedules = c.cfg.Schedules
+	data.Session = c.session
+	data.Product = c.cfg.Product
+	if c.session != nil && c.session.Access != "" {
+		if known := c.cachedCatalog(); known != nil {
+			data.Lists = slices.DeleteFunc(slices.Clone(known.Aggregates), func(a aggregate) bool { return !a.HasList })
+		}
+	}
+
+	if data.Done == "" {
+		data.Done = doneMessages[c.r.URL.Query().Get("done")]
+	}
+
+	var html bytes.Buffer
+	if err := c.views[view].ExecuteTemplate(&html, "layout", data); err != nil {
+		return fmt.Errorf("page %s: %w", view, err)
+	}
+
+	c.writeCookies()
+	c.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	c.w.WriteHeader(max(data.Status, http.StatusOK))
+	_, _ = c.w.Write(html.Bytes()) // fails only if the caller has gone
+	return nil
+}
+
+// doneMessages confirm an action. The key is the URL parameter "done".
+var doneMessages = map[string]string{
+	"lock":     "The user is locked, and all their sessions have ended.",
+	"unlock":   "The user can log in again.",
+	"roles":    "The new roles apply from now on, also in existing sessions.",
+	"forget":   "The user has been forgotten, and their personal data deleted.",
+	"end":      "The session has ended.",
+	"others":   "All other sessions have ended.",
+	"password": "Your password has been changed.",
+	"remove":   "The second factor has been removed.",
+	"register": "A link has been emailed to this address.",
+	"confirm":  "Your account is ready.",
+	"email":    "Your new email address is confirmed.",
+	"name":     "Your name has been changed.",
+	"address": "An email with a link is on its way to the new address. Your address changes once you have followed " +
+		"the link.",
+	"reset":   "Your password has been changed, and all your sessions have ended.",
+	"forgot":  "If there is an account for this address, a link has been emailed to it.",
+	"retry":   "The retry has been requested.",
+	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
+	"pause":   "The consumer is paused. All processes stop it within a few seconds.",
+	"resume":  "The pause has ended.",
+	"run":     "The run begins within a second or two.",
+	"skip":    "The occurrence has been skipped.",
+	"sent":    "The command was accepted. This is the result.",
+	"nothing": "The command was accepted, but there was nothing to do.",
+
+	"forget-consumer": "The state of the removed consumer has been deleted.",
+}
+
+// fail renders an error page. It shows problems of the API; other errors are only logged.
+func (c *call) fail(err error) {
+	var shown *problem
+	if !errors.As(err, &shown) {
+		c.cfg.Logger.Error("page failed", "method", c.r.Method, "path", c.r.URL.Path, "error", err)
+		shown = &problem{
+			Status: http.StatusInternalServerError,
+			Code:   "internal",
+			Title:  "Something went wrong",
+			Detail: "The console could not show this page. The reason is in its log.",
+		}
+	}
+
+	status := shown.Status
+	if status >= http.StatusInternalServerError {
+		status = http.StatusInternalServerError // to a proxy, 502 to 504 would mean that the console is unavailable
+	}
+
+	if err := c.render("problem", page{Title: shown.Title, Status: status, Data: shown}); err != nil {
+		c.cfg.Logger.Error("page failed", "error", err)
+		http.Error(c.w, shown.Title, status)
+	}
+}
+
+// assetVersions are hashes of the assets, by name. They are part of the assets' URLs, so browsers can cache each
+// version.
+var assetVersions = func() map[string]string {
+	out := map[string]string{}
+	files, err := fs.ReadDir(assetFiles, "assets")
+	if err != nil {
+		panic(err) // cannot happen, because the assets are embedded
+	}
+
+	for _, file := range files {
+		content, err := assetFiles.ReadFile("assets/" + file.Name())
+		if err != nil {
+			panic(err)
+		}
+
+		sum := sha256.Sum256(content)
+		out[file.Name()] = hex.EncodeToString(sum[:6])
+	}
+
+	return out
+}()
+
+func assetPath(name string) string { return Root + "/assets/" + name + "?v=" + assetVersions[name] }
+
+// assetContentTypes maps the file extensions of the assets to their content types.
+var assetContentTypes = map[string]string{
+	".css": "text/css; charset=utf-8",
+	".js":  "text/javascript; charset=utf-8",
+	".svg": "image/svg+xml",
+}
+
+// asset serves a stylesheet, script or icon.
+func (c *call) asset() error {
+	name := c.r.PathValue("name")
+	b, err := assetFiles.ReadFile("assets/" + name)
+	if err != nil {
+		return notFound("This file does not exist.")
+	}
+
+	h := c.w.Header()
+	h.Set("Content-Type", assetContentTypes[path.Ext(name)])
+	if c.r.URL.Query().Get("v") == assetVersions[name] {
+		h.Set("Cache-Control", "public, max-age=31536000, immutable")
+	}
+
+	_, _ = c.w.Write(b) // fails only if the caller has gone
+	return nil
+}

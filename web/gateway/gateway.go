@@ -1,0 +1,160 @@
+// Package gateway adds the "gateway" role, an API gateway that is the only public entry point. It authenticates
+// callers, applies rate limits, routes requests to cqrsflow's roles and to other backends, aggregates responses, and
+// returns errors as RFC 9457 problems. docs/guides/gateway.md describes the file that configures the routes.
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/web/gateway/internal/limit"
+	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
+)
+
+// Config configures the gateway. If a field is not set, its value comes from its environment variable or from the
+// configuration file. See docs/reference/configuration.md.
+type Config struct {
+	// Routes is the path of a YAML file with routes that override the built-in routes.
+	Routes string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in routes."`
+	// API is the base URL of the "api" role, if that role runs in another process.
+	API string `key:"gateway.api" format:"http" help:"Base URL of the role api, such as http://api:8080, if that role runs in another process."`
+	// Identity is the base URL of the "identity" role, if that role runs in another process.
+	Identity string `key:"gateway.identity" format:"http" help:"Base URL of the role identity, if that role runs in another process."`
+}
+
+// Part adds the gateway, with the default configuration.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is like the function [Part], but uses this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
+		Name: role,
+		Role: config.Role{Name: role, Public: true},
+		Start: func(p *app.Process) error {
+			if p.Has(role) {
+				p.At(app.Front, func(context.Context) error { return serve(p) })
+			}
+
+			return nil
+		},
+		Settings: config.Section{
+			Title:  "Gateway",
+			Struct: c,
+			About: "The role 'gateway' (gateway.Part), the only public entry point: docs/guides/gateway.md. " +
+				"'cqrsflow dev' runs it in front of the roles in its own process.",
+		},
+	})
+}
+
+const role = "gateway"
+
+// serve puts the gateway in front of the other roles, in this process and in others.
+func serve(p *app.Process) error {
+	c := config.Of[Config](p.Settings)
+	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "cqrsflow_gateway_request_seconds",
+		Help:    "Duration of requests at the gateway, by route, method and status.",
+		Buckets: metrics.DurationBuckets,
+	}, []string{"route", "method", "status"})
+	proxyConfig := proxy.Config{
+		Table:    routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)),
+		Backends: backends(p, c),
+		Origins:  p.Settings.Roles.Origins,
+		Proxies:  p.Proxies(),
+		Limiter:  limit.New(nil),
+		Streams:  p.Streams,
+		Tracer:   p.Tracer,
+		Logger:   p.Log,
+		OnResponse: func(a proxy.Response) {
+			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
+		},
+	}
+	if c.Routes != "" {
+		t, err := proxy.ReadTable(c.Routes)
+		if err != nil {
+			return err
+		}
+
+		proxyConfig.Table = t.Over(proxyConfig.Table)
+	}
+
+	var err error
+	if proxyConfig.Authenticator, err = p.Authenticator(); err != nil {
+		return err
+	}
+
+	if err := checkBackendKeys(p.Keys, proxyConfig.Table.Backends); err != nil {
+		return fmt.Errorf("%s: %w", c.Routes, err)
+	}
+
+	g, err := proxy.New(proxyConfig)
+	if err != nil {
+		return err
+	}
+
+	p.Handler = g
+	p.Group.OnClose("connections to backends", func() error { g.Close(); return nil })
+	p.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
+	return p.Register(requests)
+}
+
+// routes returns the routes of the core, the features and the application.
+func routes(p *app.Program) proxy.Table {
+	var features []string
+	for _, f := range p.Features {
+		features = append(features, f.Routes)
+	}
+
+	return proxy.Defaults(features...).
+		WithQueries(p.Paths()...).
+		WithComposites(p.Composites...).
+		WithCustomRoutes(p.Routes...)
+}
+
+// backends returns the backends in this process, and the configured addresses of the roles that run elsewhere.
+func backends(p *app.Process, c *Config) (out []proxy.Backend) {
+	for name, h := range p.Backends {
+		out = append(out, proxy.Backend{Name: name, Handler: h})
+	}
+
+	for name, url := range map[string]string{"api": c.API, "identity": c.Identity} {
+		if url != "" && p.Backends[name] == nil {
+			out = append(out, proxy.Backend{Name: name, URL: url, Keys: p.Keys, Trusted: true})
+		}
+	}
+
+	return out
+}
+
+// checkBackendKeys returns an error if an external backend has one of the principal keys, because the backend could
+// then send commands as any principal. principalKeys may be nil.
+func checkBackendKeys(principalKeys *principal.Keyring, external []proxy.Backend) error {
+	now := time.Now()
+	from := netip.IPv4Unspecified()
+	for _, b := range external {
+		if principalKeys == nil || b.Keys == nil {
+			continue
+		}
+
+		signed := b.Keys.SignSource(from, http.MethodGet, "/", now.Add(time.Minute))
+		if _, err := principalKeys.VerifySource(signed, http.MethodGet, "/", now); err == nil {
+			return fmt.Errorf("%w: keys_file of the backend %s has a key of principal.keys, with which it could "+
+				"send commands as any principal; create a separate key with cqrsflow keys",
+				event.ErrConfig, b.Name)
+		}
+	}
+
+	return nil
+}
