@@ -32,9 +32,12 @@ third-party:
 
 # Fails if the source is not formatted, or violates a rule of .golangci.yml or of internal/codecheck. PACKAGES selects
 # the packages for golangci-lint.
+#
+# Each checkout has a separate cache. A shared cache returns findings with the paths of another checkout, and if that
+# checkout is gone, the linter cannot read the comments that suppress them.
 PACKAGES ?= ./...
 lint:
-	$(GOLANGCI_LINT) run $(PACKAGES)
+	GOLANGCI_LINT_CACHE="$(CURDIR)/dist/lint-cache" $(GOLANGCI_LINT) run $(PACKAGES)
 	$(ACTIONLINT)
 	go test ./internal/codecheck
 
