@@ -83,8 +83,13 @@ type Config struct {
 	// "./.cqrsflow".
 	Data string `key:"data"`
 
-	// Partitions is the number of partitions of each topic. The default is 8. It cannot change once the topics exist.
+	// Partitions is the number of partitions of each log, which is the five topics of an aggregate type or boundary.
+	// The default is 2. Built-in aggregate types and boundaries without tenants get one partition. The number cannot
+	// change once the topics exist.
 	Partitions int `key:"partitions"`
+	// LogPartitions overrides Partitions for single logs, by the name of the aggregate type or boundary. No topic is
+	// created while it contains an unknown name.
+	LogPartitions map[string]int `key:"log_partitions"`
 	// Replication is the number of replicas of each partition of a new topic, or -1 for the brokers' default. The
 	// default is 3, or 1 with the embedded Kafka.
 	Replication int `key:"replication"`
@@ -145,12 +150,12 @@ type ProcessorConfig struct {
 	// SessionTimeout is how long a process can be unresponsive before other processes take over its partitions. The
 	// default is 10 s.
 	SessionTimeout time.Duration `key:"processor.session_timeout"`
-	// Workers is the number of concurrent Kafka transactions. The default is 2.
+	// Workers is the number of concurrent Kafka transactions. The default is 1.
 	Workers int `key:"processor.workers"`
 	// BatchRecords is the maximum number of commands in one Kafka transaction. The default is 5,000.
 	BatchRecords int `key:"processor.batch_records"`
 	// DedupCount is the number of accepted commands in the deduplication window of each partition. A repetition of a
-	// command in the window is not executed again. The default is 1,000,000.
+	// command in the window is not executed again. The default is 4,000,000.
 	DedupCount int `key:"processor.dedup_count"`
 	// DedupAge is the age at which a command may leave the deduplication window, even if the window has fewer than
 	// DedupCount commands. The command can stay twice as long, or longer in an idle partition. The default is 24 h.

@@ -152,6 +152,7 @@ nav:
       - reference/cli.md
       - reference/configuration.md
       - reference/metrics.md
+      - reference/kafka-requests.md
       - reference/limits.md
       - reference/compatibility.md
       - reference/glossary.md

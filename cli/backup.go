@@ -200,23 +200,36 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, restored, func(w io.Writer) { printRestored(w, restored) })
 }
 
+// printPartitions names the logs whose number of partitions differs from that in the backup.
+func printPartitions(w io.Writer, restored *backup.Restored) {
+	hasShrunk := false
+	for _, log := range slices.Sorted(maps.Keys(restored.Partitions)) {
+		current := restored.Partitions[log]
+		if former, existed := restored.FormerPartitions[log]; existed && former != current {
+			fmt.Fprintf(w, "The log %s had %s, and now has %d.\n", log, countOf(int(former), "partition"), current)
+			hasShrunk = hasShrunk || current < former
+		}
+	}
+
+	if hasShrunk {
+		fmt.Fprintln(w, "Each partition remembers processor.dedup_count commands. To recognize repeated commands for "+
+			"as long as before, raise that setting in proportion before you start the roles.")
+	}
+}
+
 func printRestored(w io.Writer, restored *backup.Restored) {
 	if restored.AlreadyDone {
 		fmt.Fprintln(w, "This had been restored before; nothing has changed.")
 		return
 	}
 
-	fmt.Fprintf(w, "Restored and compared %s events, in %d partitions",
-		progress.Count(restored.Events), restored.Partitions)
+	fmt.Fprintf(w, "Restored and compared %s events", progress.Count(restored.Events))
 	if restored.LeftOut > 0 {
 		fmt.Fprintf(w, "; %s are left out", progress.Count(restored.LeftOut))
 	}
 
 	fmt.Fprintln(w, ".")
-	if restored.FormerPartitions != 0 && restored.FormerPartitions != restored.Partitions {
-		fmt.Fprintf(w, "The system of the backup had %d partitions; this one keeps %d.\n",
-			restored.FormerPartitions, restored.Partitions)
-	}
+	printPartitions(w, restored)
 
 	for _, name := range slices.Sorted(maps.Keys(restored.PendingReactions)) {
 		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n",

@@ -217,34 +217,10 @@ type consumerForgetCmd struct {
 	Yes bool `help:"Delete the state. Without this flag, nothing is changed."`
 }
 
-// explain returns an error that says what --yes would do.
-func (c *consumerForgetCmd) explain(env *subcommand.Env) error {
-	ops, err := c.Ops(env, "consumer forget")
-	if err != nil {
-		return err
-	}
-
-	statuses, err := fetchConsumers(env.Ctx, ops, c.Name)
-	if err != nil {
-		return err
-	}
-	if statuses[0].State != api.StateRemoved {
-		return fmt.Errorf("%w: %s is in the program; only a removed consumer can be forgotten",
-			event.ErrInvalid, c.Name)
-	}
-
-	return fmt.Errorf("%w: this deletes the progress of %s, its dead letters (%d) and what waits for it (%d); after a "+
-		"rollback, it would begin like a new consumer, and could repeat all its effects; to confirm, add --yes",
-		event.ErrInvalid, c.Name, statuses[0].DeadLettered, statuses[0].Waiting)
-}
-
 func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
-	if !c.Yes {
-		return c.explain(env)
-	}
-
 	var forgotten consumeradmin.ConsumerRequest
-	if err := c.post(env, "forget", consumeradmin.ConsumerRequest{Consumer: c.Name}, &forgotten); err != nil {
+	request := api.ForgetRequest{Consumer: c.Name, Yes: c.Yes}
+	if err := c.post(env, "forget", request, &forgotten); err != nil {
 		return err
 	}
 
@@ -256,11 +232,14 @@ type consumerSeekCmd struct {
 	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue: a time such as 2026-01-31T09:00:00Z, start for the oldest record, or end for new records only. An inbound topic also accepts committed for the first record that has not been read, and the offsets of partitions, such as 0=17,2=40."`
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
+
+	AcceptLostCorrections bool `help:"Allow a replay of restored commands to aggregates with personal fields, although corrections of these commands count as duplicates."`
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
 	var plan seek.Plan
 	request := api.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
+	request.AcceptLostCorrections = c.AcceptLostCorrections
 	if err := c.post(env, "seek", request, &plan); err != nil {
 		return err
 	}

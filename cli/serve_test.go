@@ -115,13 +115,13 @@ func TestServeWaits(t *testing.T) {
 	t.Cleanup(c.Close)
 	expectReason("waiting: ", "missing topics: cqrsflow.user.commands", "topology apply")
 
-	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "2",
+	if code, out, errs := runCLI(t, "", nil, "topology", "apply", "--replication", "1", "--partitions", "3",
 		"--kafka-brokers", kafka); code != 0 {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
 
 	until(t, "ready", func() bool { status, r := get("/readyz"); return status == http.StatusOK && r.Ready })
-	if !strings.Contains(errs.String(), `"has":2,"configured":8`) {
+	if !strings.Contains(errs.String(), `"has":3,"configured":2`) {
 		t.Errorf("no warning that the topics have another number of partitions than configured:\n%s", errs)
 	}
 

@@ -123,7 +123,7 @@ func (s *System) readTopic(ctx context.Context, topic string) ([]*kgo.Record, er
 		}
 
 		span := partitionlog.Span{Topic: topic, Partition: partition, To: ends[topic]}
-		err = partitionlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(s.Broker)}, span, nil, func(record *kgo.Record) error {
+		err = partitionlog.Read(ctx, s.kafka, span, nil, func(record *kgo.Record) error {
 			records = append(records, kafkaclient.CloneRecord(record))
 			return nil
 		})

@@ -100,7 +100,7 @@ func TestHangingTransactions(t *testing.T) {
 				t.Fatal("no transaction hangs")
 			}
 
-			h := txn.Hanging{Admin: cl, Kafka: opts, Prefix: "mine-", Log: slog.New(slog.DiscardHandler)}
+			h := txn.Hanging{Admin: cl, Prefix: "mine-", Log: slog.New(slog.DiscardHandler)}
 			if err := h.Unblock(t.Context(), c.topic, 0); err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +111,7 @@ func TestHangingTransactions(t *testing.T) {
 
 			read := 0
 			span := partitionlog.Span{Topic: c.topic, To: stable(c.topic)}
-			if err := partitionlog.Read(t.Context(), opts, span, nil, func(*kgo.Record) error {
+			if err := partitionlog.Read(t.Context(), cl, span, nil, func(*kgo.Record) error {
 				read++
 				return nil
 			}); err != nil || read != c.want {

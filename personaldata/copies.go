@@ -34,8 +34,7 @@ func startRecoveringKeys(p *app.Process, store *keystore.Store) error {
 	}
 
 	recovery := keycopies.Recovery{
-		Kafka:      p.Kafka,
-		Admin:      p.Consumers().Kafka,
+		Client:     p.Client,
 		Topic:      topology.KeysTopic(p.Settings.General.Prefix),
 		Keys:       store,
 		Index:      service{p}.store(),

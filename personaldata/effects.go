@@ -72,7 +72,12 @@ func (s service) subscriberConsumer(subscriber *consumeradmin.Stored) effectCons
 
 // reactorConsumer describes a reactor or an outbound topic, which need not run in this process.
 func (s service) reactorConsumer(definition program.Reactor) effectConsumer {
-	shared := reactors.Config{Prefix: s.Settings.General.Prefix, Client: s.Kafka, Aggregates: s.Program.ByName()}
+	shared := reactors.Config{
+		Prefix:     s.Settings.General.Prefix,
+		Client:     s.Kafka,
+		Admin:      s.Client,
+		Aggregates: s.Program.ByName(),
+	}
 	pending := func(ctx context.Context) (runner.Pending, error) {
 		reactor, err := reactors.New(definition.Configure(shared))
 		if err != nil {
@@ -310,7 +315,7 @@ func (s service) readUnfinished(
 		unread.From = work.Offsets[i].Offset
 	}
 
-	if err := partitionlog.Read(ctx, s.Kafka, unread, nil, visit); err != nil {
+	if err := partitionlog.Read(ctx, s.Client, unread, nil, visit); err != nil {
 		return err
 	}
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -58,7 +59,9 @@ type Publisher struct {
 	cfg     PublisherConfig
 	client  *kgo.Client // used only to produce
 	batcher batcher
-	targets map[string]*target // by the names in PublisherConfig.Aggregates
+	// writeTime is how long the brokers took to acknowledge the latest command, in nanoseconds.
+	writeTime atomic.Int64
+	targets   map[string]*target // by the names in PublisherConfig.Aggregates
 	// slots is a semaphore that enforces InFlight.
 	slots   chan struct{}
 	waiters waiters
@@ -224,7 +227,7 @@ func (p *Publisher) Publish(
 	}
 
 	done := make(chan error, 1)
-	p.batcher.send(func() { p.client.TryProduce(ctx, rec, func(_ *kgo.Record, err error) { done <- err }) })
+	p.produce(ctx, rec, func(err error) { done <- err })
 	err = <-done
 	endSpan(span, rec, err)
 	if err != nil {
@@ -419,18 +422,28 @@ func (p *Publisher) send(
 	pending := p.waiters.add(waitKey{cmd.Address(), cmd.ID}, rec.Partition, onDone)
 	// The broker may receive the command even after the caller has stopped waiting, so the caller's context must not
 	// cancel the request.
-	p.batcher.send(func() {
-		p.client.TryProduce(context.WithoutCancel(ctx), rec, func(r *kgo.Record, err error) {
-			endSpan(span, r, err)
-			if err != nil {
-				p.waiters.finish(pending, event.Outcome{}, produceError(aggregate, err))
-				return
-			}
+	p.produce(context.WithoutCancel(ctx), rec, func(err error) {
+		endSpan(span, rec, err)
+		if err != nil {
+			p.waiters.finish(pending, event.Outcome{}, produceError(aggregate, err))
+			return
+		}
 
-			p.waiters.setOffset(pending, r.Offset)
-		})
+		p.waiters.setOffset(pending, rec.Offset)
 	})
 	return pending, nil
+}
+
+// produce writes a record with the next batch, and then calls onResult, which must not block.
+func (p *Publisher) produce(ctx context.Context, rec *kgo.Record, onResult func(error)) {
+	interval := batchInterval(time.Duration(p.writeTime.Load()), p.waiters.count())
+	p.batcher.send(interval, func() {
+		sent := time.Now()
+		p.client.TryProduce(ctx, rec, func(_ *kgo.Record, err error) {
+			p.writeTime.Store(int64(time.Since(sent)))
+			onResult(err)
+		})
+	})
 }
 
 // produceError categorizes an error of the Kafka client by whether the record may have been stored. The client reports

@@ -40,7 +40,7 @@ func (p *Publisher) Sent(ctx context.Context, outcome event.Outcome) (*Sent, err
 	var found *Sent
 	var parseErr error
 	span := partitionlog.Span{Topic: destination.topics.Commands, Partition: partition, From: offset, To: offset + 1}
-	err := partitionlog.Read(ctx, p.cfg.Kafka, span, nil, func(r *kgo.Record) error {
+	err := partitionlog.Read(ctx, p.client, span, nil, func(r *kgo.Record) error {
 		var names record.Names
 		inBoundary := outcome.Boundary != ""
 		cmd, contentType, err := record.ParseCommand(r, aggregate, inBoundary, &names)

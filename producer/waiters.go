@@ -143,3 +143,10 @@ func (ws *waiters) failAll(err error) {
 		ws.finish(w, event.Outcome{}, err)
 	}
 }
+
+// count returns the number of distinct commands that are waited for.
+func (ws *waiters) count() int {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	return len(ws.mu.byID)
+}

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // optionalSettings are the settings that createTopics leaves out if the brokers reject a new topic. The brokers' errors
@@ -75,6 +77,10 @@ func (t *Topology) createTopics(
 
 // sendCreateTopics sends one request and returns the errors by topic. A topic that already exists is not an error.
 func (t *Topology) sendCreateTopics(ctx context.Context, topics []Change, dryRun bool) (map[string]error, error) {
+	if err := kafkaclient.Require(ctx, t.client, kmsg.CreateTopics); err != nil {
+		return nil, err
+	}
+
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = int32(stallTimeout.Milliseconds())
 	req.ValidateOnly = dryRun
@@ -134,6 +140,10 @@ func (t *Topology) alterSettings(ctx context.Context, change Change) (rejected [
 
 // alterSetting changes one setting of a topic.
 func (t *Topology) alterSetting(ctx context.Context, topic, name, value string) error {
+	if err := kafkaclient.Require(ctx, t.client, kmsg.IncrementalAlterConfigs); err != nil {
+		return err
+	}
+
 	configs := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: name, Value: &value}}
 	responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, configs, topic)
 	for _, response := range responses {

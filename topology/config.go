@@ -11,7 +11,6 @@ import (
 
 // Defaults of Config.
 const (
-	DefaultPartitions       int32 = 8
 	DefaultReplication      int16 = 3
 	DefaultCommandRetention       = 30 * 24 * time.Hour
 )
@@ -24,7 +23,6 @@ const Forever time.Duration = -1
 
 // Limits of Config.
 const (
-	maxPartitions = 10_000
 	// minCommandRetention is needed for the deduplication window, which is restored from outcomes that are up to 24 h
 	// old.
 	minCommandRetention = 24 * time.Hour
@@ -37,9 +35,14 @@ type Config struct {
 	// Prefix is the beginning of every topic's name. It consists of letters, digits, dots, underscores and dashes.
 	// Default DefaultPrefix.
 	Prefix string
-	// Partitions is the number of partitions of every new topic, 1 to 10,000. Default DefaultPartitions. The partition
-	// count of an existing topic never changes.
+	// Partitions is the number of partitions of a new log, 1 to 10,000. Default DefaultPartitions. It does not apply to
+	// the logs in BuiltIn and to boundaries without tenants, which get one partition. The partition count of an
+	// existing topic never changes.
 	Partitions int32
+	// LogPartitions overrides the number of partitions for single logs, by name. It has the same bounds as Partitions.
+	LogPartitions map[string]int32
+	// BuiltIn contains the names of the logs of cqrsflow's own aggregate types, which get few commands.
+	BuiltIn []string
 	// Replication is the number of replicas of every new topic. Default DefaultReplication. Use 1 for a single broker,
 	// or BrokerDefault to leave it to the brokers.
 	Replication int16
@@ -104,6 +107,12 @@ func (c Config) Validate() error {
 	case c.CommandRetention >= 0 && c.CommandRetention < minCommandRetention:
 		return invalid("CommandRetention", c.CommandRetention,
 			fmt.Sprintf("at least %v, or negative for no limit", minCommandRetention))
+	}
+
+	for log, count := range c.LogPartitions {
+		if count < 1 || count > maxPartitions {
+			return invalid("LogPartitions of "+log, count, fmt.Sprintf("1 to %d", maxPartitions))
+		}
 	}
 
 	return nil

@@ -18,17 +18,17 @@ func TestConfigDefaults(t *testing.T) {
 	}{
 		"zero": {
 			Config{},
-			Config{Prefix: "cqrsflow", Partitions: 8, Replication: 3, CommandRetention: 30 * 24 * time.Hour},
+			Config{Prefix: "cqrsflow", Partitions: 2, Replication: 3, CommandRetention: 30 * 24 * time.Hour},
 			2,
 		},
 		"single broker": {
 			Config{Replication: 1},
-			Config{Prefix: "cqrsflow", Partitions: 8, Replication: 1, CommandRetention: 30 * 24 * time.Hour},
+			Config{Prefix: "cqrsflow", Partitions: 2, Replication: 1, CommandRetention: 30 * 24 * time.Hour},
 			1,
 		},
 		"broker default": {
 			Config{Replication: BrokerDefault, CommandRetention: Forever},
-			Config{Prefix: "cqrsflow", Partitions: 8, Replication: -1, CommandRetention: -1},
+			Config{Prefix: "cqrsflow", Partitions: 2, Replication: -1, CommandRetention: -1},
 			0,
 		},
 	} {

@@ -28,7 +28,7 @@ func commitBeyond(t *testing.T, adm *kadm.Client, group, topic string, partition
 
 func recoveries(t *testing.T, top *Topology) Recoveries {
 	t.Helper()
-	a, err := ReadRecoveries(testContext(t), top.client, top.client.Opts(), "")
+	a, err := ReadRecoveries(testContext(t), top.client, "")
 	if err != nil {
 		t.Fatal(err)
 	}

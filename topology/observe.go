@@ -16,13 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // observed is the state of Kafka at one moment. It is read first, so that check, plan and verify need no I/O.
 type observed struct {
-	// produceVersion is the latest version of the Produce request that the brokers support.
-	produceVersion int16
-	topics         map[string]observedTopic
+	topics map[string]observedTopic
 	// recorded contains the topology record (see RecordKey) of each aggregate type, or nil if the type has no record.
 	recorded map[string]*recorded
 	// layouts are the application's layouts.
@@ -62,10 +61,6 @@ func (t *Topology) observe(ctx context.Context, withSettings bool) (*observed, e
 
 	seen := &observed{recorded: map[string]*recorded{}, layouts: t.cfg.Layouts}
 	var err error
-	if seen.produceVersion, err = t.produceVersion(ctx); err != nil {
-		return nil, t.wrapError("get the brokers' features", err)
-	}
-
 	if seen.topics, err = t.describeAggregateTopics(ctx); err != nil {
 		return nil, t.wrapError("list topics", err)
 	}
@@ -83,7 +78,7 @@ func (t *Topology) observe(ctx context.Context, withSettings bool) (*observed, e
 	return seen, nil
 }
 
-// ping checks quickly whether any broker responds.
+// ping checks quickly whether any broker responds, and then whether the brokers support all required requests.
 func (t *Topology) ping(ctx context.Context) error {
 	pingCtx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -92,10 +87,30 @@ func (t *Topology) ping(ctx context.Context) error {
 			err = ctx.Err()
 		}
 
-		return t.wrapError("reach Kafka", err)
+		return t.wrapError("reach Kafka", t.explainFailedPing(pingCtx, err))
 	}
 
-	return nil
+	versions, err := kafkaclient.QueryVersions(ctx, t.client)
+	if err != nil {
+		return t.wrapError("get the brokers' features", err)
+	}
+
+	return versions.CheckRequired()
+}
+
+// explainFailedPing returns pingErr, unless the brokers lack the request that a ping sends.
+func (t *Topology) explainFailedPing(ctx context.Context, pingErr error) error {
+	if hint, _ := connectionHint(pingErr); hint != "" {
+		return pingErr // The cause is known, and a rejected login should not be repeated.
+	}
+
+	// A request to a specific broker is not retried, so a refused connection is still reported at once.
+	err := kafkaclient.Require(ctx, t.client.SeedBrokers()[0], kmsg.Metadata)
+	if errors.Is(err, kafkaclient.ErrUnsupported) {
+		return err
+	}
+
+	return pingErr
 }
 
 // wrapError adds the failed operation and an error category, such as event.ErrUnavailable, to a Kafka client's error.
@@ -129,29 +144,6 @@ func (t *Topology) wrapError(operation string, err error) error {
 	//nolint:errorlint // the cause is text only: an internal timeout must not look like the end of the caller's context
 	return fmt.Errorf("%w: %s: no response from the brokers %s (setting CQRSFLOW_KAFKA_BROKERS): %v%s",
 		event.ErrUnavailable, operation, strings.Join(brokers, ","), err, hint)
-}
-
-// produceVersion returns the latest version of Produce that a broker supports.
-func (t *Topology) produceVersion(ctx context.Context) (int16, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName = "cqrsflow"
-	req.ClientSoftwareVersion = "1"
-	resp, err := req.RequestWith(ctx, t.client)
-	if err != nil {
-		return 0, err
-	}
-
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return 0, err
-	}
-
-	for _, k := range resp.ApiKeys {
-		if k.ApiKey == kmsg.Produce.Int16() {
-			return k.MaxVersion, nil
-		}
-	}
-
-	return 0, nil
 }
 
 // describeAggregateTopics describes the existing topics of all aggregate types. It queries the brokers, because the

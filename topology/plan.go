@@ -94,16 +94,22 @@ func (t *Topology) Plan(ctx context.Context) (Plan, error) {
 		return Plan{}, err
 	}
 
-	return t.cfg.plan(seen, t.aggregates), nil
+	plan := t.cfg.plan(seen, t.aggregates)
+	if err := t.cfg.CheckLogPartitions(t.aggregates); err != nil {
+		if slices.ContainsFunc(plan.Changes, func(c Change) bool { return c.Action == CreateTopic }) {
+			return Plan{}, err
+		}
+
+		// The entry can do no harm. After a rollback, it may name a log of the newer release.
+		plan.Problems = append(plan.Problems, Finding{Level: Note, Setting: "partitions", Message: err.Error()})
+	}
+
+	return plan, nil
 }
 
 // plan implements Topology.Plan for the observed state.
 func (c Config) plan(seen *observed, aggregates []string) Plan {
 	plan := Plan{Changes: []Change{}, Problems: []Finding{}}
-	if problem := seen.transactionsProblem(); problem != "" {
-		plan.Problems = append(plan.Problems, Finding{Level: Problem, Message: problem})
-	}
-
 	for _, aggregate := range aggregates {
 		topics := TopicsOf(c.Prefix, aggregate)
 		plan.Problems = append(plan.Problems, seen.lossFindings(aggregate, topics)...)
@@ -133,16 +139,16 @@ func (c Config) planRecord(plan *Plan, seen *observed, aggregate string, topics 
 			return
 		}
 
-		if count != c.Partitions {
+		if configured := c.PartitionsOf(aggregate); count != configured {
 			plan.Problems = append(plan.Problems, Finding{
 				Level:     Note,
 				Aggregate: aggregate,
 				Setting:   "partitions",
-				Want:      strconv.Itoa(int(c.Partitions)),
+				Want:      strconv.Itoa(int(configured)),
 				Got:       strconv.Itoa(int(count)),
 				Message: fmt.Sprintf("the topics of %s have %d partitions and keep them, though %d are "+
 					"configured: changing the number requires a migration to new topics",
-					aggregate, count, c.Partitions),
+					aggregate, count, configured),
 			})
 		}
 	}
@@ -189,7 +195,7 @@ func (c Config) partitionsForNewTopic(seen *observed, aggregate string, topics T
 		}
 	}
 
-	return c.Partitions
+	return c.PartitionsOf(aggregate)
 }
 
 // planSettings adds a change for the settings of an existing topic that differ from the configuration. If changing a

@@ -13,9 +13,8 @@ import (
 func healthyCluster(c Config, aggregate string) *observed {
 	c = c.withDefaults()
 	o := &observed{
-		produceVersion: minProduceVersion,
-		topics:         map[string]observedTopic{},
-		recorded:       map[string]*recorded{},
+		topics:   map[string]observedTopic{},
+		recorded: map[string]*recorded{},
 	}
 	topics := TopicsOf(c.Prefix, aggregate)
 	for k, name := range topics.All() {
@@ -58,7 +57,7 @@ func TestPlanAndVerifyHealthyCluster(t *testing.T) {
 }
 
 func TestPlanEmptyCluster(t *testing.T) {
-	o := &observed{produceVersion: minProduceVersion}
+	o := &observed{}
 	p := Config{}.withDefaults().plan(o, []string{"order", "customer"})
 	if len(p.Problems) > 0 {
 		t.Errorf("problems: %v", p.Problems)
@@ -73,15 +72,15 @@ func TestPlanEmptyCluster(t *testing.T) {
 	var want []string
 	for _, a := range []string{"order", "customer"} {
 		for _, s := range []string{
-			"create topic cqrsflow.%.commands: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated +
+			"create topic cqrsflow.%.commands: 2 partitions, 3 replicas, cleanup.policy=delete, " + dated +
 				", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.events: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated +
+			"create topic cqrsflow.%.events: 2 partitions, 3 replicas, cleanup.policy=delete, " + dated +
 				", retention.bytes=-1, retention.ms=-1, unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.outcomes: 8 partitions, 3 replicas, cleanup.policy=delete, " + dated +
+			"create topic cqrsflow.%.outcomes: 2 partitions, 3 replicas, cleanup.policy=delete, " + dated +
 				", retention.bytes=-1, retention.ms=2592000000, unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.snapshots: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
+			"create topic cqrsflow.%.snapshots: 2 partitions, 3 replicas, cleanup.policy=compact, " + dated +
 				", unclean.leader.election.enable=false",
-			"create topic cqrsflow.%.dead-letters: 8 partitions, 3 replicas, cleanup.policy=compact, " + dated +
+			"create topic cqrsflow.%.dead-letters: 2 partitions, 3 replicas, cleanup.policy=compact, " + dated +
 				", unclean.leader.election.enable=false",
 			"record partition count and topic IDs of % in cqrsflow.%.snapshots",
 		} {
@@ -222,8 +221,8 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 					o.change(name, func(f *observedTopic) { f.partitions = 16 })
 				}
 			},
-			problems: []string{"problem: the topics of order have 16 partitions, but 8 were recorded"},
-			findings: []string{"problem: the topics of order have 16 partitions, but 8 were recorded"},
+			problems: []string{"problem: the topics of order have 16 partitions, but 2 were recorded"},
+			findings: []string{"problem: the topics of order have 16 partitions, but 2 were recorded"},
 		},
 		"another count configured": {
 			cfg: Config{Partitions: 12},
@@ -289,11 +288,6 @@ func TestPlanAndVerifyOfOneThingBroken(t *testing.T) {
 				"problem: corrupt: the log of order has lost data: topic cqrsflow.order.events was deleted (ID",
 				"problem: topic cqrsflow.order.events does not exist",
 			},
-		},
-		"old brokers": {
-			breakIt:  func(o *observed) { o.produceVersion = 10 },
-			problems: []string{"problem: the brokers are too old"},
-			findings: []string{"problem: the brokers are too old"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

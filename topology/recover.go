@@ -11,8 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Recover lets roles continue with the remaining data after the log has lost data. It finds the topics that were
@@ -85,7 +87,7 @@ func (t *Topology) recover(
 		return nil, err
 	}
 
-	previous, err := ReadRecoveries(ctx, t.client, t.client.Opts(), t.cfg.Prefix)
+	previous, err := ReadRecoveries(ctx, t.client, t.cfg.Prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -259,6 +261,10 @@ func (t *Topology) correctGroupOffsets(
 
 		if len(toDelete) == 0 {
 			continue
+		}
+
+		if err := kafkaclient.Require(ctx, t.client, kmsg.OffsetDelete); err != nil {
+			return t.wrapError("delete offsets of group "+group, err)
 		}
 
 		deleted, err := admin.DeleteOffsets(ctx, group, toDelete)

@@ -111,10 +111,9 @@ func recoveryKey(aggregate string, partition int32) string {
 	return aggregate + "/" + strconv.Itoa(int(partition))
 }
 
-// ReadRecoveries reads the recoveries under the prefix. If there are any, it reads them with a short-lived client,
-// which connects with opts. Errors wrap event.ErrUnavailable, event.ErrConfig if a later cqrsflow wrote the records, or
-// event.ErrCorrupt if they cannot be decoded.
-func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, prefix string) (Recoveries, error) {
+// ReadRecoveries reads the recoveries under the prefix. Errors wrap event.ErrUnavailable, event.ErrConfig if a later
+// cqrsflow wrote the records, or event.ErrCorrupt if they cannot be decoded.
+func ReadRecoveries(ctx context.Context, client *kgo.Client, prefix string) (Recoveries, error) {
 	topic := RecoveriesTopic(prefix)
 	fail := func(err error) (Recoveries, error) {
 		for _, category := range []error{context.Canceled, event.ErrConfig, event.ErrCorrupt} {
@@ -146,7 +145,7 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 
 	from, _ := starts.Lookup(topic, 0)
 	to, _ := ends.Lookup(topic, 0)
-	recoveries, err := readRecoveries(ctx, opts, topic, from.Offset, to.Offset)
+	recoveries, err := readRecoveries(ctx, client, topic, from.Offset, to.Offset)
 	if err != nil {
 		return fail(err)
 	}
@@ -155,10 +154,10 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, opts []kgo.Opt, pre
 }
 
 // readRecoveries reads the offsets [from, to) of the recoveries topic. The last record of each key counts.
-func readRecoveries(ctx context.Context, opts []kgo.Opt, topic string, from, to int64) (Recoveries, error) {
+func readRecoveries(ctx context.Context, client *kgo.Client, topic string, from, to int64) (Recoveries, error) {
 	recoveries := Recoveries{}
 	span := partitionlog.Span{Topic: topic, From: from, To: to}
-	err := partitionlog.Read(ctx, opts, span, nil, func(rec *kgo.Record) error {
+	err := partitionlog.Read(ctx, client, span, nil, func(rec *kgo.Record) error {
 		if rec.Value == nil || string(rec.Key) == restoreKey {
 			return nil
 		}

@@ -54,7 +54,7 @@ func (t *Topology) RestoreProgress(ctx context.Context) (progress []byte, err er
 	}
 
 	span := partitionlog.Span{Topic: topic, To: ends[topic]}
-	err = partitionlog.Read(ctx, t.client.Opts(), span, nil, func(r *kgo.Record) error {
+	err = partitionlog.Read(ctx, t.client, span, nil, func(r *kgo.Record) error {
 		if string(r.Key) == restoreKey {
 			progress = bytes.Clone(r.Value)
 		}
@@ -114,10 +114,9 @@ func (t *Topology) CheckEmpty(ctx context.Context) error {
 					"prefix, or an empty Kafka; for dev, add --reset", event.ErrConfig, name)
 			}
 
-			if found.partitions != t.cfg.Partitions {
-				return fmt.Errorf(
-					"%w: %s exists with %d partitions, but %d are configured: set --partitions, or delete the topics",
-					event.ErrConfig, name, found.partitions, t.cfg.Partitions)
+			if configured := t.cfg.PartitionsOf(aggregate); found.partitions != configured {
+				return fmt.Errorf("%w: %s exists with %d partitions, but %d are configured: set --partitions or "+
+					"--log-partitions, or delete the topics", event.ErrConfig, name, found.partitions, configured)
 			}
 		}
 	}
@@ -135,7 +134,7 @@ func (t *Topology) BeginRestore(ctx context.Context, progress []byte) error {
 	all := Recoveries{}
 	generation := time.Now().UnixMilli()
 	for _, aggregate := range t.aggregates {
-		for partition := range t.cfg.Partitions {
+		for partition := range t.cfg.PartitionsOf(aggregate) {
 			all[recoveryKey(aggregate, partition)] = &Recovery{Format: recoveryFormat, Generation: generation}
 		}
 	}

@@ -83,7 +83,7 @@ type Actual struct {
 //   - Partition counts differ between topics, or from the recorded count.
 //   - Commands do not get the broker's timestamp.
 //   - Kafka would delete records that must be kept (see FindExpiring).
-//   - The brokers are too old.
+//   - The brokers lack a required request (docs/reference/kafka-requests.md).
 //   - A restore is incomplete.
 //
 // It returns event.ErrCorrupt if a topic was deleted, or deleted and recreated, because its log is then lost. It
@@ -144,10 +144,6 @@ func (t *Topology) RecordedTopicIDs(ctx context.Context) (map[string][16]byte, e
 
 // check implements Topology.Check for the observed state.
 func (o *observed) check(prefix string, aggregates []string) (map[string]Actual, error) {
-	if problem := o.transactionsProblem(); problem != "" {
-		return nil, fmt.Errorf("%w: %s", event.ErrConfig, problem)
-	}
-
 	if err := o.checkLayouts(aggregates); err != nil {
 		return nil, err
 	}

@@ -37,25 +37,10 @@ const SettingExistence = "existence"
 // String returns the level and the message.
 func (f Finding) String() string { return string(f.Level) + ": " + f.Message }
 
-// minProduceVersion is the lowest version of the Produce request that brokers must support. Brokers with this version
-// (Kafka 3.8) implement the first part of KIP-890: they reject records that arrive after their transaction has ended.
-const minProduceVersion = 11
-
-// transactionsProblem describes why the brokers' transactions are unsafe. It returns "" if they are safe.
-func (o *observed) transactionsProblem() string {
-	if o.produceVersion >= minProduceVersion {
-		return ""
-	}
-
-	return fmt.Sprintf("the brokers are too old: they have version %d of the Produce request, not %d, and so may "+
-		"let a late write into another transaction (KIP-890); use Kafka 3.9 or later",
-		o.produceVersion, minProduceVersion)
-}
-
-// Verify checks everything that durability depends on, and returns no findings if everything is in order. It first
-// checks the brokers' support for transactions. It then checks that every topic exists, has the recorded ID and
-// partition count, still contains the records that consumer groups have read, has enough replicas in sync, and has the
-// configured settings.
+// Verify checks everything that durability depends on, and returns no findings if everything is in order. It checks
+// that every topic exists, has the recorded ID and partition count, still contains the records that consumer groups
+// have read, has enough replicas in sync, and has the configured settings. If the brokers lack a required request, it
+// returns an error that wraps event.ErrConfig.
 func (t *Topology) Verify(ctx context.Context) ([]Finding, error) {
 	seen, err := t.observe(ctx, includeSettings)
 	if err != nil {
@@ -105,16 +90,6 @@ func (t *Topology) findTruncations(ctx context.Context, seen *observed) ([]Findi
 func (c Config) verify(seen *observed, aggregates []string) []Finding {
 	var findings []Finding
 	add := func(f Finding) { findings = append(findings, f) }
-	if problem := seen.transactionsProblem(); problem != "" {
-		add(Finding{
-			Level:   Problem,
-			Setting: "Produce version",
-			Want:    strconv.Itoa(minProduceVersion),
-			Got:     strconv.Itoa(int(seen.produceVersion)),
-			Message: problem,
-		})
-	}
-
 	for _, aggregate := range aggregates {
 		topics := TopicsOf(c.Prefix, aggregate)
 		findings = append(findings, seen.lossFindings(aggregate, topics)...)

@@ -159,6 +159,7 @@ func TestEventsAreUpcast(t *testing.T) {
 	process, _ := newProcess(t, spec)
 	r, err := reactors.New(process.Program.Reactors[0].Configure(reactors.Config{
 		Client:     log.Client(),
+		Admin:      log.Admin,
 		Aggregates: process.Program.ByName(),
 		Instance:   "test",
 	}))

@@ -72,7 +72,7 @@ func (c *readCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	printer := &topicPrinter{spec: spec, options: options, admin: kadm.NewClient(client), next: map[int32]int64{}}
+	printer := &topicPrinter{spec: spec, client: client, next: map[int32]int64{}}
 	for {
 		err := printer.printNew(env.Ctx, env.Stdout)
 		if !c.Follow || (err != nil && env.Ctx.Err() == nil) {
@@ -101,9 +101,8 @@ func findSpec(prog *app.Program, name string) (Spec, error) {
 
 // topicPrinter prints the records of an outbound topic.
 type topicPrinter struct {
-	spec    Spec
-	options []kgo.Opt
-	admin   *kadm.Client
+	spec   Spec
+	client *kgo.Client
 	// next contains the offset of the next record to print, by partition.
 	next map[int32]int64
 }
@@ -111,7 +110,7 @@ type topicPrinter struct {
 // printNew prints the records that have been committed since the last call.
 func (p *topicPrinter) printNew(ctx context.Context, w io.Writer) error {
 	topic := p.spec.Topic
-	ends, err := p.admin.ListCommittedOffsets(ctx, topic)
+	ends, err := kadm.NewClient(p.client).ListCommittedOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
 	}
@@ -125,7 +124,7 @@ func (p *topicPrinter) printNew(ctx context.Context, w io.Writer) error {
 	for _, partition := range slices.Sorted(maps.Keys(ends[topic])) {
 		end := ends[topic][partition].Offset
 		span := partitionlog.Span{Topic: topic, Partition: partition, From: p.next[partition], To: end}
-		if err := partitionlog.Read(ctx, p.options, span, nil, printRecord); err != nil {
+		if err := partitionlog.Read(ctx, p.client, span, nil, printRecord); err != nil {
 			return err
 		}
 

@@ -29,7 +29,7 @@ kafka:
 postgres: {existingSecret: pg, port: 6432, caSecret: pg-ca}
 elasticsearch: {urls: ["https://es-0:9243", "https://es-1"], existingSecret: es, caSecret: es-ca}
 ops: {existingSecret: ops}
-topics: {partitions: 1000, replication: -1, commandRetention: -1s}
+topics: {partitions: 1000, logPartitions: {order: 12}, replication: -1, commandRetention: -1s}
 logLevel: debug
 config: {processor: {batch_records: 100000, workers: 4}}
 serviceAccount: {annotations: {a: b}}
@@ -802,6 +802,17 @@ func TestAutoscalersOwnReplicas(t *testing.T) {
 	} {
 		if got := s.Spec.Triggers[0].Metadata[k]; got != want {
 			t.Errorf("%s is %q, want %q", k, got, want)
+		}
+	}
+}
+
+// The partitions of all logs are divided among the pods, so a role can use more pods than one log has partitions.
+func TestPartitionsOfSingleLogs(t *testing.T) {
+	objects := render(t, "topics: {logPartitions: {order: 3}}\nroles: {command: {replicas: 5}}")
+	for _, name := range []string{"shop-cqrsflow-topics", "shop-cqrsflow-command"} {
+		counts, _ := settings(t, objects, name)["log_partitions"].(map[string]any)
+		if counts["order"] != 3.0 {
+			t.Errorf("%s has log_partitions %v, want 3 for order", name, counts)
 		}
 	}
 }

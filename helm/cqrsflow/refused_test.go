@@ -94,13 +94,9 @@ func TestRefused(t *testing.T) {
 			"roles: {other: {kind: StatefulSet, needs: [kafka]}}",
 			"set roles.other.storage.size",
 		},
-		"more pods than partitions": {"roles: {project: {replicas: 9}}", "at most 8 can work"},
-		"and with KEDA": {
-			"roles: {project: {autoscaling: {type: keda, maxReplicas: 9}}}",
-			"autoscaling.maxReplicas",
-		},
 		"woken by markers": {
-			"roles: {project: {autoscaling: {type: keda, activationLagThreshold: 7}}}",
+			"topics: {logPartitions: {order: 8}}\n" +
+				"roles: {project: {autoscaling: {type: keda, activationLagThreshold: 7}}}",
 			"set at least 8, or 0",
 		},
 		"KEDA without groups": {

@@ -50,6 +50,10 @@ func TestSettingsExist(t *testing.T) {
 			}
 
 			for _, key := range leaves("", config) {
+				if strings.HasPrefix(key, "log_partitions.") { // its value is a map with the names of logs
+					key = "log_partitions"
+				}
+
 				if !keys[key] {
 					t.Errorf("%s has the setting %s, which does not exist", o, key)
 				}

@@ -174,8 +174,10 @@ topics:
   # Check the settings of all roles and run `cqrsflow topology apply` before each install and upgrade. It creates
   # missing topics, and never shrinks or deletes any.
   apply: true
-  # Number of partitions of each topic. After the first install, only a backup and a restore change it.
-  partitions: 8
+  # Number of partitions of each aggregate type or boundary. After the first install, only a backup and a restore change it.
+  partitions: 2
+  # Numbers of partitions of single aggregate types or boundaries, such as {order: 12}.
+  logPartitions: {}
   # Number of replicas of each partition; -1 for the brokers' default.
   replication: 3
   # How long commands and outcomes are kept, at least 24h; forever if negative.
@@ -345,12 +347,12 @@ roles:
       type: none
       # Minimum number of pods.
       minReplicas: 1
-      # Maximum number of pods; no more than topics.partitions can work.
+      # Maximum number of pods; KEDA starts no more than a topic has partitions.
       maxReplicas: 8
       # Target lag per pod, in records.
       lagThreshold: 5000
-      # Lag, in records, that starts the first pod if there is none; at least topics.partitions, which is also what 0
-      # means.
+      # Lag, in records, that starts the first pod if there is none; at least the largest number of partitions, which is
+      # also what 0 means.
       activationLagThreshold: 0
       # KEDA's TriggerAuthentication for Kafka, if it needs one.
       authenticationRef: ""

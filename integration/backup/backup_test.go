@@ -32,7 +32,7 @@ import (
 
 func TestMain(m *testing.M) {
 	harness.Program = "github.com/cqrsflow/cqrsflow/integration/backup/saga"
-	harness.Aggregates = 1
+	harness.Logs = harness.LogCounts{Partitioned: 1}
 	containers.Main(m, containers.WithKafka())
 	harness.Clean()
 }
@@ -85,13 +85,14 @@ func (b *bank) do(o order) event.Outcome {
 // once, and there are no other credits. It returns the IDs of all commands.
 func (b *bank) checkSettled() (ids map[string]bool, err error) {
 	topic := b.Topic("purse.events")
-	ends, err := kadm.NewClient(b.Kafka(b.t)).ListCommittedOffsets(b.t.Context(), topic)
+	client := b.Kafka(b.t)
+	ends, err := kadm.NewClient(client).ListCommittedOffsets(b.t.Context(), topic)
 	ids = map[string]bool{}
 	open := map[string]int{}
 	sum := 0
 	ends.Each(func(end kadm.ListedOffset) {
 		err = errors.Join(err,
-			partitionlog.Read(b.t.Context(), []kgo.Opt{kgo.SeedBrokers(b.Brokers)}, partitionlog.Span{
+			partitionlog.Read(b.t.Context(), client, partitionlog.Span{
 				Topic:     topic,
 				Partition: end.Partition,
 				To:        end.Offset,

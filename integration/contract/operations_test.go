@@ -1,6 +1,7 @@
 package contract_test
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -88,6 +89,8 @@ func TestRemoval(t *testing.T) {
 		}
 
 		assert.Contains(t, s.run(t, "consumer", "forget", c.name).Stderr, "add --yes")
+		unconfirmed := s.Do(t, http.MethodPost, "/v1/pipeline/"+c.name+"/forget", "")
+		assert.Equal(t, http.StatusBadRequest, unconfirmed.Status)
 		s.must(t, "consumer", "forget", c.name, "--yes")
 		s.awaitStatus(t, c.name, "it is not listed", func(got status) bool { return got == status{} })
 	})

@@ -132,6 +132,34 @@ func TestReplay(t *testing.T) {
 	s.awaitIdle(t, inbound)
 }
 
+// A backup has no digests for a log with personal fields, so a replay would discard corrected commands to that log.
+func TestAReplayOfRestoredCommandsNeedsConsent(t *testing.T) {
+	const consent = "--accept-lost-corrections"
+	s := newSystem(t)
+	s.feed("restored")
+	s.awaitDone(t, "restored")
+	s.restoreBackup()
+	s.feed("new")
+	s.awaitDone(t, "new")
+	afterRestore := s.timeOf(t, "new")
+	s.pauseAll()
+
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.must(t, "consumer", "seek", c.name, "--to", afterRestore, "--yes")
+
+		result := s.run(t, "consumer", "seek", c.name, "--to", "start", "--yes")
+		if c == outbound {
+			assert.Zero(t, result.Code, "an outbound topic sends no commands")
+			return
+		}
+
+		require.NotZero(t, result.Code, "the seek must be refused")
+		assert.Contains(t, result.Stderr, consent)
+		assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), consent)
+		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes", consent)
+	})
+}
+
 // A process that was frozen in the middle of a call cannot store its progress over a seek.
 func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 	s := newSystem(t)

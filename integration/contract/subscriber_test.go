@@ -44,6 +44,27 @@ func TestAReceiptWaitsForASubscriber(t *testing.T) {
 	assert.Contains(t, s.erase(t, "ada"), `"status":"complete"`)
 }
 
+// A release whose subscriber has no handler for erasures keeps them for a release that has the handler.
+func TestARollbackSkipsNoErasure(t *testing.T) {
+	s := newSystem(t)
+	s.feed("ada")
+	s.awaitDone(t, "ada")
+
+	s.deploy("Forgotten")
+	s.erase(t, "ada")
+	s.feed("later")
+	s.awaitEffects(t, retrying, "later", 1)
+	s.awaitStatus(t, retrying.name, "nothing waits", func(got status) bool { return got.Waiting == 0 })
+
+	s.deploy()
+	require.Regexp(t, `"status":"pending".*"consumer":"carrier"`, s.erase(t, "ada"))
+
+	s.must(t, "dead-letters", "retry", retrying.name)
+	s.awaitCalls(t, retrying, "erase-ada", 1)
+	s.awaitIdle(t, retrying)
+	assert.Contains(t, s.erase(t, "ada"), `"status":"complete"`)
+}
+
 // A restore in the middle of a replay does not turn a corrected command into a duplicate.
 func TestAReplayContinuesAfterARestore(t *testing.T) {
 	s := newSystem(t)

@@ -68,7 +68,7 @@ func newStoppedSystem(t testing.TB) *system {
 
 	s := &system{t: t, executable: executable, search: elastictest.New(t), functions: newFunctions()}
 	s.roles = allRoles
-	s.Brokers, s.serverURL = startServers(t)
+	s.Brokers, s.serverURL = harness.StartEmbedded(t)
 	s.API = "http://" + harness.FreeAddr(t)
 	s.Ops = "http://" + harness.FreeAddr(t)
 	s.kafka = s.Kafka(t)

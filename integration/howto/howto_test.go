@@ -97,7 +97,7 @@ func TestMorePartitions(t *testing.T) {
 	s.run(t, lastCommand)
 	roles.Stop(t)
 
-	require.Contains(t, s.run(t, restore), "in 16 partitions")
+	require.Contains(t, s.run(t, restore), "and now has 16.")
 	s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot2", "CQRSFLOW_PARTITIONS=16")
 
 	t.Run("renaming the schema of the accounts is not enough", func(t *testing.T) {

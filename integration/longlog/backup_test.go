@@ -150,7 +150,8 @@ func (l *longLogSystem) restored(t *testing.T, out string) {
 // backup does, but parses nothing.
 func (l *longLogSystem) readBare(t *testing.T, dir string) {
 	topic := l.Topic("order.events")
-	ends, err := kadm.NewClient(l.Kafka(t)).ListEndOffsets(t.Context(), topic)
+	client := l.Kafka(t)
+	ends, err := kadm.NewClient(client).ListEndOffsets(t.Context(), topic)
 	must(t, errors.Join(err, os.Mkdir(dir, 0o700)))
 	var all errgroup.Group
 	all.SetLimit(4)
@@ -163,7 +164,7 @@ func (l *longLogSystem) readBare(t *testing.T, dir string) {
 
 			zip, _ := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 			var text []byte
-			err = partitionlog.Read(t.Context(), []kgo.Opt{kgo.SeedBrokers(l.Brokers)}, partitionlog.Span{
+			err = partitionlog.Read(t.Context(), client, partitionlog.Span{
 				Topic:     topic,
 				Partition: end.Partition,
 				To:        end.Offset,

@@ -157,7 +157,7 @@ func (l *longLogSystem) served(ctx context.Context, p *harness.Limited) error {
 		return err
 	}
 
-	if want := fmt.Sprintf(`"%d partitions"`, partitions*harness.Aggregates); a.Status != http.StatusOK ||
+	if want := fmt.Sprintf(`"%d partitions"`, harness.TotalPartitions(partitions)); a.Status != http.StatusOK ||
 		!strings.Contains(string(a.Body), want) {
 		return fmt.Errorf("not %s: %s", want, a.Body)
 	}

@@ -189,10 +189,10 @@ func (s *scenario) read() (got published, err error) {
 		got.versions[student] = append(got.versions[student], data.Version)
 		return errors.Join(keyErr, valueErr)
 	}
-	options := []kgo.Opt{kgo.SeedBrokers(s.Seeds()...)}
+	client := s.Kafka(s.t)
 	for partition, end := range ends[topic] {
 		span := partitionlog.Span{Topic: topic, Partition: partition, To: end.Offset}
-		if err := partitionlog.Read(s.t.Context(), options, span, nil, visit); err != nil {
+		if err := partitionlog.Read(s.t.Context(), client, span, nil, visit); err != nil {
 			return got, err
 		}
 	}

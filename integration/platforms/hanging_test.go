@@ -188,7 +188,7 @@ func (h *hangingTest) open() *txn.Session {
 		Group:    h.name,
 		ID:       h.name,
 		Timeout:  time.Minute,
-		Hanging:  txn.Hanging{Admin: h.client, Kafka: h.kafka, Prefix: h.name, Log: slog.New(slog.DiscardHandler)},
+		Hanging:  txn.Hanging{Admin: h.client, Prefix: h.name, Log: slog.New(slog.DiscardHandler)},
 		Written:  func() kadm.TopicsSet { return kadm.TopicsSet{h.out: {0: {}, 1: {}}} },
 		Topics:   []string{h.out},
 		Assigned: func(*kgo.Client, map[string][]int32) {},
@@ -275,7 +275,7 @@ func (h *hangingTest) checkEnded(hanging string) error {
 
 	span.To++ // the marker
 	result := errAborted
-	h.must(partitionlog.Read(ctx, h.kafka, span, nil, func(*kgo.Record) error {
+	h.must(partitionlog.Read(ctx, h.client, span, nil, func(*kgo.Record) error {
 		result = nil
 		return nil
 	}))

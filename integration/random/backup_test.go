@@ -68,6 +68,7 @@ func (r *run) restore(s step) {
 	r.must(r.database.replaceWithEmpty(r.ctx))
 	r.configure(func(d *deployment) {
 		d.prefix = newPrefix()
+		d.restores++
 		d.release = d.newest
 		d.oldest = d.newest
 	})

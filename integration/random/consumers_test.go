@@ -39,7 +39,8 @@ func (r *run) move(p *process, consumer, to string, remainsPaused time.Duration)
 			return
 		}
 
-		if r.post(p.ops+"/consumers/seek", harness.Object{"consumer": consumer, "to": to, "yes": true}) {
+		request := harness.Object{"consumer": consumer, "to": to, "yes": true, "acceptLostCorrections": true}
+		if r.post(p.ops+"/consumers/seek", request) {
 			break
 		}
 	}

@@ -1,16 +1,10 @@
 package random_test
 
 import (
-	"log/slog"
-	"net"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
-	"github.com/cqrsflow/cqrsflow/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -33,19 +27,8 @@ var platforms = []platform{
 }
 
 func startEmbedded(t *testing.T) servers {
-	logger := slog.New(slog.DiscardHandler)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-
-	broker, err := kafka.Start(t.Context(), kafka.Config{Listener: listener, DataDir: t.TempDir(), Logger: logger})
-	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, broker.Close()) })
-
-	database, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: logger})
-	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, database.Close()) })
-
-	return servers{broker: broker.Addr(), postgresURL: database.URL()}
+	broker, postgresURL := harness.StartEmbedded(t)
+	return servers{broker: broker, postgresURL: postgresURL}
 }
 
 // startContainers returns servers that all runs share.

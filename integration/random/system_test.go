@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// partitions is the number of partitions of each topic.
+// partitions is the number of partitions of each topic, except for those of the payouts.
 const partitions = 2
 
 // deployment contains the settings that operators change.
@@ -29,8 +29,17 @@ type deployment struct {
 	release int
 	// oldest and newest are the releases that have run under this prefix.
 	oldest, newest int
+	// restores counts the restores so far.
+	restores int
 	// wrappingKeys has the current key first.
 	wrappingKeys []string
+}
+
+// payoutPartitions returns the number of partitions of the payouts. It differs from that of the other log, and each
+// restore changes it.
+func (d deployment) payoutPartitions() int {
+	counts := []int{partitions + 1, partitions - 1}
+	return counts[d.restores%len(counts)]
 }
 
 // system is the program in two processes, with its own topics and its own database.
@@ -105,6 +114,7 @@ func (s *system) settings(d deployment) []string {
 		"CQRSFLOW_PERSONAL_DATA_KEYS=" + strings.Join(d.wrappingKeys, ","),
 		"CQRSFLOW_KAFKA_BROKERS=" + s.broker,
 		fmt.Sprint("CQRSFLOW_PARTITIONS=", partitions),
+		fmt.Sprint("CQRSFLOW_LOG_PARTITIONS=payout=", d.payoutPartitions()),
 		"CQRSFLOW_REPLICATION=1",
 		"CQRSFLOW_TOKEN=" + harness.Token,
 		"CQRSFLOW_PRINCIPAL_KEYS=" + s.principalKey,

@@ -75,6 +75,7 @@ func TestIdlePartitionForgets(t *testing.T) {
 type system struct {
 	t         *testing.T
 	kafka     []kgo.Opt
+	client    *kgo.Client
 	admin     *kadm.Client
 	publisher *producer.Publisher
 }
@@ -91,6 +92,7 @@ func (s *system) start(ctx context.Context) {
 	client, err := kafkaclient.New(s.kafka...)
 	s.check(err)
 	s.t.Cleanup(client.Close)
+	s.client = client
 	s.admin = kadm.NewClient(client)
 
 	logs := []string{log}
@@ -174,7 +176,7 @@ func (s *system) contains(ctx context.Context, topic string) (found bool, err er
 	}
 
 	span := partitionlog.Span{Topic: topic, From: starts[topic], To: ends[topic]}
-	err = partitionlog.Read(ctx, s.kafka, span, nil, func(r *kgo.Record) error {
+	err = partitionlog.Read(ctx, s.client, span, nil, func(r *kgo.Record) error {
 		found = found || bytes.Contains(r.Value, []byte(plantedName))
 		return nil
 	})

@@ -32,7 +32,7 @@ import (
 
 func TestMain(m *testing.M) {
 	harness.Program = "github.com/cqrsflow/cqrsflow/examples/school/cmd/school"
-	harness.Aggregates = 2 // the boundary "school" and the rates
+	harness.Logs = harness.LogCounts{Partitioned: 2} // the boundary "school" and the rates
 	containers.Main(m, containers.WithKafka(), containers.WithPostgres())
 	harness.Clean()
 }
@@ -296,10 +296,11 @@ func (r *run) check() (codes map[string]int) {
 // read calls f for the committed records of a topic, one partition after the other.
 func (r *run) read(name string, f func(*kgo.Record) error) {
 	ctx, topic := r.t.Context(), r.Topic(name)
-	ends, err := kadm.NewClient(r.Kafka(r.t)).ListEndOffsets(ctx, topic)
+	client := r.Kafka(r.t)
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
 	for p := int32(0); p < harness.Partitions && err == nil; p++ {
 		end, _ := ends.Lookup(topic, p)
-		err = partitionlog.Read(ctx, []kgo.Opt{kgo.SeedBrokers(r.Brokers)}, partitionlog.Span{
+		err = partitionlog.Read(ctx, client, partitionlog.Span{
 			Topic:     topic,
 			Partition: p,
 			To:        end.Offset,

@@ -70,7 +70,7 @@ func TestDrill(t *testing.T) {
 	out, err := drill.CombinedOutput()
 	if err != nil || strings.Count(string(out), `"name":"Ada","since"`) != 1 ||
 		!strings.Contains(string(out), "CourseLeft") || strings.Contains(string(out), "lost data") ||
-		!strings.Contains(string(out), "6 events, in 8 partitions; 6 are left out") {
+		!strings.Contains(string(out), "6 events; 6 are left out") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) {
 	harness.Program = "github.com/cqrsflow/cqrsflow/integration/soak/program"
-	harness.Aggregates = len(logs)
+	harness.Logs = harness.LogCounts{Partitioned: len(logs)}
 	containers.Main(m)
 	harness.Clean()
 }

@@ -157,7 +157,7 @@ func (f *traffic) end() (took []time.Duration) {
 	for p := range int32(harness.Partitions) {
 		end, _ := ends.Lookup(topic, p)
 		span := partitionlog.Span{Topic: topic, Partition: p, To: end.Offset}
-		if err := partitionlog.Read(f.t.Context(), []kgo.Opt{kgo.SeedBrokers(f.Brokers)}, span, nil,
+		if err := partitionlog.Read(f.t.Context(), client, span, nil,
 			func(r *kgo.Record) error {
 				events[event.StreamID(r.Key)]++
 				return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -213,7 +214,7 @@ func (a *App) Partitions(aggregate string) int32 {
 		return 0
 	}
 
-	return int32(a.process.Settings.Topology.Partitions)
+	return deployment.TopologyConfig(a.process.Settings, a.process.Program.Set).PartitionsOf(aggregate)
 }
 
 // Reads returns the service that runs queries from Go, and the context for those queries. If ctx has no principal, the

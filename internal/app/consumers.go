@@ -34,7 +34,12 @@ type Consumer struct {
 
 // Consumers returns all consumers of the "project" role: the consumers of the features, the built-in "history"
 // projection, and the application's projections and subscribers.
-func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
+func (p *Program) Consumers(settings *config.Settings) []Consumer {
+	return p.consumersKeepingErasures(settings, nil)
+}
+
+// consumersKeepingErasures is like Consumers, but the subscribers that personalStores names skip no erasure.
+func (p *Program) consumersKeepingErasures(settings *config.Settings, personalStores []string) (all []Consumer) {
 	for _, feature := range p.Features {
 		if feature.Consumers != nil {
 			all = append(all, feature.Consumers(p.Open(), p.Lists, settings)...)
@@ -47,6 +52,10 @@ func (p *Program) Consumers(settings *config.Settings) (all []Consumer) {
 	}
 
 	for _, subscriber := range p.Subscribers {
+		if slices.Contains(personalStores, subscriber.Name) {
+			subscriber = subscriber.KeepingErasures(p.Types)
+		}
+
 		all = append(all, Consumer{
 			Projection:         subscriber.Projection,
 			Kind:               consumeradmin.Subscriber,

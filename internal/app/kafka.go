@@ -2,10 +2,12 @@ package app
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -15,12 +17,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
+// KafkaOptions is the item of a part that adds options to the Kafka clients. See [ItemPart].
+type KafkaOptions []kgo.Opt
+
 // Topology returns the program's topics. See topology.New.
 func (p *Program) Topology(client *kgo.Client, settings *config.Settings) *topology.Topology {
-	cfg := deployment.TopologyConfig(settings)
-	cfg.Layouts = p.Layouts()
-	cfg.Personal = p.PersonalLogs()
-	return topology.New(client, cfg, p.Names())
+	return topology.New(client, deployment.TopologyConfig(settings, p.Set), p.Names())
 }
 
 // connectKafka creates the Kafka client that the roles share for administrative requests.
@@ -37,6 +39,7 @@ func (p *Process) connectKafka(context.Context) error {
 	p.Client = client
 	p.admin = kadm.NewClient(client)
 	p.consumers.Client = client
+	p.consumers.RestoreProgress = p.Program.Topology(client, p.Settings).RestoreProgress
 	p.consumers.Kafka = p.admin
 	p.consumers.States = consumerstate.New(client, p.Kafka, p.Settings.General.Prefix)
 	p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error {
@@ -70,11 +73,29 @@ func (p *Process) checkTopics(ctx context.Context) error {
 		return err
 	}
 
+	if err := p.warnOfMissingRequests(ctx); err != nil {
+		return err
+	}
+
 	p.topicIDs = ids
 	if p.Has(config.RoleCommand) {
 		p.Group.Go(lifecycle.Last, "retention of topics", func(ctx context.Context) error {
 			return check.WatchRetention(ctx, p.metrics.SetExpiringTopics)
 		})
+	}
+
+	return nil
+}
+
+// warnOfMissingRequests logs the optional requests that the brokers lack. checkTopics has checked the required ones.
+func (p *Process) warnOfMissingRequests(ctx context.Context) error {
+	versions, err := kafkaclient.QueryVersions(ctx, p.Client)
+	if err != nil {
+		return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
+	}
+
+	for _, warning := range versions.Warnings() {
+		p.Log.Warn(warning)
 	}
 
 	return nil
@@ -92,8 +113,12 @@ func (p *Program) Described(decides bool) evolution.Program {
 		consumers[kind] = append(consumers[kind], r.Name)
 	}
 
+	var personalStores []string
 	for _, s := range p.Subscribers {
 		consumers["subscriber"] = append(consumers["subscriber"], s.Name)
+		if s.StoresPersonalData {
+			personalStores = append(personalStores, s.Name)
+		}
 	}
 
 	for _, feature := range p.Features {
@@ -102,7 +127,13 @@ func (p *Program) Described(decides bool) evolution.Program {
 		}
 	}
 
-	return evolution.Program{Types: p.Types, Consumers: consumers, Removed: p.Removed, Decides: decides}
+	return evolution.Program{
+		Types:          p.Types,
+		Consumers:      consumers,
+		PersonalStores: personalStores,
+		Removed:        p.Removed,
+		Decides:        decides,
+	}
 }
 
 // checkSchemas returns an error if the process would misread recorded events, or would not find the data of a renamed
@@ -125,6 +156,7 @@ func (p *Process) checkSchemas(ctx context.Context) error {
 
 	result, err := check(ctx, p.Program.Described(p.Has(config.RoleCommand)))
 	p.newLogs = result.NewLogs
+	p.personalStores = result.PersonalStores
 	for _, warning := range result.Warnings {
 		p.Log.Warn(warning.Summary, "difference", warning.Detail)
 	}

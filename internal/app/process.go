@@ -134,6 +134,8 @@ type Process struct {
 	topicIDs map[string][16]byte
 	// newLogs are the logs that this release adds to the system.
 	newLogs []string
+	// personalStores names the subscribers that store personal data in any recorded release.
+	personalStores []string
 
 	// publisher is nil until a role or the application publishes commands. publisherMu guards its creation.
 	publisher   *producer.Publisher

@@ -88,6 +88,12 @@ func NewProgram[P AnyPart](parts ...P) (*Program, error) {
 	}
 
 	prog.Schema = config.NewSchema(sections, roles)
+	for _, options := range Items[KafkaOptions](prog) {
+		if err := prog.Schema.AddKafkaOptions(options); err != nil {
+			return nil, fmt.Errorf("%w: cli.KafkaOptions: %w", event.ErrConfig, err)
+		}
+	}
+
 	defaults, err := config.Load(config.Input{Schema: prog.Schema})
 	if err != nil {
 		return nil, err

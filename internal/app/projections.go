@@ -19,7 +19,8 @@ import (
 // search indexes. Several processes can do that at the same time.
 func (p *Process) openStore(ctx context.Context) error {
 	database := deployment.StoreConfig(p.Settings, p.Log)
-	enabled := slices.DeleteFunc(p.Program.Consumers(p.Settings), func(c Consumer) bool { return c.Off })
+	all := p.Program.consumersKeepingErasures(p.Settings, p.personalStores)
+	enabled := slices.DeleteFunc(all, func(c Consumer) bool { return c.Off })
 	if err := pgstore.Migrate(ctx, database, ModelsOf(enabled)...); err != nil {
 		return err
 	}
@@ -30,10 +31,9 @@ func (p *Process) openStore(ctx context.Context) error {
 	}
 
 	check := deployment.DatabaseCheck{
-		Settings:     p.Settings,
-		Client:       p.Client,
-		KafkaOptions: p.Kafka,
-		TopicIDs:     p.topicIDs,
+		Settings: p.Settings,
+		Client:   p.Client,
+		TopicIDs: p.topicIDs,
 	}
 	if err := check.Run(ctx, store); err != nil {
 		store.Close()
@@ -159,6 +159,7 @@ func (p *Process) openReactors(context.Context) error {
 	shared := reactors.Config{
 		Prefix:         p.Settings.General.Prefix,
 		Client:         p.Kafka,
+		Admin:          p.Client,
 		Instance:       p.Settings.Processor.Instance,
 		Aggregates:     p.Program.ByName(),
 		Cipher:         p.Cipher,
@@ -193,7 +194,7 @@ func (p *Process) openReactors(context.Context) error {
 	}
 
 	p.AddRemovedConsumers(func(ctx context.Context) (removed []consumeradmin.Consumer, err error) {
-		found, err := reactors.Removed(ctx, p.admin, shared, p.consumers.Names)
+		found, err := reactors.Removed(ctx, shared, p.consumers.Names)
 		for _, r := range found {
 			removed = append(removed, consumeradmin.NewTransactional(r))
 		}

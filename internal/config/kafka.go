@@ -59,7 +59,7 @@ func (k *Kafka) setCustomOptions(custom []kgo.Opt) error {
 		switch o.(type) {
 		case kgo.ProducerOpt, kgo.ConsumerOpt, kgo.GroupOpt:
 			return errors.New("it has an option for producing, consuming or groups; pass only those for " +
-				"connections, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and kgo.WithHooks")
+				"connections, such as kgo.DialTLSConfig, kgo.SASL and kgo.WithHooks")
 		}
 	}
 
@@ -77,6 +77,22 @@ func (k *Kafka) setCustomOptions(custom []kgo.Opt) error {
 	}
 
 	k.CustomOptions = custom
+	return nil
+}
+
+// AddKafkaOptions adds client options that Load applies to all brokers except the embedded one.
+func (s *Schema) AddKafkaOptions(options []kgo.Opt) error {
+	var probe Kafka
+	if err := probe.setCustomOptions(options); err != nil {
+		return err
+	}
+
+	// With brokers in the program, a subcommand that is meant for a running dev would reach the real cluster.
+	if len(probe.Brokers) > 0 {
+		return errors.New("it has kgo.SeedBrokers; use the setting kafka.brokers instead")
+	}
+
+	s.kafkaOptions = append(s.kafkaOptions, options...)
 	return nil
 }
 

@@ -47,10 +47,13 @@ func readFields(structs []any) (*layer, map[string]string) {
 				continue
 			}
 
-			if list, ok := value.Interface().([]string); ok {
-				result.values[key] = strings.Join(list, ",")
-			} else {
-				result.values[key] = fmt.Sprint(reflect.Indirect(value).Interface())
+			switch typed := reflect.Indirect(value).Interface().(type) {
+			case []string:
+				result.values[key] = strings.Join(typed, ",")
+			case map[string]int:
+				result.values[key] = formatCounts(typed)
+			default:
+				result.values[key] = fmt.Sprint(typed)
 			}
 		}
 	}
@@ -173,6 +176,8 @@ func (s *Schema) readFile(path string, errs *problems) *layer {
 			// A setting or a section may be empty, such as "kafka:" with all lines below it commented out.
 			isEmpty := value == nil || (isMap && len(children) == 0)
 			switch {
+			case isMap && s.hasCounts(key):
+				result.values[key] = formatCounts(children)
 			case isSetting && isMap:
 				errs.add("%s in %s must be a value, not a map", key, path)
 			case isEmpty && (isSetting || isSection):

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -128,6 +129,12 @@ func Load(in Input) (*Settings, error) {
 	if err := settings.Kafka.setCustomOptions(in.Kafka); err != nil {
 		errs.add("%s: %w", settings.Name("kafka.brokers"), err)
 	}
+
+	// The embedded Kafka has neither TLS nor a login. Its address comes from a running dev, or is set after Load.
+	if settings.Has("kafka.brokers") && settings.Source("kafka.brokers") != FromDev {
+		settings.Kafka.CustomOptions = slices.Concat(schema.kafkaOptions, settings.Kafka.CustomOptions)
+	}
+
 	if errs.errs == nil {
 		settings.check(errs)
 	}

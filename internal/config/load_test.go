@@ -29,7 +29,7 @@ func TestDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if s.General.Prefix != "cqrsflow" || s.Topology.Partitions != 8 || s.Topology.Replication != 3 ||
+	if s.General.Prefix != "cqrsflow" || s.Topology.Partitions != 2 || s.Topology.Replication != 3 ||
 		s.Topology.CommandRetention != 30*24*time.Hour || s.Roles.MaxBody != 1<<20 || s.Roles.HTTP != "127.0.0.1:8080" {
 		t.Errorf("defaults: %+v", *s)
 	}

@@ -72,6 +72,10 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 		}
 
 		return value, nil
+	case *map[string]int:
+		counts, err := s.parseCounts(raw)
+		*target = counts
+		return value, err
 	case *bool, **bool: // a pointer lets a program choose false where the default is true
 		b, err := strconv.ParseBool(raw)
 		if err != nil {
@@ -89,7 +93,7 @@ func (s *Setting) parse(raw string) (reflect.Value, error) {
 		}
 
 		*target = n
-		return value, s.checkBounds(int64(n), func(b string) (int64, error) { return strconv.ParseInt(b, 10, 64) })
+		return value, s.checkBounds(int64(n), parseInt)
 	case *time.Duration:
 		d, err := time.ParseDuration(raw)
 		if err != nil {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // Section is a group of settings.
@@ -32,6 +34,9 @@ type Schema struct {
 	Sections []Section
 	Settings []Setting
 	Roles    []Role
+
+	// kafkaOptions are part of the schema so that every call of Load has them. See AddKafkaOptions.
+	kafkaOptions []kgo.Opt
 }
 
 // Core is the schema of a program without features.

@@ -107,9 +107,10 @@ type Postgres struct {
 
 // Topology configures the topics that `topology apply` creates.
 type Topology struct {
-	Partitions       int           `key:"partitions" default:"8" min:"1" max:"10000" help:"Number of partitions of each topic."`
-	Replication      int           `key:"replication" default:"3" dev:"1" min:"-1" max:"10" help:"Number of replicas of each partition; -1 for the brokers' default."`
-	CommandRetention time.Duration `key:"command_retention" default:"720h" dev:"-1s" help:"How long commands and outcomes are kept, at least 24h; negative for no limit. Events are always kept."`
+	Partitions       int            `key:"partitions" default:"2" min:"1" max:"10000" help:"Number of partitions of a new log, which is the five topics of an aggregate type or boundary. Built-in aggregate types and boundaries without tenants get one partition."`
+	LogPartitions    map[string]int `key:"log_partitions" min:"1" max:"10000" help:"Numbers of partitions of single logs, such as order=12,customer=4. They override the setting partitions."`
+	Replication      int            `key:"replication" default:"3" dev:"1" min:"-1" max:"10" help:"Number of replicas of each partition; -1 for the brokers' default."`
+	CommandRetention time.Duration  `key:"command_retention" default:"720h" dev:"-1s" help:"How long commands and outcomes are kept, at least 24h; negative for no limit. Events are always kept."`
 }
 
 // Schemas configures a schema registry.
@@ -136,9 +137,9 @@ type Policies struct {
 type Processor struct {
 	Instance       string        `key:"processor.instance" format:"name" help:"Unique name of this process in its consumer groups. If unset, each process on a host takes a free number and gets the same number after a restart."`
 	SessionTimeout time.Duration `key:"processor.session_timeout" default:"10s" min:"1s" max:"30m" help:"Time without a heartbeat after which other processes take over the partitions of this process."`
-	Workers        int           `key:"processor.workers" flag:"workers" default:"2" min:"1" max:"64" help:"Number of concurrent transactions, each with its own partitions."`
+	Workers        int           `key:"processor.workers" flag:"workers" default:"1" min:"1" max:"64" help:"Number of concurrent transactions, each with its own partitions."`
 	BatchRecords   int           `key:"processor.batch_records" default:"5000" min:"1" max:"100000" help:"Maximum number of commands per transaction."`
-	DedupCount     int           `key:"processor.dedup_count" default:"1000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated command is not applied again. Each command uses 4 bytes of memory."`
+	DedupCount     int           `key:"processor.dedup_count" default:"4000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated command is not applied again. Each command uses 4 bytes of memory."`
 	DedupAge       time.Duration `key:"processor.dedup_age" default:"24h" min:"1m" max:"720h" help:"Age at which a partition may forget an accepted command. It can remember the command for longer."`
 	SnapshotEvents int           `key:"processor.snapshot_events" default:"100000" min:"1" help:"Number of events per partition after which the changed streams are written to the snapshots topic. They are written after ten minutes at the latest."`
 	Reject         []string      `key:"processor.reject" help:"Commands to reject without running the aggregate, because it hangs or crashes on them. An entry is a position as shown in log messages (order/3@17), a stream (order/o-1) or a command type (order.v1.PayOrder)."`

@@ -38,7 +38,7 @@ type Config struct {
 	// fence each other: Kafka aborts the transactions of the older process. Transactional IDs are
 	// "<prefix>.processor-<instance>-<worker>.0" and ".1". Required.
 	Instance string
-	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 2.
+	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 1.
 	Workers int
 	// BatchRecords is the maximum number of commands per transaction, 1 to 100,000. Default 5,000.
 	BatchRecords int
@@ -61,7 +61,7 @@ type Config struct {
 	// EventBytes is the maximum size of an event's body, 1 KiB to 100 MiB. The broker's message.max.bytes must allow
 	// for it. Default 900 KiB.
 	EventBytes int
-	// WindowCount and WindowAge determine how many accepted command IDs each partition remembers. Defaults 1,000,000
+	// WindowCount and WindowAge determine how many accepted command IDs each partition remembers. Defaults 4,000,000
 	// and 24 h.
 	WindowCount int
 	WindowAge   time.Duration
@@ -142,7 +142,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.group = cmp.Or(c.group, topology.ProcessorGroup(c.Prefix))
 	c.Isolated = cmp.Or(c.Isolated, new(suspend.Switch))
-	c.Workers = cmp.Or(c.Workers, 2)
+	c.Workers = cmp.Or(c.Workers, 1)
 	c.BatchRecords = cmp.Or(c.BatchRecords, 5_000)
 	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)
 	c.CacheBytes = cmp.Or(c.CacheBytes, 64<<20)
@@ -150,7 +150,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.SnapshotEvents = cmp.Or(c.SnapshotEvents, 100)
 	c.InlineBytes = cmp.Or(c.InlineBytes, 1<<10)
 	c.EventBytes = cmp.Or(c.EventBytes, 900<<10)
-	c.WindowCount = cmp.Or(c.WindowCount, 1_000_000)
+	c.WindowCount = cmp.Or(c.WindowCount, 4_000_000)
 	c.WindowAge = cmp.Or(c.WindowAge, 24*time.Hour)
 	c.RoundEvents = cmp.Or(c.RoundEvents, 100_000)
 	c.RoundAge = cmp.Or(c.RoundAge, 10*time.Minute)

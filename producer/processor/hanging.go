@@ -13,13 +13,13 @@ import (
 // newHangingResolver returns a txn.Hanging that finds and ends the hanging transactions of processors. A hanging
 // transaction is a Kafka transaction that stays open on a partition although its coordinator has ended it. It blocks
 // all readers of that partition.
-func newHangingResolver(admin *kgo.Client, kafka []kgo.Opt, group string, log *slog.Logger) txn.Hanging {
-	return txn.Hanging{Admin: admin, Kafka: kafka, Prefix: group + "-", Log: log}
+func newHangingResolver(admin *kgo.Client, group string, log *slog.Logger) txn.Hanging {
+	return txn.Hanging{Admin: admin, Prefix: group + "-", Log: log}
 }
 
 // hangingResolver calls newHangingResolver with the worker's settings.
 func (w *worker) hangingResolver() txn.Hanging {
-	return newHangingResolver(w.p.admin, w.p.cfg.Kafka, w.p.cfg.group, w.log)
+	return newHangingResolver(w.p.admin, w.p.cfg.group, w.log)
 }
 
 // writtenPartitions returns the partitions that the worker's last transaction may include: the partition of the group's

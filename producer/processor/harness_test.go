@@ -378,7 +378,7 @@ func (l *testEnv) committedRecords(topic string) []*kgo.Record {
 	var out []*kgo.Record
 	for n := range l.partitions {
 		end, _ := listed.Lookup(topic, n)
-		err := partitionlog.Read(ctx, l.kafka, partitionlog.Span{
+		err := partitionlog.Read(ctx, cl, partitionlog.Span{
 			Topic:     topic,
 			Partition: n,
 			To:        end.Offset,

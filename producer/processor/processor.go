@@ -246,7 +246,7 @@ func (p *Processor) startLookup(ctx context.Context, topics ...string) *clusterL
 	lookup := &clusterLookup{done: make(chan struct{}), topics: map[string]topicLookup{}}
 	go func() {
 		defer close(lookup.done)
-		lookup.recoveries, lookup.err = topology.ReadRecoveries(ctx, p.admin, p.cfg.Kafka, p.cfg.Prefix)
+		lookup.recoveries, lookup.err = topology.ReadRecoveries(ctx, p.admin, p.cfg.Prefix)
 		for _, topic := range topics {
 			info, err := p.describe(ctx, p.types[topic])
 			lookup.topics[topic] = topicLookup{info, err}

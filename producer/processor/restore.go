@@ -315,7 +315,7 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 				return readCtx.Err()
 			}
 		}
-		err := partitionlog.Read(readCtx, rs.opts, outcomesSpan, rs.unblocker(part, outcomesSpan.Topic),
+		err := partitionlog.Read(readCtx, rs.admin, outcomesSpan, rs.unblocker(part, outcomesSpan.Topic),
 			func(r *kgo.Record) error {
 				outcome, err := record.ParseOutcome(r, part.typ.Name, &names)
 				if err != nil {
@@ -399,7 +399,7 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 		From:      max(firstEvent, log.start[part.topics.Events]),
 		To:        log.end[part.topics.Events],
 	}
-	err := partitionlog.Read(readCtx, rs.opts, eventsSpan, rs.unblocker(part, eventsSpan.Topic),
+	err := partitionlog.Read(readCtx, rs.admin, eventsSpan, rs.unblocker(part, eventsSpan.Topic),
 		func(r *kgo.Record) error {
 			if err := record.ParseEvent(r, part.typ.Name, &names, &env); err != nil {
 				rs.log.Warn("skipping a record", "error", err)
@@ -438,7 +438,7 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 func (rs *restorer) unblocker(p *partition, topics ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for _, topic := range topics {
-			resolver := newHangingResolver(rs.admin, rs.opts, rs.group, rs.log)
+			resolver := newHangingResolver(rs.admin, rs.group, rs.log)
 			err := resolver.Unblock(ctx, topic, p.number)
 			if err != nil && ctx.Err() == nil {
 				rs.log.Warn("cannot end a departed owner's transaction: waiting until it times out",

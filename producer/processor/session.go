@@ -31,8 +31,10 @@ const (
 	// fetchWait is how long the broker waits for commands. A partition that has been restored is not fetched until the
 	// current fetch returns. Together with the heartbeats, an idle worker sends 16 requests per second.
 	fetchWait = 125 * time.Millisecond
-	// refetchWait is the least time that a worker waits for the second fetch of a batch (see poll).
+	// refetchWait is how long a worker waits for the second fetch of a batch with fewer than largeBatch commands (see
+	// poll).
 	refetchWait = 3 * time.Millisecond
+	largeBatch  = 500
 	// recordOverhead is the space in bytes for a record's key, its headers and the batch header, in addition to the
 	// largest body.
 	recordOverhead = 64 << 10
@@ -255,12 +257,8 @@ func (w *worker) stopAtOversizedBatches(fetches kgo.Fetches) {
 	})
 }
 
-// poll lingers if the worker is busy (see linger.go). Then it waits for commands, at most for the given time, or until
-// the worker is woken.
+// poll waits for commands, at most for the given time, or until the worker is woken.
 func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Duration) kgo.Fetches {
-	pause := time.Until(w.nextBatchAt)
-	_ = backoff.Sleep(ctx, pause) // the poll notices if ctx has ended
-
 	pollCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w.mu.Lock()
@@ -280,7 +278,7 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 
 	// The client fetches again only after a poll. So it has buffered only the first commands that arrived since the
 	// last poll, and the others would have to wait for another transaction. Fetch them now.
-	refetchCtx, cancelRefetch := context.WithTimeout(ctx, max(refetchWait, pause))
+	refetchCtx, cancelRefetch := context.WithTimeout(ctx, refetchWait)
 	defer cancelRefetch()
 	return append(fetches, sess.PollMore(refetchCtx, w.batchLimit-polled)...)
 }

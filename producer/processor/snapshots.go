@@ -36,7 +36,7 @@ func (rs *restorer) fromSnapshots(
 	damaged := false
 	eventsEnd := log.end[part.topics.Events]
 	span := partitionlog.Span{Topic: part.topics.Snapshots, Partition: part.number, To: log.end[part.topics.Snapshots]}
-	err = partitionlog.Read(ctx, rs.opts, span, rs.unblocker(part, span.Topic), func(rec *kgo.Record) (err error) {
+	err = partitionlog.Read(ctx, rs.admin, span, rs.unblocker(part, span.Topic), func(rec *kgo.Record) (err error) {
 		// The processor writes only in transactions, so any other record comes from somewhere else.
 		if damaged || !rec.Attrs.IsTransactional() {
 			return nil

@@ -77,7 +77,6 @@ func (w *worker) transaction(
 	t.measure(time.Since(began), failure == nil)
 	if failure == nil {
 		t.afterCommit(sessionCtx)
-		w.nextBatchAt = time.Now().Add(lingerAfter(len(t.outcomes), w.batchLimit))
 		return true, nil
 	}
 

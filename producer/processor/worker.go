@@ -28,8 +28,6 @@ type worker struct {
 	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
 	// which may have been too large for the timeout or the broker, and grows again with each committed one.
 	batchLimit int
-	// nextBatchAt is the earliest time for the next transaction (see lingerAfter).
-	nextBatchAt time.Time
 	// output is how many commands the last transaction had, and the bytes and keys they wrote (see resizeBatch).
 	output struct{ commands, bytes, keys int }
 	// formerMemberID is the worker's member ID in its last session.

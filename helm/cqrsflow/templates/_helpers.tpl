@@ -42,6 +42,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
+{{/* The largest number of partitions that a log has. */}}
+{{- define "cqrsflow.maxPartitions" -}}
+{{- $largest := int .Values.topics.partitions -}}
+{{- range .Values.topics.logPartitions -}}
+{{- $largest = max $largest (int .) -}}
+{{- end -}}
+{{- $largest -}}
+{{- end -}}
+
 {{/* The enabled roles by name, each merged over the defaults, as YAML. Fails if any value is invalid. */}}
 {{- define "cqrsflow.roles" -}}
 {{- $absent := dict "http" false "config" dict "kafka" .Values.kafka
@@ -49,7 +58,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
     "service" (dict "type" "ClusterIP" "port" 80 "annotations" dict)
     "ingress" (dict "enabled" false "className" "" "annotations" dict "hosts" list "paths" (list "/") "tls" list)
     "httpRoute" (dict "enabled" false "annotations" dict "parentRefs" list "hosts" list "paths" (list "/"))
-    "autoscaling" (dict "type" "none" "minReplicas" 1 "maxReplicas" .Values.topics.partitions "targetCPU" 70 "lagThreshold" 5000
+    "autoscaling" (dict "type" "none" "minReplicas" 1 "maxReplicas" 8 "targetCPU" 70 "lagThreshold" 5000
       "activationLagThreshold" 0 "authenticationRef" "" "groups" list) -}}
 {{- $roles := dict -}}
 {{- range $name, $role := .Values.roles -}}
@@ -82,6 +91,9 @@ Called with root and kafka. */}}
 {{- define "cqrsflow.config.kafka" -}}
 prefix: {{ .root.Values.prefix }}
 partitions: {{ int .root.Values.topics.partitions }}
+{{- with .root.Values.topics.logPartitions }}
+log_partitions: {{ toJson . }}
+{{- end }}
 replication: {{ int .root.Values.topics.replication }}
 command_retention: {{ .root.Values.topics.commandRetention | quote }}
 kafka:

@@ -46,7 +46,7 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- define "cqrsflow.validate" -}}
 {{- $roles := .roles -}}
 {{- $values := .root.Values -}}
-{{- $partitions := int $values.topics.partitions -}}
+{{- $partitions := int (include "cqrsflow.maxPartitions" .root) -}}
 {{- if not $roles -}}
 {{- fail "no role is enabled: set roles.NAME.enabled=true for at least one" -}}
 {{- end -}}
@@ -210,9 +210,6 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- if and (eq $scaling "keda") $role.autoscaling.activationLagThreshold (lt (int $role.autoscaling.activationLagThreshold) $partitions) -}}
 {{- fail (printf "%s.autoscaling.activationLagThreshold is %d: transaction markers leave a lag of 1 in each of %d partitions, which would start pods for nothing; set at least %d, or 0" $at (int $role.autoscaling.activationLagThreshold) $partitions $partitions) -}}
 {{- end -}}
-{{- if and (not $role.http) (gt $most $partitions) -}}
-{{- fail (printf "%s would have %d pods, but each topic has %d partitions (topics.partitions), so at most %d can work; set %s to that" $at $most $partitions $partitions (ternary "replicas" "autoscaling.maxReplicas" (eq $scaling "none"))) -}}
-{{- end -}}
 {{- if and $role.ingress.enabled (not $role.http) -}}
 {{- fail (printf "%s.ingress is enabled, but the role serves no HTTP: enable the Ingress of a role with http: true, such as api" $at) -}}
 {{- end -}}
@@ -222,7 +219,7 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- if and $role.ingress.enabled (not $role.ingress.hosts) -}}
 {{- fail (printf "%s.ingress is enabled: set %s.ingress.hosts" $at $at) -}}
 {{- end -}}
-{{- range $own, $instead := dict "kafka" "kafka, or roles.NAME.kafka for a role's own user" "postgres" "postgres" "elasticsearch" "elasticsearch" "roles" "roles" "prefix" "prefix" "partitions" "topics.partitions" "replication" "topics.replication" "command_retention" "topics.commandRetention" "data" "roles.command.storage" "ops" "ops" "token" "ops.existingSecret" "start_wait" "startWaitSeconds" "log" "logLevel" -}}
+{{- range $own, $instead := dict "kafka" "kafka, or roles.NAME.kafka for a role's own user" "postgres" "postgres" "elasticsearch" "elasticsearch" "roles" "roles" "prefix" "prefix" "partitions" "topics.partitions" "log_partitions" "topics.logPartitions" "replication" "topics.replication" "command_retention" "topics.commandRetention" "data" "roles.command.storage" "ops" "ops" "token" "ops.existingSecret" "start_wait" "startWaitSeconds" "log" "logLevel" -}}
 {{- range $where, $config := dict "config" $values.config (printf "%s.config" $at) $role.config -}}
 {{- if hasKey $config $own -}}
 {{- fail (printf "%s.%s: the chart has a value for that; use %s" $where $own $instead) -}}

@@ -42,7 +42,7 @@ spec:
         topic: {{ printf "%s.%s" $.Values.prefix .topic | quote }}
         lagThreshold: {{ int $role.autoscaling.lagThreshold | quote }}
         # Transaction markers leave a lag of one in each partition, even if there is nothing to do.
-        activationLagThreshold: {{ int ($role.autoscaling.activationLagThreshold | default $.Values.topics.partitions) | quote }}
+        activationLagThreshold: {{ int ($role.autoscaling.activationLagThreshold | default (include "cqrsflow.maxPartitions" $)) | quote }}
         offsetResetPolicy: earliest
       {{- with $role.autoscaling.authenticationRef }}
       authenticationRef: {name: {{ . | quote }}}

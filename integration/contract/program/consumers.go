@@ -104,6 +104,10 @@ func mails(name string) cqrsflow.Part { return cqrsflow.Subscriber(subscriber(na
 func carrier(name string) cqrsflow.Part {
 	spec := subscriber(name)
 	spec.RetryFor = time.Hour
+	if !has("Forgotten") {
+		return cqrsflow.Subscriber(spec)
+	}
+
 	spec.StoresPersonalData = true
 	spec.On = append(spec.On, subscribe.On(func(_ context.Context, e *event.Recorded, _ *decider.Forgotten) error {
 		_, err := ask(name, "erase-"+string(e.Stream))

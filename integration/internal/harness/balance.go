@@ -19,7 +19,8 @@ func AwaitBalanced(t testing.TB, processors ...*Role) {
 
 // checkBalanced returns an error unless each processor reports an equal share of the partitions.
 func checkBalanced(t testing.TB, processors []*Role) error {
-	total := Partitions * Aggregates
+	total := TotalPartitions(Partitions)
+	sum := 0
 	for _, processor := range processors {
 		resp, err := Request(t.Context(), http.MethodGet, processor.Ops+"/readyz", "")
 		if err != nil {
@@ -32,14 +33,25 @@ func checkBalanced(t testing.TB, processors []*Role) error {
 		}
 
 		served, err := strconv.Atoi(string(match[1]))
-		if err != nil || served != total/len(processors) { // some partitions still have to move
+		if err != nil || served < total/len(processors) { // some partitions still have to move
 			return fmt.Errorf("one processor serves %s of %d partitions", match[1], total)
 		}
+
+		sum += served
+	}
+
+	if sum != total {
+		return fmt.Errorf("the processors serve %d of %d partitions", sum, total)
 	}
 
 	return nil
 }
 
-// Aggregates is the number of aggregate types and boundaries in Program. The default program has four: user,
-// experiment, order and customer.
-var Aggregates = 4
+// Logs counts the logs of Program. The default program has order and customer, and the built-in user and experiment.
+var Logs = LogCounts{Partitioned: 2, Single: 2}
+
+// LogCounts counts the logs to which the setting "partitions" applies, and those with a single partition.
+type LogCounts struct{ Partitioned, Single int }
+
+// TotalPartitions returns the number of partitions of all commands topics, for a value of the setting "partitions".
+func TotalPartitions(setting int) int { return setting*Logs.Partitioned + Logs.Single }

@@ -61,7 +61,7 @@ func (s *Stored) awaitEnd(ctx context.Context, end runner.End) error {
 		}
 
 		if next > wanted {
-			if wanted, err = s.Runner.FirstWanted(ctx, end, next); err != nil {
+			if wanted, err = s.Runner.FirstWanted(ctx, s.admin.Client, end, next); err != nil {
 				return err
 			}
 		}

@@ -74,16 +74,21 @@ func (a *Admin) consumerOf(ctx context.Context, request DeadLetterRequest) (_ Co
 		return nil, false, err
 	}
 
+	return consumer, isRemoved, checkSelection(consumer, request)
+}
+
+// checkSelection returns an error if a request selects streams of a consumer that has records, or the reverse.
+func checkSelection(consumer Consumer, request DeadLetterRequest) error {
 	_, hasRecords := consumer.(RecordConsumer)
 	switch {
 	case !hasRecords && (request.Record != 0 || request.AllRecords):
-		err = fmt.Errorf("%w: the dead letters of %[2]s are events, which are selected by stream: write "+
+		return fmt.Errorf("%w: the dead letters of %[2]s are events, which are selected by stream: write "+
 			"AGGREGATE/ID as `dead-letters list %[2]s` shows it", event.ErrInvalid, request.Consumer)
 	case hasRecords && (request.Aggregate != "" || request.Stream != ""):
-		err = fmt.Errorf("%w: the dead letters of %s are records, not streams", event.ErrInvalid, request.Consumer)
+		return fmt.Errorf("%w: the dead letters of %s are records, not streams", event.ErrInvalid, request.Consumer)
 	}
 
-	return consumer, isRemoved, err
+	return nil
 }
 
 func errNothingRetries(name string) error {
@@ -106,11 +111,6 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 
 // applyDeadLetters is RetryDeadLetters for RecordConsumer.Apply.
 func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
-	if named, _, err := a.find(ctx, request.Consumer); err == nil && named.Kind() != Inbound {
-		return DeadLetterResult{}, fmt.Errorf("%w: %s is not an inbound topic; use `dead-letters retry` for it",
-			event.ErrInvalid, request.Consumer)
-	}
-
 	consumer, isRemoved, err := a.recordConsumerOf(ctx, request)
 	if err != nil {
 		return DeadLetterResult{}, err
@@ -152,15 +152,25 @@ func (a *Admin) showRecord(ctx context.Context, request DeadLetterRequest) (Reco
 func (a *Admin) recordConsumerOf(
 	ctx context.Context, request DeadLetterRequest,
 ) (_ RecordConsumer, isRemoved bool, err error) {
-	consumer, isRemoved, err := a.consumerOf(ctx, request)
+	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
+		return nil, false, err
+	}
+
+	withRecords, hasRecords := consumer.(RecordConsumer)
+	if !hasRecords {
+		return nil, false, fmt.Errorf("%w: %s is not an inbound topic; use `dead-letters show` or `dead-letters "+
+			"retry` with AGGREGATE/ID for it", event.ErrInvalid, request.Consumer)
+	}
+
+	if err := checkSelection(consumer, request); err != nil {
 		return nil, false, err
 	}
 	if request.Record == 0 && !request.AllRecords {
 		return nil, false, fmt.Errorf("%w: a record of an inbound topic is required", event.ErrInvalid)
 	}
 
-	return consumer.(RecordConsumer), isRemoved, nil // consumerOf has checked that
+	return withRecords, isRemoved, nil
 }
 
 // newDeadLetterResult returns the result of a retry or a drop. It is an error if no event was affected.

@@ -144,8 +144,24 @@ func (a *Admin) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, e
 			target.Time.UTC().Format(time.RFC3339), a.Now().Sub(target.Time).Round(time.Second))
 	}
 
-	if err != nil || !request.Yes {
+	if err != nil {
 		return plan, err
+	}
+
+	warning, err := a.warnOfLostCorrections(ctx, consumer.Kind(), target, plan)
+	if err != nil {
+		return seek.Plan{}, err
+	}
+	if warning != "" {
+		plan.MayLoseCorrections = true
+		plan.Note("Warning: %s.", warning)
+	}
+
+	if !request.Yes {
+		return plan, nil
+	}
+	if plan.MayLoseCorrections && !request.AcceptLostCorrections {
+		return seek.Plan{}, fmt.Errorf("%w: nothing was changed: %s", event.ErrInvalid, warning)
 	}
 
 	if err := a.requireStopped(ctx, request.Consumer); err != nil {
@@ -179,23 +195,31 @@ func (a *Admin) requireStopped(ctx context.Context, name string) error {
 }
 
 // Forget deletes the progress, the dead letters and the pause of a consumer that was removed from the program.
-func (a *Admin) Forget(ctx context.Context, request ConsumerRequest) (ConsumerRequest, error) {
+// Without request.Yes, it changes nothing, and the error says what would be deleted.
+func (a *Admin) Forget(ctx context.Context, request api.ForgetRequest) (ConsumerRequest, error) {
+	result := ConsumerRequest{Consumer: request.Consumer}
 	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
-		return request, err
+		return result, err
 	}
 	if !isRemoved {
-		return request, fmt.Errorf("%w: %s is in the program; only a removed consumer can be forgotten",
+		return result, fmt.Errorf("%w: %s is in the program; only a removed consumer can be forgotten",
 			event.ErrInvalid, request.Consumer)
 	}
 
 	statuses, err := a.List(ctx, request.Consumer)
 	if err != nil {
-		return request, err
+		return result, err
 	}
 	if statuses[0].Running {
-		return request, fmt.Errorf("%w: a process of another release still runs %s; stop it first",
+		return result, fmt.Errorf("%w: a process of another release still runs %s; stop it first",
 			event.ErrInvalid, request.Consumer)
+	}
+	if !request.Yes {
+		return result, fmt.Errorf("%w: this deletes the progress of %s, its dead letters (%d) and what waits for it "+
+			"(%d); after a rollback, it would begin like a new consumer, and could repeat all its effects; to "+
+			"confirm, add --yes (in the API, yes=true)",
+			event.ErrInvalid, request.Consumer, statuses[0].DeadLettered, statuses[0].Waiting)
 	}
 
 	// The groups come first, because the consumer is not found any more after Forget.
@@ -208,13 +232,13 @@ func (a *Admin) Forget(ctx context.Context, request ConsumerRequest) (ConsumerRe
 	}
 
 	if err := consumer.Forget(ctx); err != nil {
-		return request, err
+		return result, err
 	}
 
 	a.Log.Warn("an operator has deleted the state of a removed consumer", "consumer", request.Consumer)
 	if statuses[0].Pause == nil {
-		return request, nil
+		return result, nil
 	}
 
-	return request, a.States.Resume(ctx, request.Consumer)
+	return result, a.States.Resume(ctx, request.Consumer)
 }

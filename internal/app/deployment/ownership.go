@@ -84,8 +84,6 @@ func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Cli
 type DatabaseCheck struct {
 	Settings *config.Settings
 	Client   *kgo.Client
-	// KafkaOptions are the options with which Client was created.
-	KafkaOptions []kgo.Opt
 	// TopicIDs are the recorded IDs of the topics, by name.
 	TopicIDs map[string][16]byte
 }
@@ -107,7 +105,7 @@ func (c DatabaseCheck) Run(ctx context.Context, store *pgstore.Store) error {
 			continue
 		}
 
-		recoveries, err := topology.ReadRecoveries(ctx, c.Client, c.KafkaOptions, prefix)
+		recoveries, err := topology.ReadRecoveries(ctx, c.Client, prefix)
 		if err != nil {
 			return err
 		}

@@ -17,13 +17,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// TopologyConfig returns the configuration of the topics.
-func TopologyConfig(settings *config.Settings) topology.Config {
+// TopologyConfig returns the configuration of a program's topics.
+func TopologyConfig(settings *config.Settings, prog *program.Set) topology.Config {
+	logPartitions := map[string]int32{}
+	for log, count := range settings.Topology.LogPartitions {
+		logPartitions[log] = int32(count)
+	}
+
 	return topology.Config{
 		Prefix:           settings.General.Prefix,
 		Partitions:       int32(settings.Topology.Partitions),
+		LogPartitions:    logPartitions,
 		Replication:      int16(settings.Topology.Replication),
 		CommandRetention: settings.Topology.CommandRetention,
+		BuiltIn:          prog.BuiltIn,
+		Layouts:          prog.Layouts(),
+		Personal:         prog.PersonalLogs(),
 	}
 }
 
@@ -149,15 +158,7 @@ func (c TopicCheck) createTopics(ctx context.Context) error {
 func (c TopicCheck) verify(ctx context.Context) error {
 	found, err := c.Topics.Check(ctx)
 	names := c.Program.Names()
-	configured := c.Settings.Topology.Partitions
-	for _, name := range names {
-		if actual := found[name].Partitions; actual != 0 && int(actual) != configured {
-			c.Log.Warn("the topics have another number of partitions than configured; the topics are not changed, "+
-				"and their number of partitions limits how many processes of a role can work",
-				"aggregate", name, "has", actual, "configured", configured, "setting", c.Settings.Name("partitions"))
-			break // Usually all aggregate types have the same number.
-		}
-	}
+	c.warnAboutPartitions(found)
 
 	for _, name := range names {
 		for _, problem := range found[name].KeepsPersonalData {
@@ -173,6 +174,23 @@ func (c TopicCheck) verify(ctx context.Context) error {
 	}
 
 	return err
+}
+
+// warnAboutPartitions logs the settings for partitions that have no effect.
+func (c TopicCheck) warnAboutPartitions(found map[string]topology.Actual) {
+	cfg := TopologyConfig(c.Settings, c.Program)
+	if err := cfg.CheckLogPartitions(c.Program.Names()); err != nil {
+		c.Log.Warn("a number of partitions is ignored", "error", err)
+	}
+
+	for _, name := range c.Program.Names() {
+		if actual := found[name].Partitions; actual != 0 && actual != cfg.PartitionsOf(name) {
+			c.Log.Warn("the topics have another number of partitions than configured; the topics are not changed, "+
+				"and their number of partitions limits how many processes of a role can work",
+				"aggregate", name, "has", actual, "configured", cfg.PartitionsOf(name),
+				"setting", c.Settings.Name("log_partitions"))
+		}
+	}
 }
 
 // retentionCheckInterval is how often the settings of the topics are checked after the start.

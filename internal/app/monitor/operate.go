@@ -75,8 +75,8 @@ func (m *Monitor) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan,
 }
 
 // Forget implements api.Pipeline.
-func (m *Monitor) Forget(ctx context.Context, consumer string) error {
+func (m *Monitor) Forget(ctx context.Context, request api.ForgetRequest) error {
 	defer m.clearCache()
-	_, err := m.consumers.Forget(ctx, consumeradmin.ConsumerRequest{Consumer: consumer})
+	_, err := m.consumers.Forget(ctx, request)
 	return err
 }

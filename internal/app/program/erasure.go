@@ -1,10 +1,15 @@
 package program
 
 import (
+	"context"
+	"errors"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -58,6 +63,47 @@ func filterErasures(
 
 		return filter == nil || filter(e)
 	}
+}
+
+var errNoErasureHandler = errors.New("this subscriber stores personal data in another release, but this release " +
+	"has no handler for *decider.Forgotten: deploy a release with that handler, and retry this dead letter")
+
+// KeepingErasures returns the form in which a subscriber runs if another release has set its StoresPersonalData. If
+// the subscriber has no handler for erasures, they become dead letters. It must not read past them, because receipts
+// take its checkpoint as proof that the data has been removed.
+func (s Subscriber) KeepingErasures(types []*aggregates.Type) Subscriber {
+	var events []string
+	for _, handler := range s.On {
+		events = append(events, handler.Event)
+	}
+
+	if slices.Contains(events, personal.ForgottenType) {
+		return s
+	}
+
+	events = append(events, personal.ForgottenType)
+	wants, missing := recordedEventTypes(types, events)
+	if missing != "" { // This release has no personal fields, so it waits at an erasure as at any unknown event.
+		return s
+	}
+
+	keep := func(context.Context, *event.Recorded) error { return consumers.DeadLetter(errNoErasureHandler) }
+	s.On = append(slices.Clip(s.On), subscribe.Handler{Event: personal.ForgottenType, Call: keep})
+	s.StoresPersonalData = true // so that a seek skips no erasure either
+	s.Projection.Wants = wants
+	s.Projection.Aggregates = slices.Sorted(maps.Keys(wants))
+	s.Projection.Filter = filterErasures(types, events, nil)
+	if key := s.Key; key != nil {
+		s.Key = func(e *event.Recorded) string {
+			if e.Type == personal.ForgottenType { // The application's function does not expect this type.
+				return ""
+			}
+
+			return key(e)
+		}
+	}
+
+	return s
 }
 
 // checkErasure returns an error if a projection of eventTypes receives personal fields, but not their erasure.

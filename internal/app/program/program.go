@@ -28,6 +28,8 @@ import (
 type Set struct {
 	// Types are all aggregate types. Closed are the aggregate types that the HTTP API does not serve.
 	Types, Closed []*aggregates.Type
+	// BuiltIn contains the names of the aggregate types that features have added.
+	BuiltIn []string
 	// Tenants reports whether the application has tenants.
 	Tenants bool
 	// Logs contains one entry for each set of topics: each boundary, and each aggregate type that is in no boundary

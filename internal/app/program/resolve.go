@@ -41,7 +41,12 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 		builtinPaths: builtins.Paths,
 		names:        map[string]string{},
 		views:        map[string]string{},
-		set:          Set{Types: types, Closed: builtins.Closed, Comments: map[string]string{}},
+		set: Set{
+			Types:    types,
+			Closed:   builtins.Closed,
+			BuiltIn:  namesOf(builtins.Types),
+			Comments: map[string]string{},
+		},
 	}
 	var err error
 	if r.set.Logs, err = aggregates.Logs(types); err != nil {

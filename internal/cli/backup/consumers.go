@@ -147,14 +147,20 @@ func (t *incrementWriter) recordNewSubscribers(ctx context.Context) error {
 // otherwise treat them as new, and repeat or skip their events.
 func (t *incrementWriter) recordLostPositions(ctx context.Context) error {
 	t.LostPositions = nil
-	shared := reactors.Config{Prefix: t.prefix, Client: t.kafka, Aggregates: t.Program.ByName(), Logger: t.Logger}
+	shared := reactors.Config{
+		Prefix:     t.prefix,
+		Client:     t.kafka,
+		Admin:      t.client,
+		Aggregates: t.Program.ByName(),
+		Logger:     t.Logger,
+	}
 	for _, definition := range t.Program.Reactors {
 		reactor, err := reactors.New(definition.Configure(shared))
 		if err != nil {
 			return err
 		}
 
-		lost, err := reactor.HasLostPosition(ctx, t.admin)
+		lost, err := reactor.HasLostPosition(ctx)
 		if err != nil {
 			return err
 		}
@@ -243,6 +249,7 @@ func (t *incrementWriter) reactorProgress(ctx context.Context, name string) (run
 		Name:       name,
 		Prefix:     t.prefix,
 		Client:     t.kafka,
+		Admin:      t.client,
 		Aggregates: t.Program.ByName(),
 		Wants:      wants,
 		Targets:    t.Program.Names(),

@@ -190,7 +190,7 @@ func (c *copier) copy(
 	join := &outcomeJoin{copier: c, pull: pull}
 	var names record.Names
 	var current command
-	err = partitionlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) error {
+	err = partitionlog.Read(ctx, c.client, span, nil, func(r *kgo.Record) error {
 		var envelope event.Envelope
 		if err := record.ParseEvent(r, c.Log, &names, &envelope); err != nil {
 			c.Logger.Warn("skipping a record", "error", err)

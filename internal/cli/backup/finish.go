@@ -194,9 +194,9 @@ func (w *writer) countPublishedCommands(ctx context.Context, ends offsets) (int,
 	}
 	for _, log := range w.Program.Names() {
 		topic := w.topics(log).Commands
-		for partition := range w.partitions {
+		for partition := range w.partitions[log] {
 			span := partitionlog.Span{Topic: topic, Partition: partition, To: ends.of(topic, partition)}
-			if err := partitionlog.Read(ctx, w.kafka, span, nil, count); err != nil {
+			if err := partitionlog.Read(ctx, w.client, span, nil, count); err != nil {
 				return 0, err
 			}
 		}
@@ -217,7 +217,7 @@ func (w *writer) verifyWritten(ctx context.Context) (offsets, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxParallelPartitions)
 	for _, log := range w.Program.Names() {
-		for partition := range w.partitions {
+		for partition := range w.partitions[log] {
 			group.Go(func() error {
 				events, err := w.verifyPartition(ctx, log, partition, ends)
 				w.Progress("comparing", done.Add(events), w.Events)
@@ -237,7 +237,7 @@ func (w *writer) verifyPartition(ctx context.Context, log string, partition int3
 	var buf []byte
 	topic := w.topics(log).Events
 	span := partitionlog.Span{Topic: topic, Partition: partition, To: ends.of(topic, partition)}
-	err := partitionlog.Read(ctx, w.kafka, span, nil, func(r *kgo.Record) error {
+	err := partitionlog.Read(ctx, w.client, span, nil, func(r *kgo.Record) error {
 		err := record.ParseEvent(r, log, &names, &envelope)
 		for _, b := range w.backlogs {
 			b.locate(&envelope)
@@ -295,7 +295,7 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 
 		next := kadm.Offsets{}
 		for log := range subscriber.Projection.Wants {
-			for partition := range w.partitions {
+			for partition := range w.partitions[log] {
 				topic := w.topics(log).Events
 				batch := &runner.Batch{
 					Partition: runner.Partition{

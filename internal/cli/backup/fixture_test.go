@@ -149,6 +149,7 @@ func (l *fixture) startReactor() (r *reactors.Reactor, stop func()) {
 	l.t.Helper()
 	r, err := reactors.New(l.Program.Reactors[0].Configure(reactors.Config{
 		Client:                 l.kafka,
+		Admin:                  l.client,
 		Aggregates:             l.Program.ByName(),
 		Instance:               "test",
 		DeadLetterPollInterval: 10 * time.Millisecond,
@@ -179,7 +180,7 @@ func (l *fixture) events() (all []event.Envelope) {
 		ends, err := l.admin.ListCommittedOffsets(l.t.Context(), l.topics(log).Events)
 		l.must(err)
 		ends.Each(func(end kadm.ListedOffset) {
-			l.must(partitionlog.Read(l.t.Context(), l.kafka, partitionlog.Span{
+			l.must(partitionlog.Read(l.t.Context(), l.client, partitionlog.Span{
 				Topic:     end.Topic,
 				Partition: end.Partition,
 				To:        end.Offset,

@@ -33,7 +33,7 @@ func (l *fixture) awaitPublished(count int) (values []string, ids map[string]str
 		ends, err := l.admin.ListCommittedOffsets(l.t.Context(), addressesTopic)
 		l.must(err)
 		span := partitionlog.Span{Topic: addressesTopic, To: ends[addressesTopic][0].Offset}
-		l.must(partitionlog.Read(l.t.Context(), l.kafka, span, nil, func(record *kgo.Record) error {
+		l.must(partitionlog.Read(l.t.Context(), l.client, span, nil, func(record *kgo.Record) error {
 			i := slices.IndexFunc(record.Headers, func(h kgo.RecordHeader) bool { return h.Key == "ce_id" })
 			values = append(values, string(record.Value))
 			ids[string(record.Value)] = string(record.Headers[i].Value)

@@ -17,7 +17,7 @@ func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[event.O
 	return func(yield func(event.Outcome, error) bool) {
 		var names record.Names
 		span := partitionlog.Span{Topic: c.topics(c.Log).Outcomes, Partition: c.Partition, From: from, To: to}
-		err := partitionlog.Read(ctx, c.kafka, span, nil, func(r *kgo.Record) error {
+		err := partitionlog.Read(ctx, c.client, span, nil, func(r *kgo.Record) error {
 			// A record that cannot be parsed was not written by a processor, so it is skipped.
 			outcome, err := record.ParseOutcome(r, c.Log, &names)
 			if err == nil && !yield(outcome, nil) {

@@ -17,8 +17,9 @@ import (
 
 // layout maps the source's events to their new streams and partitions. It does no I/O.
 type layout struct {
-	types      map[string]*aggregates.Type
-	partitions int32
+	types map[string]*aggregates.Type
+	// partitions contains the number of partitions of each log.
+	partitions map[string]int32
 	// eventBytes is the maximum size of an event's data.
 	eventBytes int
 	// tenant is assigned to the streams that need a tenant but have none in the source.
@@ -116,7 +117,7 @@ func (l *layout) place(envelope event.Envelope) (event.Envelope, error) {
 	envelope.Tenant = stream.Tenant
 	envelope.Aggregate = stream.Aggregate
 	envelope.Boundary = stream.Boundary
-	envelope.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions)
+	envelope.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions[stream.Log()])
 	return envelope, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -39,11 +40,12 @@ type Options struct {
 // Restored is the result of a restore.
 type Restored struct {
 	// Increment is nil for another store's events.
-	Increment  *Increment `json:"increment,omitempty"`
-	Events     int64      `json:"events"`
-	Partitions int32      `json:"partitions"`
-	// FormerPartitions is the partition count of the source system. It is 0 for another store's events.
-	FormerPartitions int32 `json:"formerPartitions,omitempty"`
+	Increment *Increment `json:"increment,omitempty"`
+	Events    int64      `json:"events"`
+	// Partitions contains the number of partitions of each log.
+	Partitions map[string]int32 `json:"partitions"`
+	// FormerPartitions is the same for the source system. It is empty for another store's events.
+	FormerPartitions map[string]int32 `json:"formerPartitions,omitempty"`
 	// PendingReactions is the number of events that each reactor still has to react to.
 	PendingReactions map[string]int64 `json:"owed"`
 	// Unpublished is the number of events that each outbound topic had not published at the time of the backup, and
@@ -78,6 +80,8 @@ type restoreState struct {
 	// Written contains the tallies of the written events, but only if the restore encrypts events. The new keys are
 	// random, so the first pass cannot predict these tallies.
 	Written map[event.Position]tally `json:"written,omitempty"`
+	// WithoutDigestsUntil is the latest recorded time of the commands in logs with personal fields. A seek reads it.
+	WithoutDigestsUntil time.Time `json:"withoutDigestsUntil,omitzero"`
 }
 
 // addWritten adds the events of the next transaction to s.Written.
@@ -123,12 +127,18 @@ type Restorer struct {
 
 // NewRestorer returns a Restorer, which must be closed.
 func NewRestorer(s System, o Options) *Restorer {
+	topics := deployment.TopologyConfig(s.Settings, s.Program.Set)
+	partitions := map[string]int32{}
+	for _, log := range s.Program.Names() {
+		partitions[log] = topics.PartitionsOf(log)
+	}
+
 	return &Restorer{
 		system:  &system{System: s},
 		Options: o,
 		layout: layout{
 			types:      program.ByName(s.Program.Types),
-			partitions: int32(s.Settings.Topology.Partitions),
+			partitions: partitions,
 			eventBytes: int(s.Settings.Processor.EventBytes),
 			tenant:     o.Tenant,
 			renamed:    o.RenamedAggregates,
@@ -158,6 +168,10 @@ func (r *Restorer) Close() {
 // Check, Run does not repeat the checks.
 func (r *Restorer) Check(ctx context.Context) error {
 	if err := r.checkKeyOptions(); err != nil {
+		return err
+	}
+
+	if err := deployment.TopologyConfig(r.Settings, r.Program.Set).CheckLogPartitions(r.Program.Names()); err != nil {
 		return err
 	}
 
@@ -351,9 +365,7 @@ func (r *Restorer) openBackup(ctx context.Context, manifests []*manifest) (err e
 	r.lastManifest = manifests[len(manifests)-1]
 	r.runs = runsOf(manifests)
 	r.Restored.Increment = new(r.lastManifest.describe(len(manifests)))
-	for _, p := range r.lastManifest.Partitions {
-		r.FormerPartitions = max(r.FormerPartitions, p.Partition+1)
-	}
+	r.FormerPartitions = r.lastManifest.partitionCounts()
 
 	if err := verify(ctx, r.System, manifests); err != nil {
 		return err

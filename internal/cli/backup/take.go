@@ -189,7 +189,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 		return fmt.Errorf("back up this program's topics with the prefix %s: %w", t.prefix, err)
 	}
 
-	recoveries, err := topology.ReadRecoveries(ctx, t.client, t.kafka, t.prefix)
+	recoveries, err := topology.ReadRecoveries(ctx, t.client, t.prefix)
 	if err != nil {
 		return err
 	}

@@ -329,6 +329,9 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 	last := &placed[len(placed)-1]
 	if w.hasPersonalData(last.Aggregate) { // The backup may be older than the personal fields.
 		cmd.digest = nil
+		if last.RecordedTime.After(w.state.WithoutDigestsUntil) {
+			w.state.WithoutDigestsUntil = last.RecordedTime
+		}
 	}
 
 	topics := w.topics(last.Address().Log())

@@ -141,7 +141,7 @@ func (c *checker) checkSettings(_ context.Context, d *Diagnosis) error {
 	return c.program.Check(c.settings, app.Options{Standalone: true})
 }
 
-// checkKafka checks the login, the permissions, the topics and the recorded schemas.
+// checkKafka checks the login, the supported requests, the permissions, the topics and the recorded schemas.
 func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err error) {
 	if !c.usesServer("kafka.brokers") {
 		return nil
@@ -169,6 +169,16 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 		return err
 	}
 
+	// MissingACLs has already failed if a required request is missing.
+	versions, err := kafkaclient.QueryVersions(ctx, c.client)
+	if err != nil {
+		return err
+	}
+
+	for _, warning := range versions.Warnings() {
+		diagnosis.addNote(warning)
+	}
+
 	if slices.ContainsFunc(missing, func(f topology.Finding) bool { return f.Level == topology.Problem }) {
 		return nil // The remaining checks would fail for the same reason.
 	}
@@ -192,6 +202,8 @@ func kafkaPrincipal(kafka *config.Kafka) string {
 		return "SUBJECT-OF-THE-TOKEN"
 	case kafka.TLSCert != "" && kafka.SASLUsername == "":
 		return "SUBJECT-OF-THE-CERTIFICATE"
+	case len(kafka.CustomOptions) > 0 && kafka.SASLUsername == "": // The options may contain a login.
+		return "NAME-OF-THE-USER"
 	default:
 		return cmp.Or(kafka.SASLUsername, "ANONYMOUS")
 	}
@@ -324,10 +336,9 @@ func (c *checker) checkDatabaseOwner(ctx context.Context) error {
 	defer cancel()
 
 	owner := deployment.DatabaseCheck{
-		Settings:     c.settings,
-		Client:       c.client,
-		KafkaOptions: c.kafkaOptions,
-		TopicIDs:     c.topicIDs,
+		Settings: c.settings,
+		Client:   c.client,
+		TopicIDs: c.topicIDs,
 	}
 	err := owner.Run(ctx, c.store)
 	if pgerror.Missing(pgerror.Code(err)) { // The tables do not exist before the first start.

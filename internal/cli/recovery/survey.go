@@ -170,7 +170,7 @@ func (s *survey) countPartition(ctx context.Context, loss topology.Loss, end kad
 	var lastIntact time.Time
 	var names record.Names
 	span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, To: end.Offset}
-	err := partitionlog.Read(ctx, s.Client.Opts(), span, nil, func(rec *kgo.Record) error {
+	err := partitionlog.Read(ctx, s.Client, span, nil, func(rec *kgo.Record) error {
 		eventType, recorded, isEvent := record.PeekEvent(rec, &names)
 		if !isEvent {
 			return nil
@@ -225,7 +225,7 @@ func (s *survey) countUndecided(ctx context.Context, log string, partition int32
 	var names record.Names
 	var last event.Outcome
 	span := partitionlog.Span{Topic: topics.Outcomes, Partition: partition, To: ends[topics.Outcomes]}
-	err = partitionlog.Read(ctx, s.Client.Opts(), span, nil, func(rec *kgo.Record) error {
+	err = partitionlog.Read(ctx, s.Client, span, nil, func(rec *kgo.Record) error {
 		if outcome, err := record.ParseOutcome(rec, log, &names); err == nil {
 			last = outcome
 		}
@@ -241,7 +241,7 @@ func (s *survey) countUndecided(ctx context.Context, log string, partition int32
 	var undecided int64
 	isBoundary := s.Program.ByName()[log].Members != nil
 	span = partitionlog.Span{Topic: topics.Commands, Partition: partition, To: ends[topics.Commands]}
-	err = partitionlog.Read(ctx, s.Client.Opts(), span, nil, func(rec *kgo.Record) error {
+	err = partitionlog.Read(ctx, s.Client, span, nil, func(rec *kgo.Record) error {
 		command, _, parseErr := record.ParseCommand(rec, log, isBoundary, &names)
 		switch {
 		case parseErr != nil: // such a record would have had no effect

@@ -54,7 +54,7 @@ func (l *Log) readEvents(ctx context.Context, address event.Address) ([]event.En
 	span := partitionlog.Span{Topic: topic, Partition: partition, To: ends[topic][partition].Offset}
 	var found []event.Envelope
 	var names record.Names
-	err = partitionlog.Read(ctx, l.Kafka, span, nil, func(r *kgo.Record) error {
+	err = partitionlog.Read(ctx, client, span, nil, func(r *kgo.Record) error {
 		if l.Progress != nil && r.Offset%offsetsPerProgressReport == 0 {
 			l.Progress(r.Offset, span.To)
 		}

@@ -28,11 +28,11 @@ type commandTarget struct {
 }
 
 // countTargetPartitions returns the number of partitions of each target's commands topic.
-func (r *Reactor) countTargetPartitions(ctx context.Context, adm *kadm.Client) (map[string]int32, error) {
+func (r *Reactor) countTargetPartitions(ctx context.Context) (map[string]int32, error) {
 	counts := map[string]int32{}
 	for _, target := range r.cfg.Targets {
 		topic := topology.TopicsOf(r.cfg.Prefix, target).Commands
-		details, err := adm.ListTopics(ctx, topic)
+		details, err := r.admin.ListTopics(ctx, topic)
 		if err == nil {
 			err = details.Error()
 		}

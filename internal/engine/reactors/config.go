@@ -40,8 +40,8 @@ type Command struct {
 // stream are dead-lettered.
 type Reaction func(*event.Recorded) ([]Command, error)
 
-// Config configures a reactor. Name, Client, Aggregates and Wants are required, and so are either Targets and React, or
-// Outbound.
+// Config configures a reactor. Name, Client, Admin, Aggregates and Wants are required, and so are either Targets and
+// React, or Outbound.
 type Config struct {
 	// Name identifies the reactor, such as "purchases". Its consumer group is <prefix>.<name>.v1. The name must never
 	// change, because every command's ID is derived from it.
@@ -50,6 +50,9 @@ type Config struct {
 	Prefix string
 	// Client contains the options of the Kafka client: seed brokers, TLS, SASL, hooks.
 	Client []kgo.Opt
+	// Admin is a client without a group and a transactional ID, which the reactors of a process share. The caller
+	// closes it after the last use of the reactor.
+	Admin *kgo.Client
 	// Instance distinguishes this member from others of the same reactor. The transactional IDs begin with
 	// <group>-<instance>; members that share them fence each other. Required by Run.
 	Instance string

@@ -677,7 +677,7 @@ func TestEachDeadLetterIsOneRecord(t *testing.T) {
 	stop()
 	last := map[string]string{} // the records that remain after compaction
 	topic := topology.TopicsOf("", "order").DeadLetters
-	err := partitionlog.Read(t.Context(), log.Client(), partitionlog.Span{
+	err := partitionlog.Read(t.Context(), log.Admin, partitionlog.Span{
 		Topic: topic,
 		To:    log.Cluster.PartitionInfo(topic, 0).HighWatermark,
 	}, nil, func(rec *kgo.Record) error {

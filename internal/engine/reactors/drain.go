@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -63,7 +62,7 @@ func (t *transactor) reread(
 		}
 	}
 
-	admin := kadm.NewClient(t.admin)
+	admin := t.reactor.admin
 	recs, err := partitionlog.Existing(ctx, admin, t.reactor.cfg.Client, assigned.topic, assigned.partition, offsets)
 	if err != nil {
 		return nil, err

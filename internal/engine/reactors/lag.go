@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // PartitionLag is the progress of a reactor's consumer group in one partition of an events topic.
@@ -40,19 +39,13 @@ func (r *Reactor) watchLag(ctx context.Context) {
 func (r *Reactor) measureLag(ctx context.Context) ([]PartitionLag, error) {
 	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
 	defer cancel()
-	client, err := kafkaclient.New(r.cfg.Client...)
-	if err != nil {
-		return nil, fmt.Errorf("create a Kafka client: %w", err)
-	}
-	defer client.Close()
-	adm := kadm.NewClient(client)
 
-	committed, err := r.fetchOffsets(ctx, adm)
+	committed, err := r.fetchOffsets(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	ends, err := adm.ListCommittedOffsets(ctx, slices.Collect(maps.Keys(r.topics))...)
+	ends, err := r.admin.ListCommittedOffsets(ctx, slices.Collect(maps.Keys(r.topics))...)
 	if err != nil {
 		return nil, fmt.Errorf("list the ends of the log: %w", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -30,9 +29,8 @@ type logState struct {
 
 // readLogState returns the logState of the topics, without the fields truncated and started. It also checks that the
 // topics have not been recreated.
-func (r *Reactor) readLogState(ctx context.Context, client *kgo.Client, topics []string) (state logState, err error) {
-	adm := kadm.NewClient(client)
-	recoveries, err := topology.ReadRecoveries(ctx, client, r.cfg.Client, r.cfg.Prefix)
+func (r *Reactor) readLogState(ctx context.Context, topics []string) (state logState, err error) {
+	recoveries, err := topology.ReadRecoveries(ctx, r.cfg.Admin, r.cfg.Prefix)
 	if err != nil {
 		return state, err
 	}
@@ -44,7 +42,7 @@ func (r *Reactor) readLogState(ctx context.Context, client *kgo.Client, topics [
 	unavailable := func(err error) error {
 		return fmt.Errorf("%w: %s: its topics: %w", event.ErrUnavailable, r, err)
 	}
-	details, err := adm.ListTopics(ctx, topics...)
+	details, err := r.admin.ListTopics(ctx, topics...)
 	if err != nil {
 		return state, unavailable(err)
 	}
@@ -53,7 +51,7 @@ func (r *Reactor) readLogState(ctx context.Context, client *kgo.Client, topics [
 		return state, unavailable(err)
 	}
 
-	state.ends, err = adm.ListEndOffsets(ctx, topics...)
+	state.ends, err = r.admin.ListEndOffsets(ctx, topics...)
 	if err != nil {
 		return state, unavailable(err)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -49,32 +48,29 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 			})
 		}
 	}
-	addCommands := func(_ *kgo.Client, commands []record.DeadLetter) error {
-		for _, c := range commands {
-			letter := runner.DeadLetter{
-				Stream:         c.Stream,
-				Offset:         c.Offset,
-				Attempts:       c.Cause.Failures,
-				Reason:         c.Command + ": " + c.Reason,
-				DeadLetteredAt: c.DeadLetteredAt,
-			}
-			out = append(out, DeadLetter{
-				Aggregate:  c.Aggregate,
-				Partition:  c.Partition,
-				Source:     Commands,
-				DeadLetter: letter,
-			})
-		}
-
-		return nil
-	}
 
 	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addEvents); err != nil {
 		return sortDeadLetters(out), err
 	}
 
 	const anyAggregate, anyStream = "", ""
-	err := r.withCommands(ctx, anyAggregate, anyStream, addCommands)
+	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
+	for _, c := range commands {
+		letter := runner.DeadLetter{
+			Stream:         c.Stream,
+			Offset:         c.Offset,
+			Attempts:       c.Cause.Failures,
+			Reason:         c.Command + ": " + c.Reason,
+			DeadLetteredAt: c.DeadLetteredAt,
+		}
+		out = append(out, DeadLetter{
+			Aggregate:  c.Aggregate,
+			Partition:  c.Partition,
+			Source:     Commands,
+			DeadLetter: letter,
+		})
+	}
+
 	return sortDeadLetters(out), err
 }
 
@@ -96,11 +92,12 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 		return count, err
 	}
 
-	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, commands []record.DeadLetter) error {
-		count += len(commands)
-		return r.resend(ctx, cl, commands, byOperator)
-	})
-	return count, err
+	commands, err := r.commandsTo(ctx, aggregate, stream)
+	if err != nil {
+		return count, err
+	}
+
+	return count + len(commands), r.resend(ctx, commands, byOperator)
 }
 
 // Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
@@ -117,15 +114,13 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 		return count, err
 	}
 
-	err = r.withCommands(ctx, aggregate, stream, func(cl *kgo.Client, commands []record.DeadLetter) error {
-		if len(commands) == 0 {
-			return nil
-		}
+	commands, err := r.commandsTo(ctx, aggregate, stream)
+	if err != nil || len(commands) == 0 {
+		return 0, err
+	}
 
-		count = 1
-		return r.write(ctx, cl, commands[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters))
-	})
-	return count, err
+	tombstone := commands[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters)
+	return 1, r.write(ctx, []*kgo.Record{tombstone})
 }
 
 // writeMarks writes an operator's request (a mark) for each selected stream, and returns the number of affected events.
@@ -182,32 +177,39 @@ func (r *Reactor) writeMarks(
 		return eventCount, nil
 	}
 
-	client, err := r.newWriter()
-	if err != nil {
-		return 0, err
-	}
-	defer client.Close()
-	if err := r.write(ctx, client, recs...); err != nil {
+	if err := r.write(ctx, recs); err != nil {
 		return 0, err
 	}
 
 	return eventCount, nil
 }
 
-// newWriter returns a client that writes outside transactions.
-func (r *Reactor) newWriter() (*kgo.Client, error) {
-	cl, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
+// write produces records outside any transaction, and waits for the result. Such writes are rare. Each uses a new
+// client, because only closing its client ends the wait for a record that has been sent.
+func (r *Reactor) write(ctx context.Context, records []*kgo.Record) error {
+	if len(records) == 0 {
+		return nil
 	}
 
-	return cl, nil
-}
+	client, err := kafkaclient.New(append(slices.Clip(r.cfg.Client), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
+	}
+	defer client.Close()
 
-// write produces records outside any transaction, and waits for the result.
-func (r *Reactor) write(ctx context.Context, cl *kgo.Client, recs ...*kgo.Record) error {
-	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
-		return fmt.Errorf("%w: %s: retry or drop dead letters: %w", event.ErrUnavailable, r, err)
+	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
+	defer cancel()
+	var results kgo.FirstErrPromise
+	for _, rec := range records {
+		client.Produce(ctx, rec, results.Promise())
+	}
+
+	err = client.Flush(ctx)
+	if err == nil {
+		err = results.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s: write to %s: %w", event.ErrUnavailable, r, records[0].Topic, err)
 	}
 
 	return nil
@@ -227,15 +229,9 @@ func (r *Reactor) readDeadLetters(
 	fail := func(err error) error {
 		return fmt.Errorf("%w: %s: dead letters: %w", event.ErrUnavailable, r, err)
 	}
-	client, err := kafkaclient.New(r.cfg.Client...)
-	if err != nil {
-		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
-	}
-	defer client.Close()
-	adm := kadm.NewClient(client)
 	for _, aggregate := range r.topics {
 		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
-		ends, err := listEnds(adm, ctx, topic)
+		ends, err := listEnds(r.admin, ctx, topic)
 		if err != nil {
 			return fail(err)
 		}
@@ -252,7 +248,7 @@ func (r *Reactor) readDeadLetters(
 			partitions = append(partitions, topicPartition{topic, end.Partition})
 			indexes = append(indexes, index)
 			span := partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
-			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Client, span, nil, index.apply) })
+			reading.Go(func() error { return partitionlog.Read(ctx, r.cfg.Admin, span, nil, index.apply) })
 		})
 		if err := reading.Wait(); err != nil {
 			return fmt.Errorf("%s: dead letters: %w", r, err)

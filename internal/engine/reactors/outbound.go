@@ -36,7 +36,6 @@ const blockedLogInterval = time.Minute
 // outboundTarget is the target that publishes to Config.Outbound.
 type outboundTarget struct {
 	reactor *Reactor
-	client  *kgo.Client
 	// described is the topic at the start of the session, and checkedAt is when it was last compared with Kafka.
 	described topicDescription
 	checkedAt time.Time
@@ -51,8 +50,8 @@ type topicDescription struct {
 
 // openOutbound describes the outbound topic. It also succeeds if the topic cannot be written.
 // The session then joins the group without polling, because the offsets of a group without members expire.
-func (r *Reactor) openOutbound(ctx context.Context, client *kgo.Client) (target, error) {
-	o := &outboundTarget{reactor: r, client: client, checkedAt: time.Now()}
+func (r *Reactor) openOutbound(ctx context.Context) (target, error) {
+	o := &outboundTarget{reactor: r, checkedAt: time.Now()}
 	var err error
 	if o.described, err = o.describe(ctx); err != nil {
 		return nil, fmt.Errorf("%s: %w", r, err)
@@ -65,7 +64,7 @@ func (r *Reactor) openOutbound(ctx context.Context, client *kgo.Client) (target,
 func (o *outboundTarget) describe(ctx context.Context) (topicDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
 	defer cancel()
-	topic, err := foreigntopic.Describe(ctx, o.client, o.reactor.Topic(), foreigntopic.Write)
+	topic, err := foreigntopic.Describe(ctx, o.reactor.cfg.Admin, o.reactor.Topic(), foreigntopic.Write)
 	switch {
 	case errors.Is(err, event.ErrConfig):
 		return topicDescription{problem: err.Error()}, nil

@@ -41,10 +41,12 @@ const (
 // topic gets a record whose key is the stream, and whose value is the version.
 type outboundFixture struct {
 	*logtest.Log
-	t     *testing.T
-	admin *kadm.Client
-	cfg   reactors.Config
-	logs  logtest.Lines
+	t *testing.T
+	// client is separate from the reactor's client, which caches the errors that tests inject into metadata.
+	client *kgo.Client
+	admin  *kadm.Client
+	cfg    reactors.Config
+	logs   logtest.Lines
 }
 
 // newOutboundFixture does not create the outbound topic. alter may change or reject each record, and may be nil.
@@ -56,6 +58,7 @@ func newOutboundFixture(t *testing.T, alter func(*event.Recorded, *kgo.Record) e
 	}
 
 	t.Cleanup(client.Close)
+	f.client = client
 	f.admin = kadm.NewClient(client)
 	f.cfg = config(t, f.Log)
 	f.cfg.Name = "billing"
@@ -107,7 +110,7 @@ func (f *outboundFixture) records() (records []*kgo.Record) {
 
 	for _, partition := range slices.Sorted(maps.Keys(ends[publicTopic])) {
 		span := partitionlog.Span{Topic: publicTopic, Partition: partition, To: ends[publicTopic][partition].Offset}
-		err := partitionlog.Read(f.t.Context(), f.Client(), span, nil, func(rec *kgo.Record) error {
+		err := partitionlog.Read(f.t.Context(), f.client, span, nil, func(rec *kgo.Record) error {
 			records = append(records, kafkaclient.CloneRecord(rec))
 			return nil
 		})

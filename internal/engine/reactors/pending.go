@@ -29,13 +29,6 @@ import (
 // Work moves from the events topics to the dead-letter topics, and from both to the commands topics. Pending reads them
 // in that order, so it misses no work that moves meanwhile. It never reads outcomes, because they expire.
 func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (pending runner.Pending, err error) {
-	client, err := r.newWriter()
-	if err != nil {
-		return pending, err
-	}
-	defer client.Close()
-	adm := kadm.NewClient(client)
-
 	partitions := slices.SortedFunc(maps.Keys(decided), comparePositions)
 	keepWaiting := func(context.Context) error { return nil }
 	for _, position := range partitions {
@@ -44,7 +37,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		}
 
 		topic := topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events
-		committed, err := partitionlog.StableOffset(ctx, adm, r.group, topic, position.Partition, keepWaiting)
+		committed, err := partitionlog.StableOffset(ctx, r.admin, r.group, topic, position.Partition, keepWaiting)
 		if err != nil {
 			return pending, fmt.Errorf("%s: %w", r, err)
 		}
@@ -77,7 +70,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		}
 	}
 	letters := r.newDeadLetteredCommands()
-	if err := letters.read(ctx, client, (*kadm.Client).ListEndOffsets); err != nil {
+	if err := letters.read(ctx, (*kadm.Client).ListEndOffsets); err != nil {
 		return pending, err
 	}
 
@@ -92,7 +85,7 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 			continue
 		}
 
-		if err := r.readUndecided(ctx, adm, position, decided[position], addCommand); err != nil {
+		if err := r.readUndecided(ctx, position, decided[position], addCommand); err != nil {
 			return pending, fmt.Errorf("%s: read its undecided commands: %w", r, err)
 		}
 	}
@@ -106,19 +99,12 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 
 // Unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it.
 func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
-	client, err := r.newWriter()
-	if err != nil {
-		return runner.Pending{}, err
-	}
-	defer client.Close()
-	adm := kadm.NewClient(client)
-
 	logs := map[string]string{} // by commands topic
 	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
 		logs[topology.TopicsOf(r.cfg.Prefix, log).Commands] = log
 	}
 
-	topics, err := adm.ListTopics(ctx, slices.Collect(maps.Keys(logs))...)
+	topics, err := r.admin.ListTopics(ctx, slices.Collect(maps.Keys(logs))...)
 	if err == nil {
 		err = topics.Error()
 	}
@@ -126,7 +112,7 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 		return runner.Pending{}, fmt.Errorf("%w: %s: list the commands topics: %w", event.ErrUnavailable, r, err)
 	}
 
-	committed, err := adm.FetchOffsets(ctx, topology.ProcessorGroup(r.cfg.Prefix))
+	committed, err := r.admin.FetchOffsets(ctx, topology.ProcessorGroup(r.cfg.Prefix))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return runner.Pending{}, fmt.Errorf("%w: %s: read the processors' offsets: %w", event.ErrUnavailable, r, err)
 	}
@@ -142,25 +128,24 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 // readUndecided calls visit for each command in a partition of a commands topic, starting at firstOffset.
 func (r *Reactor) readUndecided(
 	ctx context.Context,
-	adm *kadm.Client,
 	partition event.Position,
 	firstOffset int64,
 	visit func(event.Cause, runner.PendingCommand),
 ) error {
 	topic := topology.TopicsOf(r.cfg.Prefix, partition.Aggregate).Commands
-	starts, err := partitionlog.Starts(ctx, adm, partition.Partition, topic)
+	starts, err := partitionlog.Starts(ctx, r.admin, partition.Partition, topic)
 	if err != nil {
 		return err
 	}
 
-	ends, err := partitionlog.Ends(ctx, adm, partition.Partition, topic)
+	ends, err := partitionlog.Ends(ctx, r.admin, partition.Partition, topic)
 	if err != nil {
 		return err
 	}
 
 	firstOffset = max(firstOffset, starts[topic]) // the commands of an idle log may have expired
 	span := partitionlog.Span{Topic: topic, Partition: partition.Partition, From: firstOffset, To: ends[topic]}
-	return partitionlog.Read(ctx, r.cfg.Client, span, nil, func(rec *kgo.Record) error {
+	return partitionlog.Read(ctx, r.cfg.Admin, span, nil, func(rec *kgo.Record) error {
 		isBoundary := r.cfg.Aggregates[partition.Aggregate].Members != nil
 		if c, _, err := record.ParseCommand(rec, partition.Aggregate, isBoundary, nil); err == nil {
 			visit(c.Cause, pendingFormOf(&c))

@@ -16,13 +16,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // Reactor is a member of a reactor's consumer group. Create it with New.
 type Reactor struct {
 	cfg    Config
+	admin  *kadm.Client // uses cfg.Admin
 	group  string
 	topics map[string]string // maps each events topic to its aggregate type or boundary
 	// wants contains the event types to react to, and knownTypes all registered event types, both by aggregate.
@@ -86,6 +86,7 @@ func New(cfg Config) (*Reactor, error) {
 
 	r := &Reactor{
 		cfg:        cfg,
+		admin:      kadm.NewClient(cfg.Admin),
 		group:      fmt.Sprintf("%s.%s.v1", cfg.Prefix, cfg.Name),
 		topics:     map[string]string{},
 		wants:      map[string]map[string]bool{},
@@ -202,46 +203,39 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 // prepare ensures that every partition has a valid committed offset, from which the client can start. It does not need
 // the target, so a new reactor gets its start offsets even while its outbound topic is missing.
 func (r *Reactor) prepare(ctx context.Context) error {
-	client, err := kafkaclient.New(r.cfg.Client...)
-	if err != nil {
-		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
-	}
-	defer client.Close()
-	adm := kadm.NewClient(client)
-
 	// A state record is written after the start offsets, so it is read before them.
-	states, err := r.readStates(ctx, adm)
+	states, err := r.readStates(ctx)
 	if err != nil {
 		return err
 	}
 
 	r.warnIfTopicChanged(states)
-	committed, err := r.fetchOffsets(ctx, adm)
+	committed, err := r.fetchOffsets(ctx)
 	if err != nil {
 		return err
 	}
 
 	topics := slices.Collect(maps.Keys(r.topics))
-	state, err := r.readLogState(ctx, client, topics)
+	state, err := r.readLogState(ctx, topics)
 	if err != nil {
 		return err
 	}
 
 	r.uncommittedStarts = nil
 	state.started = states
-	state.truncated, err = topology.TruncatedOffsets(ctx, adm, committed.Offsets())
+	state.truncated, err = topology.TruncatedOffsets(ctx, r.admin, committed.Offsets())
 	if err != nil {
 		return fmt.Errorf("%s: %w", r, err)
 	}
 
-	starts, ends, err := listBounds(ctx, adm, topics)
+	starts, ends, err := r.listBounds(ctx, topics)
 	if err != nil {
 		return fmt.Errorf("%w: %s: offsets of its topics: %w", event.ErrUnavailable, r, err)
 	}
 
 	missing, err := r.chooseStartOffsets(state, committed, starts, ends)
 	if err == nil && len(missing) > 0 {
-		err = r.commitMissingOffsets(ctx, adm, missing)
+		err = r.commitMissingOffsets(ctx, missing)
 	}
 	if err != nil {
 		return err
@@ -251,8 +245,8 @@ func (r *Reactor) prepare(ctx context.Context) error {
 }
 
 // fetchOffsets returns the group's committed offsets. Errors wrap event.ErrUnavailable.
-func (r *Reactor) fetchOffsets(ctx context.Context, adm *kadm.Client) (kadm.OffsetResponses, error) {
-	committed, err := adm.FetchOffsets(ctx, r.group)
+func (r *Reactor) fetchOffsets(ctx context.Context) (kadm.OffsetResponses, error) {
+	committed, err := r.admin.FetchOffsets(ctx, r.group)
 	if err == nil {
 		err = committed.Error()
 	}
@@ -270,10 +264,10 @@ func hasOffset(committed kadm.OffsetResponses, topic string, partition int32) bo
 }
 
 // commitMissingOffsets commits start offsets from outside the group.
-func (r *Reactor) commitMissingOffsets(ctx context.Context, adm *kadm.Client, missing kadm.Offsets) error {
+func (r *Reactor) commitMissingOffsets(ctx context.Context, missing kadm.Offsets) error {
 	// Choosing the offsets can take long if a broker is slow. If another process has run in the meantime, the commit
 	// would move its offsets back.
-	committed, err := r.fetchOffsets(ctx, adm)
+	committed, err := r.fetchOffsets(ctx)
 	if err != nil {
 		return err
 	}
@@ -283,7 +277,7 @@ func (r *Reactor) commitMissingOffsets(ctx context.Context, adm *kadm.Client, mi
 		return nil
 	}
 
-	err = adm.CommitAllOffsets(ctx, r.group, missing)
+	err = r.admin.CommitAllOffsets(ctx, r.group, missing)
 	if errors.Is(err, kerr.UnknownMemberID) {
 		// The group has members of an older release that does not read this topic. Kafka only accepts commits from
 		// members while a group has any.
@@ -300,13 +294,13 @@ func (r *Reactor) commitMissingOffsets(ctx context.Context, adm *kadm.Client, mi
 }
 
 // listBounds returns the start offsets and the last stable offsets of the topics.
-func listBounds(ctx context.Context, adm *kadm.Client, topics []string) (starts, ends kadm.ListedOffsets, err error) {
-	ends, err = adm.ListCommittedOffsets(ctx, topics...)
+func (r *Reactor) listBounds(ctx context.Context, topics []string) (starts, ends kadm.ListedOffsets, err error) {
+	ends, err = r.admin.ListCommittedOffsets(ctx, topics...)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	starts, err = adm.ListStartOffsets(ctx, topics...)
+	starts, err = r.admin.ListStartOffsets(ctx, topics...)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -80,6 +80,7 @@ func config(t *testing.T, log *logtest.Log) reactors.Config {
 			"customer.v1.RecordPurchase": {Name: "customer"},
 		}),
 		Client:                 log.Client(),
+		Admin:                  log.Admin,
 		Aggregates:             logtest.Types(t, "order"),
 		Instance:               "a",
 		DeadLetterPollInterval: 5 * time.Millisecond,

@@ -52,7 +52,7 @@ func (r *Reactor) newDeadLetteredCommands() *deadLetteredCommands {
 
 // read reads the records that have been committed since the last call. Usually there are no new records, and read then
 // needs only one request to Kafka.
-func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, listEnds lister) error {
+func (d *deadLetteredCommands) read(ctx context.Context, listEnds lister) error {
 	if len(d.reactor.cfg.Targets) == 0 { // an outbound topic has no commands
 		return nil
 	}
@@ -62,7 +62,7 @@ func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, lis
 		targets[topology.TopicsOf(d.reactor.cfg.Prefix, aggregate).DeadLetters] = aggregate
 	}
 
-	ends, err := listEnds(kadm.NewClient(client), ctx, slices.Collect(maps.Keys(targets))...)
+	ends, err := listEnds(d.reactor.admin, ctx, slices.Collect(maps.Keys(targets))...)
 	if err == nil {
 		err = ends.Error()
 	}
@@ -81,7 +81,7 @@ func (d *deadLetteredCommands) read(ctx context.Context, client *kgo.Client, lis
 			span.From = 0
 		}
 
-		err = partitionlog.Read(ctx, d.reactor.cfg.Client, span, nil, func(rec *kgo.Record) (err error) {
+		err = partitionlog.Read(ctx, d.reactor.cfg.Admin, span, nil, func(rec *kgo.Record) (err error) {
 			if !record.IsDeadLetter(rec, d.reactor.cfg.Name) {
 				return nil
 			}
@@ -117,43 +117,32 @@ func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []re
 	return out
 }
 
-// withCommands calls visit with a client for writing, and with the dead-lettered commands that are addressed to a
-// stream. If aggregate and stream are empty, it passes all dead-lettered commands.
-func (r *Reactor) withCommands(
+// commandsTo returns the dead-lettered commands that are addressed to a stream. If aggregate and stream are empty, it
+// returns all dead-lettered commands.
+func (r *Reactor) commandsTo(
 	ctx context.Context,
 	aggregate string,
 	stream event.StreamKey,
-	visit func(*kgo.Client, []record.DeadLetter) error,
-) error {
-	client, err := r.newWriter()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+) ([]record.DeadLetter, error) {
 	letters := r.newDeadLetteredCommands()
-	if err := letters.read(ctx, client, (*kadm.Client).ListCommittedOffsets); err != nil {
-		return err
+	if err := letters.read(ctx, (*kadm.Client).ListCommittedOffsets); err != nil {
+		return nil, err
 	}
 
-	return visit(client, letters.list(func(c record.DeadLetter) bool {
+	return letters.list(func(c record.DeadLetter) bool {
 		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
-	}))
+	}), nil
 }
 
 // retryCommands sends dead-lettered commands again when they are due, until ctx ends. A command is sent by the member
 // that owns its event's partition. If two members send it, the processor recognizes the duplicate by its ID.
 func (r *Reactor) retryCommands(ctx context.Context) {
-	client, err := r.newWriter()
-	if err != nil { // Run fails for the same reason
-		return
-	}
-	defer client.Close()
 	letters := r.newDeadLetteredCommands()
 
 	// A command stays dead-lettered until the processor has decided it again. sent prevents another resend meanwhile.
 	sent := map[record.DeadLetter]bool{}
 	for backoff.Sleep(ctx, r.cfg.ResendAfter) == nil {
-		if err := letters.read(ctx, client, (*kadm.Client).ListCommittedOffsets); err != nil {
+		if err := letters.read(ctx, (*kadm.Client).ListCommittedOffsets); err != nil {
 			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for dead-lettered commands", "error", err)
 			continue
 		}
@@ -174,7 +163,7 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 		}
 
 		sent = stillSent
-		err := r.resend(ctx, client, due, automatically)
+		err := r.resend(ctx, due, automatically)
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
 		}
@@ -206,19 +195,19 @@ const (
 
 // resend derives commands from their events again, with the current code, and sends them in order. If some commands
 // cannot be derived, it sends the others and returns an error about the first failure.
-func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []record.DeadLetter, by initiator) error {
+func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter, by initiator) error {
 	if len(letters) == 0 {
 		return nil
 	}
 
-	partitions, err := r.countTargetPartitions(ctx, kadm.NewClient(client))
+	partitions, err := r.countTargetPartitions(ctx)
 	if err != nil {
 		return err
 	}
 
 	var firstErr error
 	for chunk := range slices.Chunk(letters, drainLimit) {
-		events, err := r.readCauses(ctx, kadm.NewClient(client), chunk)
+		events, err := r.readCauses(ctx, chunk)
 		if err != nil {
 			return err
 		}
@@ -246,11 +235,11 @@ func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []reco
 			}
 		}
 
-		if err := r.write(ctx, client, commands...); err != nil {
+		if err := r.write(ctx, commands); err != nil {
 			return err
 		}
 
-		if err := r.write(ctx, client, tombstones...); err != nil {
+		if err := r.write(ctx, tombstones); err != nil {
 			return err
 		}
 	}
@@ -261,7 +250,6 @@ func (r *Reactor) resend(ctx context.Context, client *kgo.Client, letters []reco
 // readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.
 func (r *Reactor) readCauses(
 	ctx context.Context,
-	adm *kadm.Client,
 	letters []record.DeadLetter,
 ) (map[event.Position]*kgo.Record, error) {
 	// A dead letter may name an offset in an open transaction. Without a timeout, reading would wait for its end.
@@ -279,7 +267,7 @@ func (r *Reactor) readCauses(
 	for position, eventOffsets := range offsets {
 		slices.Sort(eventOffsets)
 		topic := topology.TopicsOf(r.cfg.Prefix, position.Aggregate).Events
-		recs, err := partitionlog.Existing(ctx, adm, r.cfg.Client, topic, position.Partition,
+		recs, err := partitionlog.Existing(ctx, r.admin, r.cfg.Client, topic, position.Partition,
 			slices.Compact(eventOffsets))
 		if err != nil {
 			return nil, fmt.Errorf("%s: the events of dead-lettered commands: %w", r, err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -62,7 +61,7 @@ func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocke
 	}
 
 	if span.To > span.From {
-		if err := partitionlog.Read(ctx, t.reactor.cfg.Client, span, onBlocked,
+		if err := partitionlog.Read(ctx, t.reactor.cfg.Admin, span, onBlocked,
 			assigned.deadLetters.apply); err != nil {
 			return fmt.Errorf("%s: dead letters: %w", t.reactor, err)
 		}
@@ -77,7 +76,7 @@ func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocke
 // unreadSpan returns the unread part of the partition's dead-letter topic, including open transactions.
 func (t *transactor) unreadSpan(ctx context.Context, assigned *assignment) (partitionlog.Span, error) {
 	source := assigned.deadLetterPartition
-	end, err := partitionlog.Ends(ctx, kadm.NewClient(t.admin), source.partition, source.topic)
+	end, err := partitionlog.Ends(ctx, t.reactor.admin, source.partition, source.topic)
 	if err != nil {
 		return partitionlog.Span{}, fmt.Errorf("%s: dead letters: %w", t.reactor, err)
 	}
@@ -101,7 +100,7 @@ func (t *transactor) unreadSpan(ctx context.Context, assigned *assignment) (part
 // open in the partition, so that reading need not wait until they time out.
 func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := t.reactor.hanging(t.admin).Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
+		if err := t.reactor.hanging().Unblock(ctx, p.topic, p.partition); err != nil && ctx.Err() == nil {
 			t.reactor.cfg.Logger.Warn("cannot end a departed member's transaction; waiting until it times out",
 				"topic", p.topic, "partition", p.partition, "error", err)
 		}
@@ -147,5 +146,5 @@ func (t *transactor) hasSettledRecords(ctx context.Context, assigned *assignment
 		return false, err
 	}
 
-	return partitionlog.Settled(ctx, kadm.NewClient(t.admin), span)
+	return partitionlog.Settled(ctx, t.reactor.admin, span)
 }

@@ -20,14 +20,8 @@ import (
 // Seek moves the offsets of the reactor's group, or only plans that. No process may run the reactor. A former owner
 // cannot undo the seek, because the group no longer has it as a member, and so rejects its transactions.
 func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
-	client, err := r.newWriter()
-	if err != nil {
-		return seek.Plan{}, err
-	}
-	defer client.Close()
-
-	log := seek.Log{Admin: kadm.NewClient(client), Kafka: r.cfg.Client}
-	positions, err := r.positions(ctx, log.Admin)
+	log := seek.Log{Client: r.cfg.Admin}
+	positions, err := r.positions(ctx)
 	if err != nil {
 		return seek.Plan{}, err
 	}
@@ -62,8 +56,8 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 }
 
 // positions returns the reactor's position in each partition. It waits for the transactions that commit offsets.
-func (r *Reactor) positions(ctx context.Context, adm *kadm.Client) ([]seek.Position, error) {
-	starts, ends, err := listBounds(ctx, adm, slices.Collect(maps.Keys(r.topics)))
+func (r *Reactor) positions(ctx context.Context) ([]seek.Position, error) {
+	starts, ends, err := r.listBounds(ctx, slices.Collect(maps.Keys(r.topics)))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: offsets of its topics: %w", event.ErrUnavailable, r, err)
 	}
@@ -71,7 +65,7 @@ func (r *Reactor) positions(ctx context.Context, adm *kadm.Client) ([]seek.Posit
 	var positions []seek.Position
 	keepWaiting := func(context.Context) error { return nil }
 	for _, start := range starts.Offsets().Sorted() {
-		committed, err := partitionlog.StableOffset(ctx, adm, r.group, start.Topic, start.Partition, keepWaiting)
+		committed, err := partitionlog.StableOffset(ctx, r.admin, r.group, start.Topic, start.Partition, keepWaiting)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", r, err)
 		}
@@ -164,12 +158,15 @@ func (r *Reactor) Forget(ctx context.Context) error {
 	}
 
 	const anyAggregate, anyStream = "", ""
-	return r.withCommands(ctx, anyAggregate, anyStream, func(_ *kgo.Client, commands []record.DeadLetter) error {
-		for _, command := range commands {
-			topic := topology.TopicsOf(r.cfg.Prefix, command.Aggregate).DeadLetters
-			tombstones = append(tombstones, command.Tombstone(topic))
-		}
+	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
+	if err != nil {
+		return err
+	}
 
-		return r.writeInTransaction(ctx, tombstones)
-	})
+	for _, command := range commands {
+		topic := topology.TopicsOf(r.cfg.Prefix, command.Aggregate).DeadLetters
+		tombstones = append(tombstones, command.Tombstone(topic))
+	}
+
+	return r.writeInTransaction(ctx, tombstones)
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -30,34 +29,29 @@ const endGrace = 6 * time.Second
 func (r *Reactor) runSession(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	admin, err := kafkaclient.New(r.cfg.Client...)
-	if err != nil {
-		return fmt.Errorf("%w: %s: Kafka client: %w", event.ErrConfig, r, err)
-	}
-	defer admin.Close()
 
-	target, err := r.openTarget(ctx, admin)
+	target, err := r.openTarget(ctx)
 	if err != nil {
 		return err
 	}
 
 	// A hanging transaction is still open in a partition although its coordinator has completed it (see txn.Hanging).
 	// The reactor must end those in the target's topics itself, because no other role writes transactions there.
-	written, err := txn.OffsetsOf(ctx, kadm.NewClient(admin), r.group)
+	written, err := txn.OffsetsOf(ctx, r.admin, r.group)
 	if err != nil {
 		return fmt.Errorf("%w: %s: %w", event.ErrUnavailable, r, err)
 	}
 
 	targetPartitions := target.partitions()
 	written.Merge(targetPartitions)
-	transactions := transactor{reactor: r, target: target, admin: admin, assignments: &assignments{}}
+	transactions := transactor{reactor: r, target: target, assignments: &assignments{}}
 	transactions.session, err = txn.Open(ctx, txn.Config{
 		Kafka:    r.cfg.Client,
 		Consumer: transactions.consumerOptions(cancel),
 		Group:    r.group,
 		ID:       r.group + "-" + r.cfg.Instance,
 		Timeout:  transactionTimeout,
-		Hanging:  r.hanging(admin),
+		Hanging:  r.hanging(),
 		Written:  func() kadm.TopicsSet { return written },
 		Topics:   slices.Concat(r.deadLetterTopics(), targetPartitions.Topics()),
 		Assigned: transactions.onAssigned,
@@ -168,7 +162,7 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 		req.Topics = append(req.Topics, requestTopic)
 	}
 
-	if err := txn.SendOffsetCommit(ctx, t.admin, req); err != nil {
+	if err := txn.SendOffsetCommit(ctx, t.reactor.cfg.Admin, req); err != nil {
 		return fmt.Errorf("%w: %s: commit the start offsets: %w", event.ErrUnavailable, t.reactor, err)
 	}
 
@@ -177,8 +171,8 @@ func (t *transactor) commitStartOffsets(ctx context.Context, offsets map[string]
 }
 
 // hanging returns the helper that finds and ends the hanging transactions of this reactor's members.
-func (r *Reactor) hanging(admin *kgo.Client) txn.Hanging {
-	return txn.Hanging{Admin: admin, Kafka: r.cfg.Client, Prefix: r.group + "-", Log: r.cfg.Logger}
+func (r *Reactor) hanging() txn.Hanging {
+	return txn.Hanging{Admin: r.cfg.Admin, Prefix: r.group + "-", Log: r.cfg.Logger}
 }
 
 // deadLetterTopics returns the dead-letter topics of the logs that the reactor reads.
@@ -201,8 +195,6 @@ type transactor struct {
 	assignments *assignments
 	// limit reduces the number of events in a transaction, if the target needs that.
 	limit batchLimit
-	// admin is a second client, for requests outside the session's transactions.
-	admin *kgo.Client
 	// enc encodes commands. It reuses its memory after each transaction.
 	enc record.Encoder
 	// names caches strings that occur in many records, to save allocations.

@@ -54,30 +54,8 @@ func (r *Reactor) writeStates(ctx context.Context, stored map[string]reactorStat
 		}
 	}
 
-	if len(records) == 0 {
-		return nil
-	}
-
-	client, err := r.newWriter()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-
-	// Once a record has been sent, only closing the client ends the wait for its result.
-	ctx, cancel := context.WithTimeout(ctx, transactionTimeout)
-	defer cancel()
-	var results kgo.FirstErrPromise
-	for _, rec := range records {
-		client.Produce(ctx, rec, results.Promise())
-	}
-
-	err = client.Flush(ctx)
-	if err == nil {
-		err = results.Err()
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %s: write its state: %w", event.ErrUnavailable, r, err)
+	if err := r.write(ctx, records); err != nil {
+		return fmt.Errorf("write the state record: %w", err)
 	}
 
 	return nil
@@ -96,18 +74,18 @@ func (r *Reactor) warnIfTopicChanged(states map[string]reactorState) {
 
 // HasLostPosition reports whether the reactor lacks committed offsets in a log that it has read before. The reactor
 // need not be running. Errors wrap event.ErrUnavailable.
-func (r *Reactor) HasLostPosition(ctx context.Context, adm *kadm.Client) (bool, error) {
-	states, err := r.readStates(ctx, adm)
+func (r *Reactor) HasLostPosition(ctx context.Context) (bool, error) {
+	states, err := r.readStates(ctx)
 	if err != nil || len(states) == 0 {
 		return false, err
 	}
 
-	committed, err := r.fetchOffsets(ctx, adm)
+	committed, err := r.fetchOffsets(ctx)
 	if err != nil {
 		return false, err
 	}
 
-	starts, _, err := listBounds(ctx, adm, slices.Collect(maps.Keys(states)))
+	starts, _, err := r.listBounds(ctx, slices.Collect(maps.Keys(states)))
 	if err != nil {
 		return false, fmt.Errorf("%w: %s: offsets of its topics: %w", event.ErrUnavailable, r, err)
 	}
@@ -118,10 +96,10 @@ func (r *Reactor) HasLostPosition(ctx context.Context, adm *kadm.Client) (bool, 
 }
 
 // readStates returns the reactor's state records by events topic.
-func (r *Reactor) readStates(ctx context.Context, adm *kadm.Client) (map[string]reactorState, error) {
+func (r *Reactor) readStates(ctx context.Context) (map[string]reactorState, error) {
 	states := map[string]reactorState{}
 	for topic, log := range r.topics {
-		byName, err := readLogStates(ctx, adm, r.cfg, log)
+		byName, err := readLogStates(ctx, r.cfg, log)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", r, err)
 		}
@@ -135,10 +113,10 @@ func (r *Reactor) readStates(ctx context.Context, adm *kadm.Client) (map[string]
 }
 
 // readLogStates returns the state records of all reactors that have read a log, by name. Only the fields Prefix and
-// Client of cfg are used.
-func readLogStates(ctx context.Context, adm *kadm.Client, cfg Config, log string) (map[string]reactorState, error) {
+// Admin of cfg are used.
+func readLogStates(ctx context.Context, cfg Config, log string) (map[string]reactorState, error) {
 	topic := topology.TopicsOf(cfg.Prefix, log).DeadLetters
-	ends, err := adm.ListCommittedOffsets(ctx, topic)
+	ends, err := kadm.NewClient(cfg.Admin).ListCommittedOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
 	}
@@ -149,7 +127,7 @@ func readLogStates(ctx context.Context, adm *kadm.Client, cfg Config, log string
 	states := map[string]reactorState{}
 	end, _ := ends.Lookup(topic, statePartition)
 	span := partitionlog.Span{Topic: topic, Partition: statePartition, To: end.Offset}
-	err = partitionlog.Read(ctx, cfg.Client, span, nil, func(rec *kgo.Record) error {
+	err = partitionlog.Read(ctx, cfg.Admin, span, nil, func(rec *kgo.Record) error {
 		// The key of an operator's request ends with a stream's ID, which can end like the key of a state record.
 		name, isState := strings.CutSuffix(string(rec.Key), stateSuffix)
 		if !isState || !reactorName.MatchString(name) {
@@ -173,11 +151,11 @@ func readLogStates(ctx context.Context, adm *kadm.Client, cfg Config, log string
 }
 
 // Removed returns the reactors and outbound topics that have run in a system, but whose names are not among the known
-// ones. They only serve operators, and must not be run. shared has the fields Prefix, Client, Aggregates and Logger.
-func Removed(ctx context.Context, adm *kadm.Client, shared Config, known []string) ([]*Reactor, error) {
+// ones. They only serve operators, and must not be run. shared needs Prefix, Client, Admin, Aggregates and Logger.
+func Removed(ctx context.Context, shared Config, known []string) ([]*Reactor, error) {
 	configs := map[string]Config{}
 	for log := range shared.Aggregates {
-		states, err := readLogStates(ctx, adm, shared, log)
+		states, err := readLogStates(ctx, shared, log)
 		if err != nil {
 			return nil, err
 		}

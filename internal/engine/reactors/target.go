@@ -33,13 +33,13 @@ type target interface {
 // errTargetChanged ends a session without counting as a failure. The next session begins at once.
 var errTargetChanged = errors.New("the target has changed")
 
-// openTarget returns the target for a session. client must stay open while the target is used.
-func (r *Reactor) openTarget(ctx context.Context, client *kgo.Client) (target, error) {
+// openTarget returns the target for a session.
+func (r *Reactor) openTarget(ctx context.Context) (target, error) {
 	if r.cfg.Outbound != nil {
-		return r.openOutbound(ctx, client)
+		return r.openOutbound(ctx)
 	}
 
-	counts, err := r.countTargetPartitions(ctx, kadm.NewClient(client))
+	counts, err := r.countTargetPartitions(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -52,11 +52,11 @@ var errWantedEvent = errors.New("found a wanted event")
 //
 // A stored checkpoint can stay before the end for as long as the partition is idle, because transaction markers and
 // other skipped records do not cause a write. So only FirstWanted shows whether such a projection is behind.
-func (c Config) FirstWanted(ctx context.Context, end End, from int64) (int64, error) {
+func (c Config) FirstWanted(ctx context.Context, client *kgo.Client, end End, from int64) (int64, error) {
 	events := newReader(&c, end.Partition)
 	first := end.End
 	span := partitionlog.Span{Topic: end.Partition.Topic, Partition: end.Partition.Number, From: from, To: end.End}
-	err := partitionlog.Read(ctx, c.Client, span, nil, func(rec *kgo.Record) error {
+	err := partitionlog.Read(ctx, client, span, nil, func(rec *kgo.Record) error {
 		// The verdict says everything that matters here.
 		verdict, _ := events.parseEnvelope(rec, new(event.Envelope))
 		if verdict == verdictSkip || verdict == verdictForeign {

@@ -25,7 +25,7 @@ type OnceSession interface {
 	Session
 	// Start is called once the checkpoint has been verified, and before DeadLetters.
 	Start(ctx context.Context) error
-	// Backlog describes the waiting events at the last call of Start, Apply or DeadLetters. It does no I/O. While there
+	// Backlog describes the waiting events at the last call of Apply or DeadLetters. It does no I/O. While there
 	// are any, the session may add dead letters by itself.
 	Backlog() Backlog
 	// Unfinished returns the offsets of the dead letters and of the waiting events.
@@ -213,7 +213,7 @@ var errWanted = errors.New("found a wanted event")
 func (r *Runner) markDoubt(ctx context.Context, p Partition, point *resumePoint, end int64, reason string) error {
 	wants := newReader(&r.cfg, p).wantsRecord
 	span := partitionlog.Span{Topic: p.Topic, Partition: p.Number, From: point.next, To: end}
-	err := partitionlog.Read(ctx, r.cfg.Client, span, nil, func(rec *kgo.Record) error {
+	err := partitionlog.Read(ctx, r.client, span, nil, func(rec *kgo.Record) error {
 		if wants(rec) {
 			return errWanted
 		}

@@ -51,7 +51,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 
-	recoveries, err := topology.ReadRecoveries(ctx, owner.client, owner.cfg.Client, owner.cfg.Prefix)
+	recoveries, err := topology.ReadRecoveries(ctx, owner.client, owner.cfg.Prefix)
 	if err != nil {
 		return 0, err
 	}

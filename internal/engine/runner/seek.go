@@ -47,7 +47,7 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 		positions[i] = s.position
 	}
 
-	log := seek.Log{Admin: r.kafka.adm, Kafka: cfg.Client}
+	log := seek.Log{Client: client}
 	plan, err := log.Plan(ctx, request, positions)
 	if err != nil {
 		return plan, err
@@ -96,7 +96,7 @@ func (r *Runner) openForSeek(ctx context.Context) ([]*seeker, error) {
 		return nil, err
 	}
 
-	recoveries, err := topology.ReadRecoveries(ctx, r.client, r.cfg.Client, r.cfg.Prefix)
+	recoveries, err := topology.ReadRecoveries(ctx, r.client, r.cfg.Prefix)
 	if err != nil {
 		return nil, err
 	}

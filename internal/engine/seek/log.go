@@ -30,8 +30,7 @@ type Position struct {
 
 // Log plans the seeks of consumers of events.
 type Log struct {
-	Admin *kadm.Client
-	Kafka []kgo.Opt
+	Client *kgo.Client
 }
 
 // maxCountedOffsets limits the records of a partition that are read to count the wanted events.
@@ -88,7 +87,8 @@ func (l Log) offsetOf(ctx context.Context, target Target, position Position) (in
 		return position.End, nil
 	}
 
-	since, err := partitionlog.Since(ctx, l.Admin, position.Partition, target.Time.UnixMilli(), position.Topic)
+	admin := kadm.NewClient(l.Client)
+	since, err := partitionlog.Since(ctx, admin, position.Partition, target.Time.UnixMilli(), position.Topic)
 	// Kafka also searches behind open transactions, whose events would then be skipped.
 	return min(since[position.Topic], position.End), err
 }
@@ -102,7 +102,7 @@ func (l Log) addMove(ctx context.Context, plan *Plan, position Position, to int6
 		}
 
 		span := partitionlog.Span{Topic: position.Topic, Partition: position.Partition, From: from, To: end}
-		err = partitionlog.Read(ctx, l.Kafka, span, nil, func(record *kgo.Record) error {
+		err = partitionlog.Read(ctx, l.Client, span, nil, func(record *kgo.Record) error {
 			if position.Wants(record) {
 				events++
 			}
@@ -127,7 +127,7 @@ func (l Log) addMove(ctx context.Context, plan *Plan, position Position, to int6
 // Commit sets the offsets of a consumer group. Kafka accepts that only while the group has no members, so no former
 // owner can commit afterwards. The error wraps event.ErrInvalid if the group has members.
 func (l Log) Commit(ctx context.Context, group string, offsets kadm.Offsets) error {
-	err := l.Admin.CommitAllOffsets(ctx, group, offsets)
+	err := kadm.NewClient(l.Client).CommitAllOffsets(ctx, group, offsets)
 	if errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress) {
 		return ErrStillRunning
 	}

@@ -93,6 +93,8 @@ type Plan struct {
 	DeadLetters int      `json:"deadLetters" doc:"Number of dead letters and waiting events or records that are removed, because they are read again."`
 	Notes       []string `json:"notes,omitempty" doc:"Further consequences, as sentences for the operator."`
 	Executed    bool     `json:"executed" doc:"False if nothing has been changed."`
+
+	MayLoseCorrections bool `json:"mayLoseCorrections,omitempty" doc:"True if executing this plan requires acceptLostCorrections."`
 }
 
 // Move is the change of a consumer's position in one partition.

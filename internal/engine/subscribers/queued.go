@@ -38,10 +38,6 @@ var _ runner.OnceSession = (*queuedSession)(nil)
 
 // Start implements runner.OnceSession.
 func (s *queuedSession) Start(ctx context.Context) error {
-	if err := s.countBacklog(ctx); err != nil {
-		return err
-	}
-
 	// The stored times outlive this process, so they follow PostgreSQL's clock. Otherwise, a machine whose clock is an
 	// hour ahead would postpone retries by an hour, or give up too early.
 	queue := pgstore.QueueOf(s.Session)
@@ -74,15 +70,6 @@ func (s *queuedSession) Backlog() runner.Backlog {
 	}
 
 	return backlog
-}
-
-func (s *queuedSession) countBacklog(ctx context.Context) error {
-	backlog, err := pgstore.QueueOf(s.Session).Backlog(ctx)
-	if err == nil {
-		s.backlog = backlog
-	}
-
-	return err
 }
 
 // Unfinished implements runner.OnceSession.

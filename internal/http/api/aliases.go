@@ -45,6 +45,7 @@ type (
 	Rebuild        = pipelineapi.Rebuild
 	Operation      = pipelineapi.Operation
 	Wait           = pipelineapi.Wait
+	ForgetRequest  = pipelineapi.ForgetRequest
 	SeekRequest    = pipelineapi.SeekRequest
 
 	Topics        = documents.Topics

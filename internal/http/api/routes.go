@@ -144,7 +144,7 @@ func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
 		post("resume", pipeline.Resume))
 	a.add(describeChange("forgetConsumer", "Forget a removed consumer",
 		"Deletes the progress, the dead letters and the tables of a consumer that the application no longer has."),
-		post("forget", pipeline.Forget))
+		post("forget", pipeline.Forget, pipelineapi.ForgetParams...))
 	a.add(documents.DescribeConsumerOperation[seek.Plan]("seekConsumer", "Move a consumer",
 		"Returns what a consumer would repeat or skip from another position, and moves it there on request."),
 		post("seek", pipeline.Seek, pipelineapi.SeekParams...))

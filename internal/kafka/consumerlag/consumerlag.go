@@ -86,7 +86,7 @@ func HasRecords(ctx context.Context, client *kgo.Client, span partitionlog.Span)
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := partitionlog.Read(ctx, client.Opts(), span, nil, func(*kgo.Record) error { return errRecordFound })
+	err := partitionlog.Read(ctx, client, span, nil, func(*kgo.Record) error { return errRecordFound })
 	if errors.Is(err, errRecordFound) {
 		return true, nil
 	}

@@ -96,7 +96,7 @@ type Topic struct {
 }
 
 // New returns the Topic of the system with a prefix. It sends its frequent requests with client. It creates further
-// clients with the options in kafka, only when it has to read or write records.
+// clients with the options in kafka, only when it has to write.
 func New(client *kgo.Client, kafka []kgo.Opt, prefix string) *Topic {
 	return &Topic{client: client, kafka: kafka, name: topology.ConsumersTopic(prefix)}
 }
@@ -126,7 +126,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 		span.From = last.next
 	}
 
-	if err := partitionlog.Read(ctx, t.kafka, span, nil, state.apply); err != nil {
+	if err := partitionlog.Read(ctx, t.client, span, nil, state.apply); err != nil {
 		return nil, fmt.Errorf("read the pauses of consumers: %w", err)
 	}
 

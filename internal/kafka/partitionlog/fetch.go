@@ -31,8 +31,9 @@ const (
 	// fetchBytes limits the size of a response, measured as the broker stores the batches. A larger batch is returned
 	// alone.
 	fetchBytes = 1 << 20
-	// fetchWait is how long the broker waits for records.
-	fetchWait = 250 * time.Millisecond
+	// minIdlePause and maxIdlePause limit the pause after a response without records.
+	minIdlePause = 2 * time.Millisecond
+	maxIdlePause = 100 * time.Millisecond
 	// fetchRetryTimeout is how long a fetch is retried before the error is reported.
 	fetchRetryTimeout = 10 * time.Second
 )
@@ -56,9 +57,9 @@ type response struct {
 // decodes the previous one. It closes out when it is done, after an error, or when ctx ends.
 func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) {
 	defer close(out)
+	emptyResponses := 0
 	for next := from; next < to; {
 		fetched := f.fetch(ctx, next)
-		next = fetched.next
 		select {
 		case out <- fetched:
 		case <-ctx.Done():
@@ -68,6 +69,18 @@ func (f *fetcher) run(ctx context.Context, from, to int64, out chan<- response) 
 		if fetched.err != nil {
 			return
 		}
+
+		if fetched.next > next {
+			next = fetched.next
+			emptyResponses = 0
+			continue
+		}
+
+		if backoff.Wait(ctx, minIdlePause, maxIdlePause, emptyResponses) != nil {
+			return
+		}
+
+		emptyResponses++
 	}
 }
 
@@ -100,7 +113,9 @@ func (f *fetcher) fetchOnce(ctx context.Context, offset int64) (fetched response
 	}
 
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis = int32(fetchWait.Milliseconds())
+	// A broker handles the requests of a connection in order. If it waited for records, a partition with an open
+	// transaction would delay all other readers that share the client.
+	req.MaxWaitMillis = 0
 	req.MinBytes = 1
 	// The partition's limit must be reached first, because kfake, the embedded Kafka, omits the aborted transactions if
 	// a response reaches MaxBytes.

@@ -9,8 +9,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -103,7 +105,8 @@ func TestReadMatchesTheClient(t *testing.T) {
 
 	read := func(from, to int64) (out []string) {
 		t.Helper()
-		err := Read(t.Context(), opts, Span{Topic: "t", From: from, To: to}, nil, func(r *kgo.Record) error {
+		span := Span{Topic: "t", From: from, To: to}
+		err := Read(t.Context(), newClient(t, opts), span, nil, func(r *kgo.Record) error {
 			out = append(out, show(r))
 			return nil
 		})
@@ -132,7 +135,7 @@ func TestReadMatchesTheClient(t *testing.T) {
 		t.Errorf("after retention: %s", cmp.Diff(want[77:123], got))
 	}
 
-	err = Read(t.Context(), opts, Span{Topic: "t", From: end + 10, To: end + 20}, nil, nil)
+	err = Read(t.Context(), newClient(t, opts), Span{Topic: "t", From: end + 10, To: end + 20}, nil, nil)
 	if !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("records that do not exist: got %v, want ErrUnavailable", err)
 	}
@@ -155,7 +158,7 @@ func TestReadWaitsForTransactions(t *testing.T) {
 	}
 
 	calls, read := 0, 0
-	err = Read(t.Context(), opts, Span{
+	err = Read(t.Context(), newClient(t, opts), Span{
 		Topic: "t",
 		To:    cluster.PartitionInfo("t", 0).HighWatermark,
 	}, func(ctx context.Context) error {
@@ -168,6 +171,31 @@ func TestReadWaitsForTransactions(t *testing.T) {
 	if err != nil || calls != 1 || read != 2 {
 		t.Errorf("read %d records after %d calls, %v, want 2 records after 1 call", read, calls, err)
 	}
+}
+
+// A reader that waits for an open transaction must not occupy the connection that it shares with other readers.
+func TestReadDoesNotMakeTheBrokerWait(t *testing.T) {
+	cluster, opts := startCluster(t)
+	client := newClient(t, opts)
+	require.NoError(t, client.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
+
+	waits := make(chan int32, 1)
+	cluster.ControlKey(int16(kmsg.Fetch), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.DropControl()
+		waits <- request.(*kmsg.FetchRequest).MaxWaitMillis
+		return nil, nil, false
+	})
+
+	require.NoError(t, Read(t.Context(), client, Span{Topic: "t", To: 1}, nil, func(*kgo.Record) error { return nil }))
+	require.Zero(t, <-waits, "the fetch request's maximum wait")
+}
+
+func newClient(t *testing.T, opts []kgo.Opt) *kgo.Client {
+	t.Helper()
+	client, err := kgo.NewClient(opts...)
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
 }
 
 // startCluster returns a cluster with the topic "t", which has one partition.

@@ -20,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Span is the range of offsets [From, To) of one partition.
@@ -38,6 +37,9 @@ func (s Span) String() string {
 // Read calls visit with the committed records of the span, in order, and returns when it has read the whole span. A
 // record and its bytes are valid only during the call of visit.
 //
+// Any number of calls can share a client. The client should not fetch as a consumer, because Read would have to wait
+// for these fetches.
+//
 // Read may have to wait until an open transaction has ended. Meanwhile it calls onStuck about every second, so that the
 // caller can end the transaction. onStuck may be nil.
 //
@@ -47,7 +49,7 @@ func (s Span) String() string {
 // Errors wrap event.ErrUnavailable, or come from ctx, onStuck or visit.
 func Read(
 	ctx context.Context,
-	opts []kgo.Opt,
+	client *kgo.Client,
 	span Span,
 	onStuck func(context.Context) error,
 	visit func(*kgo.Record) error,
@@ -56,17 +58,12 @@ func Read(
 		return nil
 	}
 
-	kafkaClient, err := kafkaclient.New(opts...)
-	if err != nil {
-		return fmt.Errorf("read %v: %w", span, err)
-	}
-	defer kafkaClient.Close()
 	var fetching sync.WaitGroup
 	defer fetching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	responses := make(chan response)
-	source := &fetcher{client: kafkaClient, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
+	source := &fetcher{client: client, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
 	fetching.Go(func() { source.run(ctx, span.From, span.To, responses) })
 	records := newDecoder(span)
 	next := span.From

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // gate is a hook for the clients of a session. It blocks new connections while a transaction of the session hangs (see
@@ -65,10 +67,10 @@ func (g *gate) endLastIfHanging(ctx context.Context) error {
 	return err
 }
 
-// NeedsAdministrator reports whether only an administrator can fix an error of Hanging.End: either the brokers reject a
-// request, or the transaction log does not show how a transaction was decided.
+// NeedsAdministrator reports whether only an administrator can fix an error of Hanging.End: the brokers reject or lack
+// a request, or the transaction log does not show how a transaction was decided.
 func NeedsAdministrator(err error) bool {
 	kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](err)
 	rejected := isKafkaErr && !kafkaErr.Retriable
-	return rejected || errors.Is(err, errUndecided)
+	return rejected || errors.Is(err, kafkaclient.ErrUnsupported) || errors.Is(err, errUndecided)
 }

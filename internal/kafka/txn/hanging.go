@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
@@ -29,10 +30,8 @@ import (
 // Hanging reads the coordinator's decision from the transaction log, and writes the missing markers. If Kafka has an
 // authorizer, it must allow ClusterAction or Alter on the cluster, and reading __transaction_state.
 type Hanging struct {
-	// Admin sends the requests. Kafka contains the options for clients that read the transaction log. Both are
-	// required.
+	// Admin sends the requests. It is required.
 	Admin *kgo.Client
-	Kafka []kgo.Opt
 	// Prefix is the common prefix of the system's transactional IDs. Other transactions are ignored.
 	Prefix string
 	Log    *slog.Logger
@@ -159,6 +158,11 @@ func (h Hanging) writeMarkers(
 	producer kadm.DescribedProducer,
 	sameEpoch bool,
 ) error {
+	// Check before fencing, because the ID's owner could no longer repeat the decision afterwards (see repeat.go).
+	if err := kafkaclient.Require(ctx, h.Admin, kmsg.WriteTxnMarkers); err != nil {
+		return err
+	}
+
 	decided, err := h.readDecision(ctx, admin, transactionalID, producer)
 	if err != nil {
 		return err
@@ -265,7 +269,7 @@ func (h Hanging) readDecision(
 	span.From = starts[transactionLog]
 	span.To = ends[transactionLog]
 	var states []kmsg.TxnMetadataValue
-	err = partitionlog.Read(ctx, h.Kafka, span, nil, func(r *kgo.Record) error {
+	err = partitionlog.Read(ctx, h.Admin, span, nil, func(r *kgo.Record) error {
 		var key kmsg.TxnMetadataKey
 		var value kmsg.TxnMetadataValue
 		if key.ReadFrom(r.Key) == nil && key.TransactionalID == transactionalID && value.ReadFrom(r.Value) == nil {

@@ -33,10 +33,20 @@ const (
 	repeatPause = 20 * time.Millisecond
 )
 
-// isRestricted reports whether the Kafka user lacks a permission that Hanging needs.
+// isRestricted reports whether the Kafka user lacks a permission that Hanging needs, or the brokers lack a request.
 func isRestricted(ctx context.Context, cfg *Config) (bool, error) {
 	if len(cfg.Topics) == 0 {
 		return false, nil
+	}
+
+	// Without DescribeCluster, the permissions are unknown. Repeating decisions is safe with any permissions.
+	err := kafkaclient.Require(ctx, cfg.Hanging.Admin,
+		kmsg.DescribeCluster, kmsg.ListTransactions, kmsg.WriteTxnMarkers)
+	if errors.Is(err, kafkaclient.ErrUnsupported) {
+		return true, nil
+	}
+	if err != nil {
+		return true, err
 	}
 
 	hasRights, err := kafkaclient.HasClusterRights(ctx, cfg.Hanging.Admin)

@@ -64,8 +64,7 @@ type Session struct {
 	// consumerRequests counts the consumer's commits of offsets outside transactions.
 	consumerRequests requestCounter
 	producers        [producersPerSession]*producer
-	// restricted is true if the Kafka user has no rights on the cluster, or may not read all partitions that the
-	// session writes. Only then is outage used (see repeat.go).
+	// restricted is true if the session cannot rely on Hanging (see isRestricted). Only then is outage used.
 	restricted bool
 	outage     outageDetector
 	// turn is the index of the producer for the next transaction.

@@ -191,7 +191,7 @@ func (f *fixture) expect(want ...string) {
 	var got []string
 	isOpen := func(context.Context) error { return errors.New("a transaction is still open") }
 	span := partitionlog.Span{Topic: "out", To: ends["out"]}
-	f.must(partitionlog.Read(f.ctx, f.kafka, span, isOpen, func(r *kgo.Record) error {
+	f.must(partitionlog.Read(f.ctx, f.client, span, isOpen, func(r *kgo.Record) error {
 		got = append(got, string(r.Value))
 		return nil
 	}))

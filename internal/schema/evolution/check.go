@@ -45,6 +45,7 @@ func (h History) Check(ctx context.Context, program Program) (Result, error) {
 		return Result{}, err
 	}
 
+	result.PersonalStores = union(recorded.inventories).PersonalStores
 	err = h.checkInventory(ctx, program, recorded.inventories, &result)
 	return result, err
 }
@@ -66,6 +67,8 @@ type Result struct {
 	// NewLogs are the logs that the program adds to a system that has run before. None of their events is older than
 	// the program's consumers. It is empty after a rollback.
 	NewLogs []string
+	// PersonalStores names the subscribers that store personal data in any recorded release, earlier or later.
+	PersonalStores []string
 	// changed contains the releases and the inventory that Record must write, by key.
 	changed map[string]any
 }

@@ -60,8 +60,9 @@ func (c *contents) add(r *kgo.Record) error {
 
 	var value struct {
 		release
-		Logs      map[string]string   `json:"logs"`
-		Consumers map[string][]string `json:"consumers"`
+		Logs           map[string]string   `json:"logs"`
+		Consumers      map[string][]string `json:"consumers"`
+		PersonalStores []string            `json:"personalStores"`
 	}
 	if err := json.Unmarshal(r.Value, &value); err != nil {
 		return fmt.Errorf("%w: the record %s at offset %d is not a release: %w", event.ErrCorrupt, key, r.Offset, err)
@@ -74,7 +75,11 @@ func (c *contents) add(r *kgo.Record) error {
 	case !strings.HasPrefix(key, inventoryPrefix):
 		c.releases[key] = &value.release
 	case !slices.ContainsFunc(c.inventories, hasKey): // processes that start together each write the inventory
-		c.inventories = append(c.inventories, &inventory{Logs: value.Logs, Consumers: value.Consumers})
+		c.inventories = append(c.inventories, &inventory{
+			Logs:           value.Logs,
+			Consumers:      value.Consumers,
+			PersonalStores: value.PersonalStores,
+		})
 	}
 
 	return nil
@@ -181,7 +186,7 @@ func (h History) readTopic(ctx context.Context, topic string, visit func(*kgo.Re
 
 	for partition, end := range ends[topic] {
 		span := partitionlog.Span{Topic: topic, Partition: partition, To: end.Offset}
-		if err := partitionlog.Read(ctx, h.Client.Opts(), span, nil, visit); err != nil {
+		if err := partitionlog.Read(ctx, h.Client, span, nil, visit); err != nil {
 			return fmt.Errorf("read %s: %w", topic, err)
 		}
 	}

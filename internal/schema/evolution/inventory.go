@@ -18,6 +18,8 @@ type Program struct {
 	// Consumers contains the names of the parts that have effects and keep their progress under their name, by kind,
 	// such as "reactor".
 	Consumers map[string][]string
+	// PersonalStores contains the names of the subscribers that store personal data.
+	PersonalStores []string
 	// Removed contains the names that the program has declared with cqrsflow.Removed.
 	Removed []string
 	// Decides is true if the process has the role "command". Other processes may have only some of the aggregate types.
@@ -35,6 +37,8 @@ type inventory struct {
 	Logs map[string]string `json:"logs"`
 	// Consumers is Program.Consumers, with sorted names.
 	Consumers map[string][]string `json:"consumers,omitempty"`
+	// PersonalStores is Program.PersonalStores, sorted.
+	PersonalStores []string `json:"personalStores,omitempty"`
 }
 
 func inventoryOf(program Program) *inventory {
@@ -49,12 +53,18 @@ func inventoryOf(program Program) *inventory {
 		}
 	}
 
+	result.PersonalStores = slices.Sorted(slices.Values(program.PersonalStores))
 	return result
 }
 
 // key returns the key of the inventory's record.
 func (v *inventory) key() string {
-	sum := sha256.Sum256(fmt.Append(nil, v.Logs, v.Consumers)) // fmt sorts the keys of maps
+	names := fmt.Append(nil, v.Logs, v.Consumers) // fmt sorts the keys of maps
+	if len(v.PersonalStores) > 0 {                // A record without this field keeps its key.
+		names = fmt.Append(names, v.PersonalStores)
+	}
+
+	sum := sha256.Sum256(names)
 	return fmt.Sprintf("%s%x", inventoryPrefix, sum[:16])
 }
 
@@ -68,6 +78,7 @@ func union(inventories []*inventory) *inventory {
 	all := &inventory{Logs: map[string]string{}, Consumers: map[string][]string{}}
 	for _, recorded := range inventories {
 		maps.Copy(all.Logs, recorded.Logs)
+		all.PersonalStores = append(all.PersonalStores, recorded.PersonalStores...)
 		for kind, names := range recorded.Consumers {
 			all.Consumers[kind] = append(all.Consumers[kind], names...)
 		}

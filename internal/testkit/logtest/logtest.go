@@ -26,7 +26,9 @@ var Epoch = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 type Log struct {
 	Cluster    *kfake.Cluster
 	Partitions int32
-	writer     *kgo.Client
+	// Admin is a client without a group and a transactional ID.
+	Admin  *kgo.Client
+	writer *kgo.Client
 
 	mu struct {
 		sync.Mutex
@@ -85,6 +87,12 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 		t.Fatal(err)
 	}
 	t.Cleanup(log.writer.Close)
+
+	log.Admin, err = kafkaclient.New(log.Client()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(log.Admin.Close)
 	return log
 }
 

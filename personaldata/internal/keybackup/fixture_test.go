@@ -88,6 +88,7 @@ type system struct {
 	// program, prefix and wrappingKeys may be changed while the system is not running.
 	program, prefix, wrappingKeys string
 	broker, databaseURL           string
+	client                        *kgo.Client
 	admin                         *kadm.Client
 	db                            *pgxpool.Pool
 	// app is nil before start.
@@ -108,6 +109,7 @@ func newSystem(t *testing.T, program string) *system {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.broker), kgo.MetadataMinAge(10*time.Millisecond))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
+	s.client = client
 	s.admin = kadm.NewClient(client)
 
 	s.db, err = pgxpool.New(t.Context(), s.databaseURL)
@@ -243,7 +245,7 @@ func (s *system) events() (all []event.Envelope) {
 				all = append(all, e)
 				return err
 			}
-			require.NoError(s.t, partitionlog.Read(s.t.Context(), []kgo.Opt{kgo.SeedBrokers(s.broker)}, span, nil, add))
+			require.NoError(s.t, partitionlog.Read(s.t.Context(), s.client, span, nil, add))
 		})
 	}
 

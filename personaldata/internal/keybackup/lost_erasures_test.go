@@ -65,6 +65,7 @@ func TestInboundRecordDoesNotUndoALaterErasure(t *testing.T) {
 
 	s := newSystem(t, "portal")
 	s.broker = live.broker
+	s.client = live.client
 	s.admin = live.admin
 	s.prefix = "restored"
 	output := s.run("restore", dir, "--key-file", keyFile, "--increment", "1")

@@ -38,11 +38,10 @@ const (
 // The read model of package erasure notices the missing keys. Its checkpoint is written after the keys of the events
 // that it has passed. So a database that has lost a key has also lost that checkpoint, and the event is applied again.
 type Recovery struct {
-	Kafka []kgo.Opt
-	Admin *kadm.Client
-	Topic string
-	Keys  *keystore.Store
-	Index erasure.Store
+	Client *kgo.Client
+	Topic  string
+	Keys   *keystore.Store
+	Index  erasure.Store
 	// AwaitIndex returns when the read model has applied the events that the log contains now.
 	AwaitIndex func(context.Context) error
 	Log        *slog.Logger
@@ -88,12 +87,12 @@ func (r Recovery) recoverMissing(ctx context.Context) (remaining int64, err erro
 		return 0, err
 	}
 
-	starts, err := partitionlog.Starts(ctx, r.Admin, 0, r.Topic)
+	starts, err := partitionlog.Starts(ctx, kadm.NewClient(r.Client), 0, r.Topic)
 	if err != nil {
 		return 0, err
 	}
 
-	ends, err := partitionlog.Ends(ctx, r.Admin, 0, r.Topic)
+	ends, err := partitionlog.Ends(ctx, kadm.NewClient(r.Client), 0, r.Topic)
 	if err != nil {
 		return 0, err
 	}
@@ -117,7 +116,7 @@ func (r Recovery) recoverMissing(ctx context.Context) (remaining int64, err erro
 // under a wrapping key that has been removed. Their keys remain missing, and are reported.
 func (r Recovery) recoverFrom(ctx context.Context, span partitionlog.Span) error {
 	rows := map[encryption.KeyID]keystore.Row{}
-	err := partitionlog.Read(ctx, r.Kafka, span, nil, func(record *kgo.Record) error {
+	err := partitionlog.Read(ctx, r.Client, span, nil, func(record *kgo.Record) error {
 		if row, err := keyfile.UnmarshalRow(record.Value); err == nil && r.canUnwrap(&row) {
 			rows[row.ID] = row
 		}

@@ -151,7 +151,7 @@ func (s *scan) read(ctx context.Context, span logSpan) error {
 		return nil
 	}
 
-	err := partitionlog.Read(ctx, s.cfg.Client.Opts(), span.Span, nil, func(rec *kgo.Record) error {
+	err := partitionlog.Read(ctx, s.cfg.Client, span.Span, nil, func(rec *kgo.Record) error {
 		if record.ParseEvent(rec, span.log, &names, &envelope) == nil { // readers skip foreign records, too
 			pending = append(pending, referencesOf(&envelope)...)
 		}

@@ -7,38 +7,34 @@ import (
 	"errors"
 	"net/http"
 	"os"
-	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/topology"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 )
+
+// componentPartitions is the number of partitions of each topic in the benchmarks "inbound" and "personal".
+const componentPartitions = 8
 
 // application is an App that runs on topics of its own.
 type application struct {
 	*cqrsflow.App
-	env      *environment
-	requests requestCounter
+	env *environment
 	// halt ends the application, but keeps its topics.
-	halt     func()
-	cleanups []func()
+	halt func()
 }
 
 // stop ends the application and removes its topics.
 func (a *application) stop() {
-	for _, cleanup := range slices.Backward(a.cleanups) {
-		cleanup()
-	}
+	a.halt()
+	a.env.close()
 }
 
-// startApplication runs the parts with the roles, and waits until they are ready. It also creates the foreign topics,
-// whose names must begin with the prefix. The caller must stop the result even after an error.
+// startApplication runs the parts with the roles in a new environment, and waits until they are ready. It also creates
+// the foreign topics, whose names must begin with the prefix.
 func (c Shop) startApplication(
 	ctx context.Context,
 	db *Database,
@@ -47,86 +43,105 @@ func (c Shop) startApplication(
 	parts []cqrsflow.Part,
 	foreignTopics ...string,
 ) (*application, error) {
-	a := &application{}
-	client, err := kafkaclient.New(c.Kafka...)
+	env, err := c.newEmptyEnvironment(c.Kafka, prefix)
 	if err != nil {
-		return a, err
-	}
-
-	a.env = &environment{run: c.Run, prefix: prefix, client: client, admin: kadm.NewClient(client)}
-	a.cleanups = append(a.cleanups, a.env.close)
-	if a.env.dir, err = os.MkdirTemp("", "cqrsflow-bench-"); err != nil {
-		return a, err
+		return nil, err
 	}
 
 	for _, topic := range foreignTopics {
-		if _, err := a.env.admin.CreateTopic(ctx, shopPartitions, c.Replication, nil, topic); err != nil {
-			return a, err
+		if err := env.createTopics(ctx, componentPartitions, c.Replication, topic); err != nil {
+			env.close()
+			return nil, err
 		}
 	}
 
-	if err := c.createTopics(ctx, a.env, parts); err != nil {
-		return a, err
+	cfg := c.applicationConfig(db, env)
+	cfg.Roles = roles
+	cfg.Partitions = componentPartitions
+	running, err := runApplication(ctx, env, cfg, parts)
+	if err != nil {
+		env.close()
+		return nil, err
 	}
 
-	a.App, err = cqrsflow.New(cqrsflow.Config{
-		Kafka:         append(slices.Clip(c.Kafka), kgo.WithHooks(&a.requests)),
-		Postgres:      db.Store.Pool().Config(),
-		Prefix:        prefix,
-		Partitions:    shopPartitions,
-		Data:          a.env.dir,
-		OpsAddr:       "127.0.0.1:0",
-		Logger:        c.Logger,
-		Roles:         roles,
-		StartWait:     time.Minute,
-		PrincipalKeys: "bench:" + base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32]),
-		Authenticate: func(*http.Request) (principal.Principal, error) {
-			return principal.Principal{Kind: principal.User, ID: "bench", Roles: []string{"clerk"}}, nil
-		},
-	}, parts...)
+	return running, nil
+}
+
+// tuning returns the settings that the benchmark's flags select.
+func (c Shop) tuning() cqrsflow.Config {
+	return cqrsflow.Config{
+		Partitions:  c.TopicPartitions,
+		Replication: int(c.Replication),
+		Processor:   cqrsflow.ProcessorConfig{Workers: c.Workers},
+	}
+}
+
+// applicationConfig sets only what a benchmark needs. All other settings come from the environment variables or from
+// the defaults, as in any application.
+func (c Shop) applicationConfig(db *Database, env *environment) cqrsflow.Config {
+	cfg := c.tuning()
+	cfg.Kafka = c.Kafka
+	cfg.Postgres = db.Store.Pool().Config()
+	cfg.Prefix = env.prefix
+	cfg.Data = env.dir
+	cfg.OpsAddr = "127.0.0.1:0"
+	cfg.Logger = c.Logger
+	cfg.Roles = []string{"command", "project", "react", "api"}
+	cfg.StartWait = time.Minute
+	cfg.PolicyMode = "enforce"
+	cfg.PrincipalKeys = "bench:" + base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32])
+	cfg.Authenticate = func(*http.Request) (principal.Principal, error) {
+		return principal.Principal{Kind: principal.User, ID: "bench", Roles: []string{"clerk"}}, nil
+	}
+	return cfg
+}
+
+// runApplication creates the topics of the parts, runs the parts, and waits until they are ready.
+func runApplication(
+	ctx context.Context,
+	env *environment,
+	cfg cqrsflow.Config,
+	parts []cqrsflow.Part,
+) (*application, error) {
+	created, err := cqrsflow.New(cfg, parts...)
 	if err != nil {
-		return a, err
+		return nil, err
+	}
+
+	if err := applyTopology(ctx, env, cfg, parts); err != nil {
+		return nil, err
 	}
 
 	runCtx, cancel := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		cancel(a.Run(runCtx))
+		cancel(created.Run(runCtx))
 	}()
-	a.halt = func() {
+	halt := func() {
 		cancel(nil)
 		<-ended
 	}
-	a.cleanups = append(a.cleanups, a.halt)
-	if err := a.Ready(runCtx); err != nil {
-		return a, errors.Join(err, context.Cause(runCtx))
+	if err := created.Ready(runCtx); err != nil {
+		halt()
+		return nil, errors.Join(err, context.Cause(runCtx))
 	}
 
-	return a, nil
+	return &application{App: created, env: env, halt: halt}, nil
 }
 
-// createTopics creates the topics of the parts' aggregates.
-func (c Shop) createTopics(ctx context.Context, env *environment, parts []cqrsflow.Part) error {
+// applyTopology creates the topics as `cqrsflow topology apply` does, so that they have the product's defaults.
+func applyTopology(ctx context.Context, env *environment, cfg cqrsflow.Config, parts []cqrsflow.Part) error {
 	program, err := app.NewProgram(parts...)
 	if err != nil {
 		return err
 	}
 
-	topics := topology.New(env.client, topology.Config{
-		Prefix:      env.prefix,
-		Partitions:  shopPartitions,
-		Replication: c.Replication,
-		Personal:    program.PersonalLogs(),
-	}, program.Names())
-	plan, err := topics.Plan(ctx)
+	settings, err := config.Load(config.Input{Schema: program.Schema, AppConfig: cfg, Environ: os.Environ()})
 	if err != nil {
 		return err
 	}
 
-	if err := topics.PlanSharedTopics(ctx, &plan); err != nil {
-		return err
-	}
-
-	return topics.Apply(ctx, &plan)
+	_, err = deployment.ApplyTopology(ctx, settings, program.Topology(env.client, settings), program.Logs)
+	return err
 }

@@ -21,9 +21,10 @@ type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, compared with a bare transaction loop. With --latency or --rate, measure their latency instead."`
 	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
-	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a bare pipeline and a table of events."`
+	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a table of events with an outbox."`
 	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
 	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
+	Chart    benchChartCmd    `cmd:"" help:"Draw cqrsflow beside the table of events as SVG, from the output of shop --json."`
 	kong.Plugins
 }
 
@@ -102,8 +103,8 @@ type benchCommandsCmd struct {
 	Rate        int                 `xor:"latency" help:"Measure latency at this many commands per second, without waiting for earlier responses (an open loop)."`
 	Latency     int                 `xor:"latency" help:"Measure the latency of this many commands, with one in flight at a time."`
 	Guarded     bool                `help:"Sign the commands as a user, so that the processor verifies the signature and the permission of each command."`
-	Partitions  int                 `default:"8" help:"Partitions of each topic."`
-	Workers     int                 `default:"2" help:"Concurrent transactions of the processor."`
+	Partitions  int                 `default:"2" help:"Partitions of each topic."`
+	Workers     int                 `default:"1" help:"Concurrent transactions of the processor."`
 	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
 	Rounds      int                 `default:"3" help:"How often each side is measured; the figures are medians."`
 	Limit       time.Duration       `default:"3m" help:"Time limit of the whole benchmark. If it is too short, fewer commands are measured."`
@@ -183,20 +184,28 @@ func (c *benchSQLCmd) Run(env *subcommand.Env) error {
 // benchShopCmd is the subcommand "shop".
 type benchShopCmd struct {
 	benchFlags
-	Clients     []int               `default:"1,32,512" help:"Numbers of clients (closed loops). Each client sends a command when its previous command is done."`
-	Rates       []int               `default:"0,20,100,1000" help:"Commands per second, sent without waiting for earlier responses (open loops). 0 measures the idle system."`
-	Turns       int                 `default:"3" help:"How often each side is measured at each load."`
-	Turn        time.Duration       `default:"5s" help:"Duration of each measurement."`
-	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
-	Settings    subcommand.Settings `embed:""`
+	Contenders       []string            `default:"cqrsflow,table" enum:"cqrsflow,table,policies,shop,large,pipeline" help:"Programs to measure: cqrsflow (orders and their list), table (the same on a table of events), policies (cqrsflow with policies), shop (the whole shop), large (20 aggregate types and 10 reactors), pipeline (a bare pipeline through Kafka)."`
+	Loads            []string            `default:"1,100/s,32,512,128/stream" help:"Loads: N (clients that each send one command at a time), N/stream (the same on one stream), N/s (commands per second, without waiting for responses), idle."`
+	Rounds           int                 `default:"1" help:"How often each contender is set up. Every second round has the reverse order."`
+	Turns            int                 `default:"2" help:"How often a contender is measured at each load in each round."`
+	Turn             time.Duration       `default:"5s" help:"Duration of each measurement."`
+	WarmUp           time.Duration       `default:"3s" help:"Duration of the unmeasured load after each set-up."`
+	Partitions       int                 `help:"Default number of partitions of a topic. Overrides the setting of cqrsflow."`
+	Workers          int                 `help:"Concurrent transactions of the processor. Overrides the setting of cqrsflow."`
+	Replication      int                 `help:"Replicas of the benchmark's topics. The default is the number of brokers, but at most 3."`
+	TableConnections int                 `default:"8" help:"Size of the pool of connections of the table of events."`
+	Settings         subcommand.Settings `embed:""`
 }
 
 func (c *benchShopCmd) Run(env *subcommand.Env) error {
 	err := checkNotNegative(map[string]int{
-		"--turns":   c.Turns,
-		"--turn":    int(c.Turn),
-		"--clients": slices.Min(append(c.Clients, 0)),
-		"--rates":   slices.Min(append(c.Rates, 0)),
+		"--turns":             c.Turns,
+		"--turn":              int(c.Turn),
+		"--warm-up":           int(c.WarmUp),
+		"--rounds":            c.Rounds,
+		"--partitions":        c.Partitions,
+		"--workers":           c.Workers,
+		"--table-connections": c.TableConnections,
 	})
 	if err != nil {
 		return err
@@ -207,17 +216,27 @@ func (c *benchShopCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	shop := Shop{Turns: c.Turns, Turn: c.Turn, Replication: int16(c.Replication)}
+	shop := Shop{
+		Contenders:       c.Contenders,
+		Turns:            c.Turns,
+		Turn:             c.Turn,
+		WarmUp:           c.WarmUp,
+		Replication:      int16(c.Replication),
+		TopicPartitions:  c.Partitions,
+		Workers:          c.Workers,
+		TableConnections: c.TableConnections,
+	}
 	if shop.Kafka, err = settings.Kafka.Options(); err != nil {
 		return err
 	}
 
-	for _, n := range c.Rates {
-		shop.Loads = append(shop.Loads, Load{Rate: n})
-	}
+	for _, text := range c.Loads {
+		load, err := parseLoad(text)
+		if err != nil {
+			return subcommand.UsageError{Err: fmt.Errorf("--loads: %w", err)}
+		}
 
-	for _, n := range c.Clients {
-		shop.Loads = append(shop.Loads, Load{Clients: n})
+		shop.Loads = append(shop.Loads, load)
 	}
 
 	// Experiments are the only feature that takes part in processing the shop's commands.
@@ -225,7 +244,7 @@ func (c *benchShopCmd) Run(env *subcommand.Env) error {
 		return f.Name != "experiments"
 	})
 	return c.Measure(env, func(run Run) (Result, error) {
-		shop.SQL = SQL{Run: run, URL: settings.Postgres.URL}
+		shop.SQL = SQL{Run: run, Orders: Orders{Rounds: c.Rounds}, URL: settings.Postgres.URL}
 		return RunShop(env.Ctx, shop)
 	})
 }

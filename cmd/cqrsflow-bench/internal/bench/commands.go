@@ -30,9 +30,9 @@ type Commands struct {
 	// Count is the number of commands. Half of them place orders, and the other half pay for them. The default is
 	// 1,000,000.
 	Count int
-	// Partitions is the number of partitions of each topic. The default is 8.
+	// Partitions is the number of partitions of each topic. The default is 2.
 	Partitions int
-	// Workers is the number of the processor's workers. The default is 2.
+	// Workers is the number of the processor's workers. The default is 1.
 	Workers int
 	// Replication is the replication factor of the topics. The default is 1.
 	Replication int16
@@ -58,8 +58,8 @@ func (c Commands) withDefaults() Commands {
 	}
 
 	setDefault(&c.Count, 1_000_000)
-	setDefault(&c.Partitions, 8)
-	setDefault(&c.Workers, 2)
+	setDefault(&c.Partitions, int(topology.DefaultPartitions))
+	setDefault(&c.Workers, 1)
 	setDefault(&c.Replication, 1)
 	setDefault(&c.Rounds, 3)
 	setDefault(&c.Limit, 3*time.Minute)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -31,6 +33,8 @@ type environment struct {
 	client       *kgo.Client
 	admin        *kadm.Client
 	dir          string
+	// created contains the topics of createTopics.
+	created []string
 }
 
 // newEnvironment creates the topics and the temporary directory of a benchmark.
@@ -41,9 +45,25 @@ func (r Run) newEnvironment(
 	partitions int,
 	replication int16,
 ) (*environment, error) {
-	env := &environment{run: r, kafka: kafka, prefix: Name("-"), typ: typ}
+	env, err := r.newEmptyEnvironment(kafka, Name("-"))
+	if err != nil {
+		return nil, err
+	}
+
+	env.typ = typ
 	env.topics = topology.TopicsOf(env.prefix, typ.Name)
 	env.bare = topology.TopicsOf(env.barePrefix(), typ.Name)
+	topics := slices.Concat(env.topics.All(), env.bare.All())
+	if err := env.createTopics(ctx, partitions, replication, topics...); err != nil {
+		env.close()
+		return nil, fmt.Errorf("%w: topics for the benchmark: %w", event.ErrUnavailable, err)
+	}
+
+	return env, nil
+}
+
+// newEmptyEnvironment returns an environment without topics. It owns all topics and groups with the prefix.
+func (r Run) newEmptyEnvironment(kafka []kgo.Opt, prefix string) (*environment, error) {
 	opts := append(slices.Clip(kafka),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(5*time.Millisecond),
@@ -54,19 +74,19 @@ func (r Run) newEnvironment(
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
 	}
 
-	env.client = cl
-	env.admin = kadm.NewClient(cl)
-	if err := env.create(ctx, partitions, replication); err != nil {
-		env.close()
-		return nil, fmt.Errorf("%w: topics for the benchmark: %w", event.ErrUnavailable, err)
+	dir, err := os.MkdirTemp("", "cqrsflow-bench-")
+	if err != nil {
+		cl.Close()
+		return nil, err
 	}
 
-	return env, nil
+	return &environment{run: r, kafka: kafka, prefix: prefix, client: cl, admin: kadm.NewClient(cl), dir: dir}, nil
 }
 
-// create creates the topics, waits until they are usable, and creates the temporary directory.
-func (env *environment) create(ctx context.Context, partitions int, replication int16) error {
-	resp, err := env.admin.CreateTopics(ctx, int32(partitions), replication, nil, env.allTopics()...)
+// createTopics creates topics, and waits until they are usable.
+func (env *environment) createTopics(ctx context.Context, partitions int, replication int16, topics ...string) error {
+	env.created = append(env.created, topics...)
+	resp, err := env.admin.CreateTopics(ctx, int32(partitions), replication, nil, topics...)
 	if err != nil {
 		return err
 	}
@@ -75,12 +95,7 @@ func (env *environment) create(ctx context.Context, partitions int, replication 
 		return err
 	}
 
-	if err := env.awaitLeaders(ctx); err != nil {
-		return err
-	}
-
-	env.dir, err = os.MkdirTemp("", "cqrsflow-bench-")
-	return err
+	return env.awaitLeaders(ctx)
 }
 
 // awaitLeaders waits until every partition has a leader, which takes a moment after its topic was created.
@@ -88,7 +103,7 @@ func (env *environment) awaitLeaders(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for {
-		ends, err := env.admin.ListEndOffsets(ctx, env.allTopics()...)
+		ends, err := env.admin.ListEndOffsets(ctx, env.created...)
 		if err == nil {
 			err = ends.Error()
 		}
@@ -104,22 +119,64 @@ func (env *environment) awaitLeaders(ctx context.Context) error {
 // barePrefix returns the prefix of the bare loop's topics and groups.
 func (env *environment) barePrefix() string { return env.prefix + "-bare" }
 
-func (env *environment) allTopics() []string { return slices.Concat(env.topics.All(), env.bare.All()) }
+// partitionCounts returns the number of partitions of each of the environment's topics. It avoids kadm, which may
+// answer from a cache.
+func (env *environment) partitionCounts(ctx context.Context) (map[string]int, error) {
+	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, env.client)
+	if err != nil {
+		return nil, fmt.Errorf("list the topics: %w", err)
+	}
+
+	counts := map[string]int{}
+	for _, topic := range metadata.Topics {
+		if topic.Topic != nil && strings.HasPrefix(*topic.Topic, env.prefix) {
+			counts[*topic.Topic] = len(topic.Partitions)
+		}
+	}
+
+	return counts, nil
+}
+
+// awaitDeletion waits until the environment's topics are gone, so that they do not slow down the next measurement.
+func (env *environment) awaitDeletion(ctx context.Context) error {
+	return poll(ctx, func() (bool, error) {
+		remaining, err := env.partitionCounts(ctx)
+		return len(remaining) == 0, err
+	})
+}
+
+// poll waits for a condition on a server.
+func poll(ctx context.Context, condition func() (bool, error)) error {
+	for {
+		if done, err := condition(); done || err != nil {
+			return err
+		}
+
+		if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
 
 // close removes the benchmark's topics, consumer groups and directory, even if the benchmark was interrupted.
 func (env *environment) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	isForeign := func(name string) bool { return !strings.HasPrefix(name, env.prefix) }
-	listed, err := env.admin.ListTopics(ctx)
+	listed, err := env.partitionCounts(ctx)
 	errs := []error{err}
 
 	// The list may not contain the newest topics yet.
-	topics := slices.DeleteFunc(append(listed.Names(), env.allTopics()...), isForeign)
+	topics := slices.AppendSeq(env.created, maps.Keys(listed))
 	if len(topics) > 0 {
 		slices.Sort(topics)
 		resp, err := env.admin.DeleteTopics(ctx, slices.Compact(topics)...)
-		errs = append(errs, err, resp.Error())
+		err = errors.Join(err, resp.Error())
+		if err == nil {
+			err = env.awaitDeletion(ctx)
+		}
+
+		errs = append(errs, err)
 	}
 
 	listedGroups, err := env.admin.ListGroups(ctx)
@@ -135,7 +192,5 @@ func (env *environment) close() {
 	}
 
 	env.client.Close()
-	if env.dir != "" {
-		_ = os.RemoveAll(env.dir)
-	}
+	_ = os.RemoveAll(env.dir)
 }

@@ -100,10 +100,10 @@ func RunInbound(ctx context.Context, cfg Shop) (*Report, error) {
 	spec := inbound.Spec{Name: "foreign", Topic: b.topic, First: consumers.Start, On: inbound.JSON(placeForeignOrder)}
 	parts := []cqrsflow.Part{cqrsflow.Aggregate(shoporder.Aggregate), inbound.Part(spec)}
 	b.application, err = cfg.startApplication(ctx, db, prefix, []string{"command", "api"}, parts, b.topic)
-	defer b.stop()
 	if err != nil {
 		return nil, err
 	}
+	defer b.stop()
 
 	ours := &side{name: "inbound", run: b.throughTopic}
 	client := &side{name: "producer.Client", run: b.throughClient}

@@ -2,24 +2,20 @@ package bench
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
-	"text/tabwriter"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -28,6 +24,30 @@ import (
 type Load struct {
 	Clients int `json:"clients,omitempty"`
 	Rate    int `json:"rate,omitempty"`
+	// OneStream sends all commands to the same order.
+	OneStream bool `json:"oneStream,omitempty"`
+}
+
+// parseLoad parses a value of the flag --loads.
+func parseLoad(text string) (Load, error) {
+	if text == "idle" {
+		return Load{}, nil
+	}
+
+	digits, unit, _ := strings.Cut(text, "/")
+	number, err := strconv.Atoi(digits)
+	if err == nil && number > 0 {
+		switch unit {
+		case "":
+			return Load{Clients: number}, nil
+		case "s":
+			return Load{Rate: number}, nil
+		case "stream":
+			return Load{Clients: number, OneStream: true}, nil
+		}
+	}
+
+	return Load{}, fmt.Errorf("%q is not a load; examples are 32, 100/s, 128/stream and idle", text)
 }
 
 // String returns, for example, "32 clients".
@@ -35,6 +55,8 @@ func (l Load) String() string {
 	switch {
 	case l.Clients == 1:
 		return "1 client"
+	case l.OneStream:
+		return fmt.Sprint(l.Clients, " clients, one stream")
 	case l.Clients > 0:
 		return fmt.Sprint(l.Clients, " clients")
 	case l.Rate > 0:
@@ -47,12 +69,11 @@ func (l Load) String() string {
 // target is a server that accepts the shop's commands.
 type target struct {
 	url string
-	// kafka counts the server's requests to Kafka. settled waits for the work that the server does after it has
-	// responded. Each is nil if the server has no such requests or work.
-	kafka   *requestCounter
-	settled func(ctx context.Context, commands int64) error
+	// catchUp waits for the work that the server does after it has responded. It is nil if there is no such work.
+	catchUp func(ctx context.Context) error
 
 	sent   atomic.Int64 // the number of commands so far
+	paid   atomic.Int64 // the number of payments among them
 	mu     sync.Mutex   // guards unpaid
 	unpaid []string     // the IDs of the orders that are placed but not paid
 }
@@ -60,27 +81,59 @@ type target struct {
 // client keeps enough idle connections for all concurrent clients, so that no measurement includes connecting.
 var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4096}}
 
-// command sends one command, and returns when the order's row can be read. Every second command pays an order, if there
-// is an unpaid order. The other commands place orders.
-func (t *target) command(ctx context.Context) error {
+// busyOrder is the stream of the loads that use only one.
+const busyOrder = "busy"
+
+// command sends the next command of a load. On one stream, it replaces the order's note. Otherwise, every second
+// command pays an order, if there is an unpaid order, and the other commands place orders.
+func (t *target) command(ctx context.Context, load Load) error {
 	number := t.sent.Add(1)
-	id := ""
-	name := "pay"
-	body := []byte("{}")
-	t.mu.Lock()
-	if number%2 == 0 && len(t.unpaid) > 0 {
-		id, t.unpaid = t.unpaid[0], t.unpaid[1:]
+	if load.OneStream {
+		return t.execute(ctx, number, busyOrder, "annotate", fmt.Appendf(nil, `{"text":"note %d"}`, number))
 	}
-	t.mu.Unlock()
-	if id == "" {
-		var err error
-		if body, err = schemas.JSON(orderGenerator{rand.New(rand.NewPCG(1, uint64(number)))}.place()); err != nil {
-			return err
+
+	if number%2 == 0 {
+		if id, ok := t.takeUnpaid(); ok {
+			t.paid.Add(1)
+			return t.execute(ctx, number, id, "pay", []byte("{}"))
 		}
-
-		id, name = fmt.Sprint("o-", number), "place"
 	}
 
+	id := fmt.Sprint("o-", number)
+	if err := t.place(ctx, number, id); err != nil {
+		return err
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unpaid = append(t.unpaid, id)
+	return nil
+}
+
+func (t *target) takeUnpaid() (id string, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.unpaid) == 0 {
+		return "", false
+	}
+
+	id = t.unpaid[0]
+	t.unpaid = t.unpaid[1:]
+	return id, true
+}
+
+// place places an order whose contents depend only on the command's number, so that all contenders get the same data.
+func (t *target) place(ctx context.Context, number int64, id string) error {
+	body, err := schemas.JSON(orderGenerator{rand.New(rand.NewPCG(1, uint64(number)))}.place())
+	if err != nil {
+		return err
+	}
+
+	return t.execute(ctx, number, id, "place", body)
+}
+
+// execute sends a command, and returns when the order's row can be read. A rejection is an error.
+func (t *target) execute(ctx context.Context, number int64, id, name string, body []byte) error {
 	header, err := t.call(ctx, http.MethodPost, id+"/"+name, body, http.Header{
 		"Content-Type":    {"application/json"},
 		"Idempotency-Key": {fmt.Sprint("c-", number)},
@@ -89,19 +142,13 @@ func (t *target) command(ctx context.Context) error {
 		return err
 	}
 
-	if position := header.Get("Cqrs-Position"); position != "" {
-		if _, err := t.call(ctx, http.MethodGet, id, nil, http.Header{"Cqrs-After": {position}}); err != nil {
-			return err
-		}
+	position := header.Get("Cqrs-Position")
+	if position == "" { // The table of events writes the row before it responds.
+		return nil
 	}
 
-	if name == "place" {
-		t.mu.Lock()
-		t.unpaid = append(t.unpaid, id)
-		t.mu.Unlock()
-	}
-
-	return nil
+	_, err = t.call(ctx, http.MethodGet, id, nil, http.Header{"Cqrs-After": {position}})
+	return err
 }
 
 // call sends a request to a path below /v1/orders/.
@@ -139,7 +186,7 @@ func (t *target) send(ctx context.Context, load Load, duration time.Duration) (t
 	var mu sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	timeCommand := func(due time.Time) error {
-		err := t.command(ctx)
+		err := t.command(ctx, load)
 		mu.Lock()
 		defer mu.Unlock()
 		took = append(took, time.Since(due))
@@ -172,157 +219,4 @@ func (t *target) send(ctx context.Context, load Load, duration time.Duration) (t
 	})
 	err = group.Wait()
 	return took, err
-}
-
-// counters contains the totals at some moment, or the differences between two moments.
-type counters struct {
-	cpu, machine           time.Duration // the CPU time of this process, and of the whole machine
-	requests, transactions int64         // requests to Kafka, and PostgreSQL transactions that write
-}
-
-// turn is one measurement.
-type turn struct {
-	counters
-	length time.Duration   // the duration of the measurement
-	took   []time.Duration // the latency of each command
-}
-
-// meter takes measurements. It reads the transaction counter from db.
-type meter struct{ db pgschema.DB }
-
-// turn applies a load and measures its cost until the read models have caught up.
-func (m meter) turn(ctx context.Context, server *target, load Load, length time.Duration) (measured turn, err error) {
-	before, err := m.read(ctx, server)
-	if err != nil {
-		return measured, err
-	}
-
-	began := time.Now()
-	if measured.took, err = server.send(ctx, load, length); err != nil {
-		return measured, err
-	}
-
-	if server.settled != nil {
-		if err := server.settled(ctx, server.sent.Load()); err != nil {
-			return measured, err
-		}
-	}
-
-	measured.length = time.Since(began)
-	after, err := m.read(ctx, server)
-	measured.counters = counters{
-		cpu:          after.cpu - before.cpu,
-		machine:      after.machine - before.machine,
-		requests:     after.requests - before.requests,
-		transactions: after.transactions - before.transactions,
-	}
-	return measured, err
-}
-
-// read returns the current counters. PostgreSQL assigns an ID to a transaction when it first writes, so the next ID
-// counts the writing transactions of the whole server.
-func (m meter) read(ctx context.Context, server *target) (current counters, err error) {
-	current.cpu = processCPU()
-	current.machine = machineCPU()
-	if server.kafka != nil {
-		current.requests = server.kafka.Load()
-	}
-
-	if err := m.db.QueryRow(ctx, `SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint`).
-		Scan(&current.transactions); err != nil {
-		return current, fmt.Errorf("count transactions: %w", err)
-	}
-
-	return current, nil
-}
-
-// machineCPU returns the CPU time of all processes of a Linux machine (proc_stat(5)); 0 elsewhere.
-func machineCPU() (sum time.Duration) {
-	text, _ := os.ReadFile("/proc/stat")
-	if fields := bytes.Fields(text); len(fields) > 7 {
-		for _, busy := range []int{1, 2, 3, 6, 7} { // user, nice, system, irq, softirq
-			ticks, _ := strconv.Atoi(string(fields[busy]))
-			sum += time.Duration(ticks) * 10 * time.Millisecond // a tick is 10 ms
-		}
-	}
-
-	return sum
-}
-
-// ShopReport is the result of the benchmark "shop".
-type ShopReport struct {
-	Bench  string         `json:"bench"`
-	Inputs map[string]any `json:"inputs"`
-	Loads  []LoadReport   `json:"loads"`
-}
-
-// LoadReport holds the costs of the shop, the bare pipeline and the table of events at one load. Only the shop is
-// measured while it is idle.
-type LoadReport struct {
-	Load  Load  `json:"load"`
-	Ours  Costs `json:"ours"`
-	Bare  Costs `json:"bare,omitzero"`
-	Table Costs `json:"table,omitzero"`
-}
-
-// Costs are the combined figures of all turns of one side. CPU time and counts are per command. If no command was sent,
-// they are per second.
-type Costs struct {
-	Figures
-	// MachineCPU is the CPU time of the whole machine in µs, which includes the servers if they run there; 0 if it is
-	// not known.
-	MachineCPU float64 `json:"machineCpuUs,omitempty"`
-	// Requests counts the requests to Kafka. Transactions counts the PostgreSQL transactions that write.
-	Requests     float64 `json:"kafkaRequests"`
-	Transactions float64 `json:"sqlTransactions"`
-}
-
-// costsOf adds up the turns of one side.
-func costsOf(turns []turn) Costs {
-	if len(turns) == 0 {
-		return Costs{}
-	}
-
-	var all turn
-	for _, t := range turns {
-		all.cpu += t.cpu
-		all.machine += t.machine
-		all.requests += t.requests
-		all.transactions += t.transactions
-		all.length += t.length
-		all.took = append(all.took, t.took...)
-	}
-
-	// Divide by the number of commands or, if there were none, by the number of seconds.
-	units := cmp.Or(float64(len(all.took)), all.length.Seconds())
-	per := func(n int64) float64 { return math.Round(100*float64(n)/units) / 100 }
-	c := Costs{
-		Figures:      percentiles(all.took),
-		MachineCPU:   per(all.machine.Microseconds()),
-		Requests:     per(all.requests),
-		Transactions: per(all.transactions),
-	}
-	c.Rate = rate(len(all.took), all.length)
-	c.CPU = per(all.cpu.Microseconds())
-	return c
-}
-
-// Table writes the report as a table.
-func (r *ShopReport) Table(w io.Writer) error {
-	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(tw, "shop\t\trate/s\tp50 ms\tp99 ms\tCPU ms\twith servers\tKafka requests\tSQL transactions")
-	sideNames := []string{"cqrsflow", "bare pipeline", "table"}
-	for _, l := range r.Loads {
-		for i, c := range []Costs{l.Ours, l.Bare, l.Table} {
-			if c != (Costs{}) {
-				fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Load, sideNames[i],
-					formatCell(c.Rate, 0), formatCell(c.P50Ms, 1), formatCell(c.P99Ms, 1),
-					formatCell(c.CPU/1000, 2), formatCell(c.MachineCPU/1000, 2), formatCell(c.Requests, 2),
-					formatCell(c.Transactions, 2))
-			}
-		}
-	}
-
-	fmt.Fprintln(tw, "\nCPU time and counts are per command; when idle, per second.")
-	return tw.Flush()
 }

@@ -6,16 +6,22 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cqrsflow/cqrsflow/decider"
 	shop "github.com/cqrsflow/cqrsflow/examples/shop/order"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// orderType is the order aggregate of the sample shop, which the benchmarks use.
-var orderType = aggregates.MustTypeOf(shop.Aggregate)
+// orderAggregate is the order of the sample shop, except that it keeps only its latest note. So one order accepts any
+// number of concurrent commands, and its state does not grow.
+var orderAggregate = shop.Aggregate.With(decider.Apply(func(state *shop.State, e *orderv2.OrderAnnotated) {
+	state.Notes = []*orderv2.Note{e.GetNote()}
+}))
+
+var orderType = aggregates.MustTypeOf(orderAggregate)
 
 // listOptions configure the list of orders and its search.
 var listOptions = listing.Options{List: shop.Fields, Search: shop.Texts}

@@ -145,10 +145,10 @@ func RunPersonal(ctx context.Context, cfg Personal) (*PersonalReport, error) {
 	cfg.Run = db.Run
 	b := &personalBench{Personal: cfg}
 	b.application, err = cfg.startApplication(ctx, db, Name("-"), []string{"command", "project", "api"}, b.parts())
-	defer b.stop()
 	if err != nil {
 		return nil, err
 	}
+	defer b.stop()
 
 	b.server = httptest.NewServer(b.application)
 	defer b.server.Close()
@@ -347,7 +347,7 @@ func (r *restoreTimer) restored(_ string, _ int32, _ int64, took time.Duration) 
 	}
 
 	r.partitions++
-	if r.partitions == shopPartitions {
+	if r.partitions == componentPartitions {
 		r.done()
 	}
 }

@@ -31,8 +31,9 @@ const pipelineBatch = 5000
 // a Kafka transaction to a row. It has the shop's decider, records and rows, and commits as the processor does. It has
 // no validation, policies, deduplication, local store, checkpoints or other read models, and any error stops it.
 type pipeline struct {
-	db  *Database
-	env *environment
+	db         *Database
+	env        *environment
+	partitions int32
 	// reader reads events and outcomes.
 	reader *kafkaclient.Reader
 	// commands writes commands.
@@ -46,28 +47,35 @@ type pipeline struct {
 	rowsChanged chan struct{}
 }
 
-// newPipeline creates the table and the Kafka clients of a pipeline on the environment's topics. The caller must call
-// run, which closes the clients.
-func newPipeline(ctx context.Context, db *Database, env *environment, kafka []kgo.Opt) (*pipeline, error) {
-	if err := db.createStates(ctx, "pipeline"); err != nil {
+// newPipeline creates the topics, the table and the Kafka clients of a pipeline. The caller must call run, which closes
+// the clients.
+func newPipeline(ctx context.Context, s *setup) (*pipeline, error) {
+	topics := topology.TopicsOf(s.env.prefix, orderType.Name)
+	s.env.topics = topics
+	if err := s.createTopics(ctx, topics.Commands, topics.Events, topics.Outcomes); err != nil {
 		return nil, err
 	}
 
-	commands, err := kafkaclient.New(append(slices.Clip(kafka),
+	if err := s.db.createStates(ctx, "pipeline"); err != nil {
+		return nil, err
+	}
+
+	commands, err := kafkaclient.New(append(slices.Clip(s.kafka),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))...)
 	if err != nil {
 		return nil, err
 	}
 
-	reader, err := kafkaclient.NewReader(kafka, kgo.ConsumeTopics(env.topics.Events, env.topics.Outcomes))
+	reader, err := kafkaclient.NewReader(s.kafka, kgo.ConsumeTopics(topics.Events, topics.Outcomes))
 	if err != nil {
 		commands.Close()
 		return nil, err
 	}
 
 	return &pipeline{
-		db:          db,
-		env:         env,
+		db:          s.db,
+		env:         s.env,
+		partitions:  int32(s.cfg.peerPartitions),
 		reader:      reader,
 		commands:    commands,
 		written:     map[event.StreamID]event.Version{},
@@ -364,7 +372,7 @@ func (p *pipeline) handleCommand(response http.Header, r *http.Request) ([]byte,
 	outcomes := make(chan event.Outcome, 1)
 	p.outcomes.Store(command.ID, outcomes)
 	var enc record.Encoder
-	partition := topology.PartitionOf(command.Stream, shopPartitions)
+	partition := topology.PartitionOf(command.Stream, p.partitions)
 	rec := enc.Command(&command, p.env.topics.Commands, partition, schemas.ContentTypeJSON, body)
 	if err := p.commands.ProduceSync(r.Context(), rec).FirstErr(); err != nil {
 		return nil, err

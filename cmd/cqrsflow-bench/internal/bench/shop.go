@@ -3,219 +3,240 @@ package bench
 import (
 	"context"
 	"fmt"
-	"net/http/httptest"
+	"os"
+	"runtime"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// shopPartitions is the number of partitions of each topic in the benchmark "shop".
-const shopPartitions = 8
+// warmUpClients is enough to use all partitions, and to fill the pools of connections.
+const warmUpClients = 32
+
+// idleDelay precedes a turn without load. Consumers commit their offsets up to a second after the previous load, and
+// those requests are not a cost of the idle system.
+const idleDelay = 2 * time.Second
 
 // Shop configures the benchmark "shop". A zero field selects its default.
 type Shop struct {
-	// SQL contains the URL of the database. Its Orders are not used.
+	// SQL contains the URL of the database. Of its Orders, only Rounds is used: how often each contender is set up. The
+	// default is 1.
 	SQL
 	// Kafka contains the options for connecting to Kafka. Required.
 	Kafka []kgo.Opt
-	// Features are added to the shop.
+	// Features are added to the contender "shop".
 	Features []*app.Feature
+	// Contenders are the names of the programs to measure. Required.
+	Contenders []string
 	// Loads are measured one after the other. Required.
 	Loads []Load
-	// Turns is how often each side is measured at each load. The default is 3.
+	// Turns is how often a contender is measured at each load in each round. The default is 1.
 	Turns int
 	// Turn is the duration of each measurement. The default is 5 seconds.
 	Turn time.Duration
-	// Replication is the replication factor of the topics. The default is 1.
+	// WarmUp is the duration of the load that precedes a contender's turns. The default is none.
+	WarmUp time.Duration
+	// Replication is the replication factor of the topics. The default is the number of brokers, but at most 3.
 	Replication int16
+	// TopicPartitions and Workers override the settings "partitions" and "processor.workers".
+	TopicPartitions, Workers int
+	// TableConnections is the size of the pool of the table of events. The default is 8.
+	TableConnections int
+
+	// peerPartitions is the number of partitions of the outbox's and the bare pipeline's topics.
+	peerPartitions int
 }
 
-// RunShop measures the sample shop, with all its roles in this process, from the HTTP request until the order's row can
-// be read. It alternates between the shop, a bare pipeline through Kafka, and a table of events. All three have the
-// same decider and the same rows.
+// RunShop measures the commands of the sample shop, from the HTTP request until the order's row can be read. Only one
+// contender exists at a time, because even idle partitions take CPU time from the brokers.
 func RunShop(ctx context.Context, cfg Shop) (*ShopReport, error) {
-	setDefault(&cfg.Turns, 3)
-	setDefault(&cfg.Turn, 5*time.Second)
-	setDefault(&cfg.Replication, 1)
-	cfg.Orders = Orders{Count: 1}
-	db, err := cfg.Open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer db.Close()
-	cfg.Run = db.Run
-	handler, err := newTable(ctx, db)
+	inputs, err := cfg.resolve(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	server := httptest.NewServer(handler)
-	defer server.Close()
-	table := &target{url: server.URL}
-	ours, stop, err := cfg.start(ctx, db)
-	defer stop()
-	if err != nil {
-		return nil, err
+	if !inputs.SynchronousStandby && slices.Contains(cfg.Contenders, tableContender) {
+		cfg.Logger.Warn(noStandbyWarning, "see", "docs/benchmarks/postgres.sh")
 	}
 
-	// If the pipeline fails, its requests would wait forever.
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	bare, stopPipeline, err := cfg.startPipeline(ctx, db, fail)
-	if err != nil {
-		return nil, fmt.Errorf("start the bare pipeline: %w", err)
-	}
-	defer stopPipeline()
-
-	report, err := cfg.measure(ctx, meter{db: db.Store.Pool()}, [...]*target{ours, bare, table})
-	if err != nil && ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+	var all []*results
+	for _, name := range cfg.Contenders {
+		all = append(all, &results{report: ContenderReport{Name: name}, turns: map[Load][]turn{}})
 	}
 
-	return report, err
-}
-
-// The sides of the benchmark "shop".
-const (
-	oursSide = iota
-	bareSide
-	tableSide
-	sideCount
-)
-
-// measure measures each side at each load.
-func (c Shop) measure(ctx context.Context, m meter, targets [sideCount]*target) (*ShopReport, error) {
-	// Warm up, so that no side is measured while it prepares statements and compiles rules.
-	for _, t := range targets {
-		if _, err := m.turn(ctx, t, Load{Clients: 4}, min(c.Turn, 2*time.Second)); err != nil {
-			return nil, err
-		}
-	}
-
-	report := &ShopReport{Bench: "shop", Inputs: map[string]any{
-		"turns":       c.Turns,
-		"turnSeconds": c.Turn.Seconds(),
-		"replication": c.Replication,
-	}}
-	turnsPerLoad := sideCount * c.Turns
-	for i, load := range c.Loads {
-		var turns [sideCount][]turn
-		for n := range turnsPerLoad {
-			c.Progress("measuring", i*turnsPerLoad+n, len(c.Loads)*turnsPerLoad)
-			side := (n + n/sideCount) % sideCount // 0 1 2, 1 2 0, and so on, so that the sides take turns to go first
-			if side != oursSide && load == (Load{}) {
-				continue
+	sequence := slices.Clone(all)
+	for range cfg.Rounds {
+		for _, contender := range sequence {
+			if err := cfg.runContender(ctx, contender); err != nil {
+				return nil, fmt.Errorf("contender %s: %w", contender.report.Name, err)
 			}
-
-			done, err := m.turn(ctx, targets[side], load, c.Turn)
-			if err != nil {
-				return nil, err
-			}
-
-			turns[side] = append(turns[side], done)
 		}
 
-		report.Loads = append(report.Loads, LoadReport{
-			Load:  load,
-			Ours:  costsOf(turns[oursSide]),
-			Bare:  costsOf(turns[bareSide]),
-			Table: costsOf(turns[tableSide]),
-		})
+		slices.Reverse(sequence) // Brokers become faster as they warm up, which favours the last contender.
+	}
+
+	report := &ShopReport{Bench: "shop", Inputs: inputs}
+	for _, contender := range all {
+		for _, load := range cfg.Loads {
+			contender.report.Loads = append(contender.report.Loads, newLoadReport(load, contender.turns[load]))
+		}
+
+		report.Contenders = append(report.Contenders, contender.report)
 	}
 
 	return report, nil
 }
 
-// startPipeline runs the bare pipeline on new topics. It calls fail if the pipeline stops with an error. stop ends the
-// pipeline and removes the topics.
-func (c Shop) startPipeline(
-	ctx context.Context,
-	db *Database,
-	fail context.CancelCauseFunc,
-) (_ *target, stop func(), err error) {
-	env, err := c.newEnvironment(ctx, c.Kafka, orderType, shopPartitions, c.Replication)
-	if err != nil {
-		return nil, nil, err
+// results collects the measurements of one contender in all rounds.
+type results struct {
+	report ContenderReport
+	turns  map[Load][]turn
+}
+
+// resolve checks the configuration, fills in its defaults, and returns the parameters that are in effect.
+func (c *Shop) resolve(ctx context.Context) (ShopInputs, error) {
+	if len(c.Contenders) == 0 {
+		return ShopInputs{}, fmt.Errorf("%w: the benchmark needs a contender", event.ErrConfig)
 	}
 
-	requests := new(requestCounter)
-	kafka := append(slices.Clip(c.Kafka), kgo.WithHooks(requests))
-	bare, err := newPipeline(ctx, db, env, kafka)
-	if err != nil {
-		env.close()
-		return nil, nil, err
-	}
-
-	runCtx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() {
-		err := bare.run(runCtx, kafka)
-		if runCtx.Err() == nil {
-			fail(fmt.Errorf("bare pipeline: %w", err))
+	for _, name := range c.Contenders {
+		if contenders[name] == nil {
+			return ShopInputs{}, fmt.Errorf("%w: there is no contender %q", event.ErrConfig, name)
 		}
-	})
-	server := httptest.NewServer(bare.handler())
-	stop = func() {
-		server.Close()
-		cancel()
-		running.Wait()
-		env.close()
-	}
-	return &target{url: server.URL, kafka: requests}, stop, nil
-}
-
-// requestCounter is a hook that counts the requests to Kafka.
-type requestCounter struct{ atomic.Int64 }
-
-// OnBrokerWrite implements kgo.HookBrokerWrite.
-func (r *requestCounter) OnBrokerWrite(kgo.BrokerMetadata, int16, int, time.Duration, time.Duration, error) {
-	r.Add(1)
-}
-
-// start runs the shop on new topics. stop ends the shop and removes the topics. The caller must call stop even after an
-// error.
-func (c Shop) start(ctx context.Context, db *Database) (_ *target, stop func(), err error) {
-	parts := shop.Parts()
-	for _, f := range c.Features {
-		parts = append(parts, app.FeaturePart[cqrsflow.Part](*f))
 	}
 
-	running, err := c.startApplication(ctx, db, Name("-"), []string{"command", "project", "react", "api"}, parts)
+	c.Run = c.Run.withDefaults()
+	c.Count = 1 // The databases need no log of orders.
+	setDefault(&c.Rounds, 1)
+	setDefault(&c.Turns, 1)
+	setDefault(&c.Turn, 5*time.Second)
+	setDefault(&c.TableConnections, 8)
+	brokers, err := countBrokers(ctx, c.Kafka)
 	if err != nil {
-		return nil, running.stop, err
+		return ShopInputs{}, fmt.Errorf("%w: Kafka: %w", event.ErrUnavailable, err)
 	}
 
-	server := httptest.NewServer(running)
-	running.cleanups = append(running.cleanups, server.Close)
-	settled := historyWaiter(pgschema.DB{Pool: db.Store.Pool().Pool, Names: pgschema.Names{Prefix: running.env.prefix}})
-	return &target{url: server.URL, kafka: &running.requests, settled: settled}, running.stop, nil
+	setDefault(&c.Replication, int16(min(brokers, 3)))
+	settings, err := config.Load(config.Input{AppConfig: c.tuning(), Environ: os.Environ()})
+	if err != nil {
+		return ShopInputs{}, err
+	}
+
+	c.peerPartitions = settings.Topology.Partitions
+	hasStandby, err := hasSynchronousStandby(ctx, c.URL)
+	if err != nil {
+		return ShopInputs{}, fmt.Errorf("look for a standby: %w", err)
+	}
+
+	return ShopInputs{
+		Rounds:             c.Rounds,
+		Turns:              c.Turns,
+		TurnSeconds:        c.Turn.Seconds(),
+		WarmUpSeconds:      c.WarmUp.Seconds(),
+		Replication:        c.Replication,
+		Partitions:         settings.Topology.Partitions,
+		Workers:            settings.Processor.Workers,
+		TableConnections:   c.TableConnections,
+		SynchronousStandby: hasStandby,
+	}, nil
 }
 
-// historyWaiter returns a function that waits until the history contains the given number of events.
-func historyWaiter(db pgschema.DB) func(ctx context.Context, events int64) error {
-	return func(ctx context.Context, events int64) error {
-		for {
-			var applied int64
-			err := db.QueryRow(ctx,
-				`SELECT coalesce(sum(last + 1), 0) FROM (SELECT max(command_offset) AS last FROM {meta}.checkpoints
-				WHERE consumer = 'history' AND source = 'events' AND aggregate = 'order' GROUP BY partition) p`).
-				Scan(&applied)
-			if err != nil || applied >= events {
+func countBrokers(ctx context.Context, kafka []kgo.Opt) (int, error) {
+	cl, err := kafkaclient.New(kafka...)
+	if err != nil {
+		return 0, err
+	}
+	defer cl.Close()
+
+	brokers, err := kadm.NewClient(cl).ListBrokers(ctx)
+	return len(brokers), err
+}
+
+func hasSynchronousStandby(ctx context.Context, url string) (bool, error) {
+	conn, err := connect(ctx, url)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = conn.Close(ctx) }() // the connection has only read
+
+	// A user without the role pg_monitor sees that a standby is connected, but not its state.
+	var found bool
+	err = conn.QueryRow(ctx, `SELECT current_setting('synchronous_standby_names') <> '' AND EXISTS (
+		SELECT FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum') OR sync_state IS NULL)`).Scan(&found)
+	return found, err
+}
+
+// connect opens a single connection. The URL may contain parameters of a pool.
+func connect(ctx context.Context, url string) (*pgx.Conn, error) {
+	cfg, err := pgschema.Database{URL: url}.Config()
+	if err != nil {
+		return nil, err
+	}
+
+	return pgx.ConnectConfig(ctx, cfg.ConnConfig)
+}
+
+// runContender sets up a contender, measures it, and removes it.
+func (c *Shop) runContender(ctx context.Context, into *results) error {
+	// If the contender's background work fails, requests or the wait for the backlog would not end.
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+
+	began := time.Now()
+	s := &setup{cfg: c, fail: fail}
+	defer s.close()
+	err := s.start(ctx, into.report.Name)
+	if err == nil {
+		into.report.SetupSeconds = time.Since(began).Round(time.Millisecond).Seconds()
+		err = c.measure(ctx, s, into)
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
+	return err
+}
+
+// measure runs the warm-up and the turns of one round.
+func (c *Shop) measure(ctx context.Context, s *setup, into *results) (err error) {
+	total := c.Turns * len(c.Loads)
+	c.Progress(into.report.Name, 0, total)
+	runtime.GC() // so that the garbage of one contender does not slow down the next
+	if _, err := s.meter.turn(ctx, &s.target, Load{Clients: warmUpClients}, c.WarmUp); err != nil {
+		return fmt.Errorf("warm up: %w", err)
+	}
+
+	if into.report.AtStart, err = s.meter.readFootprint(ctx); err != nil {
+		return err
+	}
+
+	for i := range total {
+		load := c.Loads[i%len(c.Loads)]
+		if load == (Load{}) {
+			if err := backoff.Sleep(ctx, idleDelay); err != nil {
 				return err
 			}
-
-			if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
-				return fmt.Errorf("the history has %d of %d events: %w", applied, events, err)
-			}
 		}
+
+		measured, err := s.meter.turn(ctx, &s.target, load, c.Turn)
+		if err != nil {
+			return fmt.Errorf("%s: %w", load, err)
+		}
+
+		into.turns[load] = append(into.turns[load], measured)
+		c.Progress(into.report.Name, i+1, total)
 	}
+
+	into.report.AtEnd, err = s.meter.readFootprint(ctx)
+	return err
 }

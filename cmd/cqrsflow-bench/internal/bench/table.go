@@ -10,35 +10,74 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// table is the baseline of the benchmark "shop": a table of events in PostgreSQL, behind the same command endpoints. A
-// command takes two round trips. The first reads the order's row, which is also its snapshot. The second appends the
-// events and writes the row, in one durable transaction. The primary key rejects concurrent commands, and the unique
-// key rejects repeated commands. The rows and their indexes match the shop's list. There are no policies and no other
-// read models.
-type table struct{ *Database }
+// table is the peer in the benchmark "shop": a table of events in PostgreSQL with an outbox to Kafka, behind the same
+// command endpoints. A command is one transaction of two round trips with prepared statements. The first round trip
+// locks and reads the order's row, which is also its snapshot. The second appends the events, copies them to the
+// outbox, writes the row, and commits. The rows and their indexes match the shop's list.
+type table struct {
+	pool  *pgxpool.Pool
+	list  *listing.List
+	relay *relay
+}
 
-// newTable creates the tables of the baseline, and returns its HTTP handler.
-func newTable(ctx context.Context, d *Database) (http.Handler, error) {
-	if err := d.createStates(ctx, "bare"); err != nil {
+// createEventTables has two keys for the events. A new order has no row to lock, so the primary key rejects a
+// concurrent first command. The unique key rejects a repeated command.
+const createEventTables = `CREATE TABLE bare.events (
+		position bigserial, stream text COLLATE "C", version bigint, type text NOT NULL, data bytea NOT NULL,
+		command_id text COLLATE "C", recorded_at timestamptz NOT NULL,
+		PRIMARY KEY (stream, version), UNIQUE (stream, command_id));
+	CREATE TABLE bare.outbox (LIKE bare.events, PRIMARY KEY (position))`
+
+const appendEvent = `WITH appended AS (
+		INSERT INTO bare.events (stream, version, type, data, command_id, recorded_at)
+		VALUES ($1, $2, $3, $4, $5, $6) RETURNING *)
+	INSERT INTO bare.outbox SELECT * FROM appended`
+
+func startTable(ctx context.Context, s *setup) (http.Handler, error) {
+	if err := s.db.createStates(ctx, "bare"); err != nil {
 		return nil, err
 	}
 
-	_, err := d.Store.Pool().Exec(ctx, `CREATE TABLE bare.events (
-		position bigserial, stream text, version bigint, type text NOT NULL, data bytea NOT NULL, command_id text,
-		recorded_at timestamptz NOT NULL, PRIMARY KEY (stream, version), UNIQUE (stream, command_id))`)
-	if err != nil {
+	if _, err := s.db.Store.Pool().Exec(ctx, createEventTables); err != nil {
 		return nil, fmt.Errorf("create the table of events: %w", err)
 	}
 
+	cfg, err := pgxpool.ParseConfig(s.db.URL)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg.MaxConns = int32(s.cfg.TableConnections)
+	cfg.MinConns = cfg.MaxConns
+	// A commit waits for the standby, whatever the server's default is.
+	cfg.ConnConfig.RuntimeParams["synchronous_commit"] = "on"
+	// Each statement is planned only once. The tables are empty then, so the plans would otherwise not use the indexes.
+	cfg.ConnConfig.RuntimeParams["plan_cache_mode"] = "force_generic_plan"
+	cfg.ConnConfig.RuntimeParams["enable_seqscan"] = "off"
+	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	s.onClose(pool.Close)
+
+	outbox, err := startRelay(ctx, s, cfg.ConnConfig.Copy())
+	if err != nil {
+		return nil, fmt.Errorf("start the outbox relay: %w", err)
+	}
+
+	s.target.catchUp = outbox.awaitEmpty
+	peer := table{pool: pool, list: s.db.List, relay: outbox}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/orders/{id}/{command}", func(w http.ResponseWriter, r *http.Request) {
-		state, err := table{d}.handle(r)
+		state, err := peer.handle(r)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusUnprocessableEntity)
 			return
@@ -80,18 +119,40 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %v", event.ErrInvalid, violations)
 	}
 
-	row, err := t.load(r.Context(), event.StreamID(r.PathValue("id")))
+	conn, err := t.pool.Acquire(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Release()
+
+	envelope := event.Command{
+		ID:     r.Header.Get("Idempotency-Key"),
+		Stream: event.StreamID(r.PathValue("id")),
+		Time:   time.Now(),
+	}
+	state, err := t.execute(r.Context(), conn.Conn(), envelope, body)
+	if err != nil {
+		_, _ = conn.Exec(r.Context(), "ROLLBACK") // If this fails, the pool closes the connection.
+		return nil, err
+	}
+
+	return state, nil
+}
+
+// execute runs the transaction of a command. After an error, the caller must roll it back.
+func (t table) execute(ctx context.Context, conn *pgx.Conn, command event.Command, body any) ([]byte, error) {
+	row, err := beginAndLock(ctx, conn, command)
 	if err != nil {
 		return nil, err
 	}
 
-	events, err := orderType.Decide(event.Command{Stream: row.ID, Time: row.RecordedTime}, body, row.State)
+	events, err := orderType.Decide(command, body, row.State)
 	if err != nil {
 		return nil, err
 	}
 
-	var tx pgx.Batch // one transaction
-	id := new(r.Header.Get("Idempotency-Key"))
+	var statements pgx.Batch
+	commandID := &command.ID
 	for _, e := range events {
 		typ, _, data, err := orderType.Codec.EncodeEvent(nil, e)
 		if err != nil {
@@ -100,37 +161,48 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 
 		row.State = orderType.Funcs.Apply(row.State, e)
 		row.Version++
-		tx.Queue(`INSERT INTO bare.events (stream, version, type, data, command_id, recorded_at)
-			VALUES ($1, $2, $3, $4, $5, $6)`,
-			string(row.ID), int64(row.Version), typ, data, id, row.RecordedTime)
-		id = nil // only the first event stores the command ID, because the ID must be unique
+		statements.Queue(appendEvent, string(row.ID), int64(row.Version), typ, data, commandID, row.RecordedTime)
+		commandID = nil // only the first event stores the command ID, because the ID must be unique
 	}
 
-	columns, err := columnsOf(t.List, []Row{row})
+	columns, err := columnsOf(t.list, []Row{row})
 	if err != nil {
 		return nil, err
 	}
 
-	tx.Queue(bareUpsert, columns...)
+	statements.Queue(bareUpsert, columns...)
+	statements.Queue("COMMIT")
+	if err := conn.SendBatch(ctx, &statements).Close(); err != nil {
+		return nil, err
+	}
+
+	t.relay.notify(len(events))
 	const stateColumn = 3
-	state := columns[stateColumn].([]string)[0]
-	return []byte(state), t.Store.Pool().SendBatch(r.Context(), &tx).Close()
+	return []byte(columns[stateColumn].([]string)[0]), nil
 }
 
-// load returns an order's row, with RecordedTime set to the current time. A missing order has an empty row.
-func (t table) load(ctx context.Context, id event.StreamID) (row Row, err error) {
-	row = Row{ID: id, Snapshot: orderType.EmptySnapshot(), Created: time.Now()}
-	row.RecordedTime = row.Created
-	var snapshot []byte
-	err = t.Store.Pool().QueryRow(ctx, `SELECT version, snapshot, created_at FROM bare.states WHERE id = $1`,
-		string(id)).Scan(&row.Version, &snapshot, &row.Created)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return row, nil
-	}
-	if err != nil {
-		return row, err
-	}
+// beginAndLock begins a transaction, and locks and returns the row of the command's order. A missing order has an empty
+// row.
+func beginAndLock(ctx context.Context, conn *pgx.Conn, command event.Command) (row Row, err error) {
+	row = Row{ID: command.Stream, Snapshot: orderType.EmptySnapshot(), Created: command.Time}
+	row.RecordedTime = command.Time
 
-	row.State, err = orderType.Codec.DecodeState(snapshot)
+	const lock = `SELECT version, snapshot, created_at FROM bare.states WHERE id = $1 AND tenant = '' FOR UPDATE`
+	var statements pgx.Batch
+	statements.Queue("BEGIN")
+	statements.Queue(lock, string(row.ID)).QueryRow(func(result pgx.Row) error {
+		var snapshot []byte
+		err := result.Scan(&row.Version, &snapshot, &row.Created)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil // Any error would make pgx discard the prepared statements.
+		}
+		if err != nil {
+			return err
+		}
+
+		row.State, err = orderType.Codec.DecodeState(snapshot)
+		return err
+	})
+	err = conn.SendBatch(ctx, &statements).Close()
 	return row, err
 }

@@ -49,7 +49,7 @@ func (l *logLosses) lastLoss(ctx context.Context) (int64, error) {
 		return last, nil
 	}
 
-	recoveries, err := topology.ReadRecoveries(ctx, l.client, l.client.Opts(), l.prefix)
+	recoveries, err := topology.ReadRecoveries(ctx, l.client, l.prefix)
 	if err != nil {
 		return 0, err
 	}

@@ -21,6 +21,14 @@ type SeekRequest struct {
 	To       string `json:"to"`
 	All      bool   `json:"all,omitempty"`
 	Yes      bool   `json:"yes,omitempty"`
+
+	AcceptLostCorrections bool `json:"acceptLostCorrections,omitempty"`
+}
+
+// ForgetRequest asks to delete the state of a removed consumer. Yes is the confirmation.
+type ForgetRequest struct {
+	Consumer string `json:"consumer"`
+	Yes      bool   `json:"yes,omitempty"`
 }
 
 // Changed is the response to a request that has paused, resumed or forgotten a consumer.
@@ -38,11 +46,16 @@ var (
 	PauseParams = []apicore.QueryParam{
 		apicore.TextParam("reason", "Why the consumer is paused, for other operators."),
 	}
+	ForgetParams = []apicore.QueryParam{
+		apicore.TextParam("yes", "true deletes the state. Otherwise the request fails, and says what it would delete."),
+	}
 	SeekParams = []apicore.QueryParam{
 		apicore.TextParam("to", "start, end, or a time in RFC 3339. An inbound topic also accepts committed, and "+
 			"offsets such as 0=17,2=40. Required."),
 		apicore.TextParam("all", "true moves all partitions, even if only some of them wait for an operator."),
 		apicore.TextParam("yes", "true executes the seek, which requires a pause. Otherwise nothing is changed."),
+		apicore.TextParam("acceptLostCorrections", "true allows a replay of restored commands to aggregates with "+
+			"personal fields, although corrections of these commands count as duplicates."),
 	}
 )
 
@@ -100,14 +113,16 @@ func (h *Handler) Resume(call *apicore.Call) error {
 
 // Forget is POST /v1/pipeline/{consumer}/forget.
 func (h *Handler) Forget(call *apicore.Call) error {
+	yes := flagParam(call, "yes")
 	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.cfg.Pipeline.Forget(ctx, consumer)
+		return Changed{Consumer: consumer}, h.cfg.Pipeline.Forget(ctx, ForgetRequest{Consumer: consumer, Yes: yes})
 	})
 }
 
 // Seek is POST /v1/pipeline/{consumer}/seek.
 func (h *Handler) Seek(call *apicore.Call) error {
 	request := SeekRequest{To: call.Params.Text("to"), All: flagParam(call, "all"), Yes: flagParam(call, "yes")}
+	request.AcceptLostCorrections = flagParam(call, "acceptLostCorrections")
 	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
 		request.Consumer = consumer
 		return h.cfg.Pipeline.Seek(ctx, request)

@@ -36,7 +36,7 @@ type Pipeline interface {
 	// Seek moves a paused consumer, or only plans that.
 	Seek(ctx context.Context, request SeekRequest) (seek.Plan, error)
 	// Forget deletes the state of a consumer that was removed from the program.
-	Forget(ctx context.Context, consumer string) error
+	Forget(ctx context.Context, request ForgetRequest) error
 }
 
 // PipelineStatus is the state of the pipeline. Rates cover the last ten seconds, and percentiles cover the last minute.

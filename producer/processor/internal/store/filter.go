@@ -7,13 +7,14 @@ import (
 )
 
 // filter avoids most lookups in the deduplication window: it recognises nearly all new commands as new without reading
-// the store. It is a chain of Bloom filters (Bloom 1970), each sized for as many commands as the window must contain. A
-// Bloom filter is removed when all of its commands have left the window. With 16 bits per command and 4 probes, each
-// Bloom filter causes an unnecessary lookup for about one new command in 400.
+// the store. It is a chain of Bloom filters (Bloom 1970), which grow up to as many commands as the window must
+// contain, so that a quiet partition needs little memory. A Bloom filter is removed when all of its commands have left
+// the window. With 16 bits per command and 4 probes, each Bloom filter causes an unnecessary lookup for about one new
+// command in 400.
 type filter struct {
 	generations []generation // oldest first
 	count       int          // commands in the newest generation
-	capacity    int          // commands per generation
+	capacity    int          // commands in the largest generation
 	// pending delivers a filter with the commands that the store already contained (see Resume). Until that filter
 	// arrives, mayContain returns true for every command. Afterwards, pending is nil.
 	pending chan *filter
@@ -31,6 +32,10 @@ const (
 	probesPerKey      = 4
 	minFilterCapacity = 1 << 10 // commands
 	bitsPerWord       = 64
+	// The first generation is sized for at most firstCapacity commands, and each further one is growthFactor times as
+	// large.
+	firstCapacity = 250_000
+	growthFactor  = 4
 )
 
 // newFilter returns a filter for a window of n commands. It takes 2 bytes of memory per command in the window,
@@ -41,11 +46,12 @@ func newFilter(n int64) *filter {
 
 // add adds a command that is in an epoch of the window.
 func (f *filter) add(key CommandKey, epoch int64) {
-	if len(f.generations) == 0 || f.count >= f.capacity {
+	if newest := f.newestCapacity(); f.count >= newest {
+		capacity := min(max(firstCapacity, growthFactor*newest), f.capacity)
 		f.generations = slices.DeleteFunc(f.generations, func(g generation) bool {
 			return Expired(g.epoch, epoch)
 		})
-		wordCount := (f.capacity*bitsPerCommand + bitsPerWord - 1) / bitsPerWord
+		wordCount := (capacity*bitsPerCommand + bitsPerWord - 1) / bitsPerWord
 		f.generations = append(f.generations, generation{words: make([]uint64, wordCount)})
 		f.count = 0
 	}
@@ -57,6 +63,15 @@ func (f *filter) add(key CommandKey, epoch int64) {
 		*word |= bit
 		return true
 	})
+}
+
+// newestCapacity returns the number of commands for which the newest generation is sized, or 0 if there is none.
+func (f *filter) newestCapacity() int {
+	if len(f.generations) == 0 {
+		return 0
+	}
+
+	return len(f.generations[len(f.generations)-1].words) * bitsPerWord / bitsPerCommand
 }
 
 // mayContain returns false only if the key was never added, or was added so long ago that it has left the window.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/stretchr/testify/require"
 )
 
 // The filter contains every command of the window, stays bounded in size, and has few false positives.
@@ -66,4 +67,17 @@ func TestFilterOfAStore(t *testing.T) {
 	if f.mayContain(unknown) || !f.mayContain(old) || !f.mayContain(recent) {
 		t.Error("the filter must contain exactly the stored key and the key that was added later")
 	}
+}
+
+func TestFilterGrowsWithItsCommands(t *testing.T) {
+	f := newFilter(100 * firstCapacity)
+	f.add(keyOf("first"), 0)
+	require.Equal(t, firstCapacity, f.newestCapacity())
+
+	for i := range firstCapacity {
+		f.add(keyOf(strconv.Itoa(i)), 0)
+	}
+
+	require.Equal(t, growthFactor*firstCapacity, f.newestCapacity())
+	require.True(t, f.mayContain(keyOf("first")))
 }

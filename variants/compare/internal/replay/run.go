@@ -177,7 +177,7 @@ func openLogs(ctx context.Context, cfg *Config) (*logs, error) {
 		return nil, err
 	}
 
-	if out.recoveries, err = topology.ReadRecoveries(ctx, client, cfg.Kafka, cfg.Prefix); err != nil {
+	if out.recoveries, err = topology.ReadRecoveries(ctx, client, cfg.Prefix); err != nil {
 		return nil, err
 	}
 

@@ -192,7 +192,7 @@ var consumerActions = map[string][]string{
 	"rebuild": nil,
 	"pause":   {"reason"},
 	"resume":  nil,
-	"forget":  nil,
+	"forget":  {"yes"},
 }
 
 // changeConsumer carries out one of consumerActions.
@@ -213,6 +213,7 @@ func (c *call) changeConsumer() error {
 			return badRequest("To forget the consumer, type its name. Nothing was changed.")
 		}
 
+		c.r.PostForm.Set("yes", "true") // the typed name is the confirmation
 		next = Root + "/consumers?done=forget-consumer"
 	}
 
@@ -257,6 +258,7 @@ type seekPlan struct {
 	}
 	Repeats, Skips, DeadLetters int64
 	UpperBound, Executed        bool
+	MayLoseCorrections          bool
 	Notes                       []string
 }
 
@@ -275,7 +277,7 @@ func (c *call) seek() error {
 	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
 	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
 	if c.r.Method == http.MethodPost {
-		err := c.postToConsumer("seek", []string{"to", "all", "yes"}, &data.Plan)
+		err := c.postToConsumer("seek", []string{"to", "all", "yes", "acceptLostCorrections"}, &data.Plan)
 		if ignoreRejection(err) != nil {
 			return err
 		}

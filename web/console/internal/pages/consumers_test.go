@@ -98,7 +98,7 @@ func TestControlAConsumer(t *testing.T) {
 	for action, c := range map[string]struct{ query, next string }{
 		"pause":  {"?reason=wrong+prices", "/console/pipeline/mails?done=pause"},
 		"resume": {"", "/console/pipeline/mails?done=resume"},
-		"forget": {"", "/console/consumers?done=forget-consumer"},
+		"forget": {"?yes=true", "/console/consumers?done=forget-consumer"},
 	} {
 		t.Run(action, func(t *testing.T) {
 			b := newConsumersFixture(t)
@@ -130,6 +130,14 @@ func TestSeek(t *testing.T) {
 		b := newConsumersFixture(t)
 		expectPage(t, b.get("/console/pipeline/billing/seek?to=end&yes=true"), http.StatusOK, "Show the plan")
 		expectPosts(t, b, "")
+	})
+
+	t.Run("lost corrections need consent", func(t *testing.T) {
+		b := newConsumersFixture(t)
+		b.api.responses["/v1/pipeline/billing/seek"] = `{"mayLoseCorrections":true,` + plan
+		form := url.Values{"to": {"start"}, "acceptLostCorrections": {"true"}}
+		expectPage(t, b.post("/console/pipeline/billing/seek", form), http.StatusOK, `name="acceptLostCorrections"`)
+		expectPosts(t, b, "/v1/pipeline/billing/seek?acceptLostCorrections=true&to=start")
 	})
 
 	t.Run("the plan comes first", func(t *testing.T) {

@@ -1,0 +1,31 @@
+package harness
+
+import (
+	"log/slog"
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/embedded/postgres"
+)
+
+// StartEmbedded returns the address of a new broker, and the URL of a new PostgreSQL for its superuser. Both
+// servers stop at the end of the test.
+func StartEmbedded(t testing.TB) (broker, postgresURL string) {
+	logger := slog.New(slog.DiscardHandler)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+
+	cluster, err := kafka.Start(t.Context(), kafka.Config{Listener: listener, DataDir: t.TempDir(), Logger: logger})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, cluster.Close()) })
+
+	database, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: logger})
+	require.NoError(t, err)
+	t.Cleanup(func() { assert.NoError(t, database.Close()) })
+
+	return cluster.Addr(), database.URL()
+}
