@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"net"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -13,22 +12,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
 )
 
 // With start_wait, a role can start before its servers and topics exist. It reports what is missing, and continues
 // automatically.
 func TestServeWaits(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := ports.Reserve()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	port := free.Addr().(*net.TCPAddr).Port
-	_ = free.Close()
 	kafka := "127.0.0.1:" + strconv.Itoa(port)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -22,6 +22,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
 )
 
 // readyTimeout is how long a server may take until it is ready. It is long enough for a busy machine.
@@ -240,7 +241,7 @@ func create(
 	serverSpec *spec,
 	testName string,
 ) (*Server, error) {
-	port, err := freePort()
+	port, err := ports.Reserve()
 	if err != nil {
 		return nil, err
 	}
@@ -394,13 +395,4 @@ func dockerHost() string {
 	}
 
 	return "127.0.0.1"
-}
-
-func freePort() (int, error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-
-	return ln.Addr().(*net.TCPAddr).Port, ln.Close()
 }
