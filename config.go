@@ -49,6 +49,9 @@ type Config struct {
 	// format is "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. All
 	// processes need the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
 	PrincipalKeys string `key:"principal.keys"`
+	// ServiceKeys are the keys with which other services sign the commands that they publish to Kafka. See
+	// principal.ParseServices for the format. Only processes with the role "command" need them. Optional.
+	ServiceKeys string `key:"principal.service_keys"`
 	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`
 	// PolicyDir is a folder of Cedar policies that replace all other policies. They are reloaded when they change.

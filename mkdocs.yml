@@ -89,6 +89,7 @@ nav:
           - guides/inbound.md
           - guides/outbound.md
           - guides/readers.md
+          - guides/service-keys.md
           - guides/schedules.md
       - Evolve:
           - guides/schema-evolution.md

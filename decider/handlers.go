@@ -64,7 +64,8 @@ type commandOptionFunc func(*handler)
 
 func (f commandOptionFunc) applyToCommand(h *handler) { f(h) }
 
-// Internal marks a command that has no HTTP endpoint. Reactors, deadlines and Go code can still send the command.
+// Internal marks a command that only the application can send, for example from reactors, deadlines and Go code. The
+// command has no HTTP endpoint, and no policy can permit it to a service key or to an unsigned Kafka record.
 var Internal CommandOption = commandOptionFunc(func(h *handler) { h.Public = false })
 
 // Named overrides the name of a command in HTTP paths and on the command line. The name consists of up to 41 lower-case

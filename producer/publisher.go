@@ -36,7 +36,7 @@ type PublisherConfig struct {
 	Aggregates []string
 	// InFlight is the maximum number of commands from Enqueue that can wait for their outcomes at once. Default 10,000.
 	InFlight int
-	// Sign sets a command's Auth just before it is published, as principal.Signer does. It is not called if Auth is
+	// Sign sets a command's Auth just before it is published, as principal.ServiceKey does. It is not called if Auth is
 	// already set. If nil, commands are not signed. It is called concurrently.
 	Sign func(c *event.Command, contentType string, body []byte) error
 	// OnWaitEnd, if set, is called when Do or Enqueue stops waiting for an outcome. It receives the duration of the

@@ -10,6 +10,7 @@
 // impersonate a principal. It also cannot modify a signed command, move it to another stream, or repeat it under
 // another ID.
 //
-// To send signed commands, create a [Keyring] with [ParseKeyring], and use [Signer.Sign] as the Sign function of a
-// producer.PublisherConfig. See docs/format/principal.md for the format of the header.
+// The application signs with a [Keyring], whose keys can sign as any principal. Another service gets a [ServiceKey],
+// which signs only for that service: use [ServiceKey.Sign] as the Sign function of a producer.PublisherConfig. See
+// docs/format/principal.md for the format of the header.
 package principal

@@ -30,6 +30,9 @@ type Keyring struct {
 	keys secret.Keys
 }
 
+// keyPurpose separates the keys of a Keyring from other keys that are derived from the same configured keys.
+const keyPurpose = "principal"
+
 // newKeyring returns a Keyring with keys that are derived from the given keys, so that the configured keys can also
 // serve other purposes. If there are no keys, the error wraps event.ErrConfig.
 func newKeyring(keys secret.Keys) (*Keyring, error) {
@@ -37,7 +40,7 @@ func newKeyring(keys secret.Keys) (*Keyring, error) {
 		return nil, fmt.Errorf("%w: no key to sign principals with", event.ErrConfig)
 	}
 
-	return &Keyring{keys: keys.Derive("principal")}, nil
+	return &Keyring{keys: keys.Derive(keyPurpose)}, nil
 }
 
 // Unkeyed returns a Keyring with a publicly known key, for systems that have no keys and enforce no policies. Its

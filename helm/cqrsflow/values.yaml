@@ -88,6 +88,9 @@ principals:
   existingSecret: ""
   # Key under which that Secret contains the keys.
   keysKey: keys
+  # Key under which that Secret contains the keys of other services (docs/guides/service-keys.md). Only pods that run
+  # the role command get them. If empty, there are no such keys.
+  serviceKeysKey: ""
 
 # Authorization: docs/guides/policies.md.
 policies:

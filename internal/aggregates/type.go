@@ -60,7 +60,7 @@ type Command struct {
 	Type string
 	// Name is the last part of the HTTP path and the command's name on the command line, such as "place" or "add-line".
 	Name string
-	// Public is true if the command has an HTTP endpoint. Only reactors and services send other commands.
+	// Public is true if the command has an HTTP endpoint. Only the application can send other commands.
 	Public bool
 	// Transaction is true if Variant.Transact decides the command. Step is true if only transactions may use it.
 	Transaction, Step bool

@@ -25,6 +25,11 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		return err
 	}
 
+	services, err := p.Settings.Principals.Services()
+	if err != nil {
+		return err
+	}
+
 	// The memory for caches is split evenly between the processor's cache and the cache of its local store.
 	cfg := processor.Config{
 		Kafka:           p.Kafka,
@@ -43,6 +48,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		CacheBytes:      int(settings.CacheBytes / 2),
 		StoreCacheBytes: int64(settings.CacheBytes / 2),
 		Principals:      p.commandKeys,
+		Services:        services,
 		Reject:          settings.Reject,
 		Cipher:          p.Cipher,
 		LostErasures:    p.LostErasures,

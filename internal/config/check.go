@@ -52,7 +52,7 @@ func (s *Settings) check(errs *problems) {
 		}
 	}
 
-	if _, err := s.Principals.Keyring(); err != nil {
+	if _, err := s.Principals.Services(); err != nil { // it also checks principal.keys
 		errs.add("%v", err)
 	}
 	if s.Topology.Replication == 0 {

@@ -20,3 +20,18 @@ func (p *Principals) Keyring() (*principal.Keyring, error) {
 
 	return keys, nil
 }
+
+// Services returns the keys of other services. Errors wrap event.ErrConfig and do not reveal keys.
+func (p *Principals) Services() (principal.Services, error) {
+	system, err := p.Keyring()
+	if err != nil {
+		return principal.Services{}, err
+	}
+
+	services, err := principal.ParseServices(p.ServiceKeys, system)
+	if err != nil {
+		return principal.Services{}, fmt.Errorf("principal.service_keys: %w", err)
+	}
+
+	return services, nil
+}

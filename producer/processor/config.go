@@ -86,6 +86,8 @@ type Config struct {
 	Authorize Authorizer
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *principal.Keyring
+	// Services verify the commands that other services have signed with service keys. Optional.
+	Services principal.Services
 	// Reject lists commands that are rejected without calling the aggregate. Use it for commands that make the
 	// aggregate loop or crash. An entry selects commands by position ("order/3@17", with the offset in the commands
 	// topic), by stream ("order/o-1", with a tenant "acme/order/o-1") or by type ("order.v1.PayOrder").

@@ -242,9 +242,8 @@ func (s *step) decide(
 	outcome.Digest = s.scratch.digest[:]
 
 	// 3. Check permission. This comes before the lookup in step 4, because a caller who has lost the permission must
-	//     not get the
-	// outcome of a repeated command.
-	if !s.isPermitted(part, rec, cmd, body, subject) {
+	// not get the outcome of a repeated command.
+	if !s.isPermitted(part, rec, cmd, &commandType, body, subject) {
 		denial := &s.scratch.denial
 		outcome.Kind = event.Denied
 		outcome.Code = denial.Code

@@ -62,8 +62,7 @@ type Denial struct {
 	CommandID string
 	// Code is CodePermissionDenied, CodePrincipalInvalid or CodePrincipalExpired.
 	Code string
-	// Policy is the policy that decided. For the other codes it is empty, and Reason explains the problem with the
-	// principal.
+	// Policy is the policy that decided. If no policy was asked, it is empty, and Reason explains the denial.
 	Policy, Reason string
 	// Partition and Offset are the command's position in its topic.
 	Partition int32
@@ -79,13 +78,19 @@ func (d *Denial) message() string {
 		return "the command reached the log too long after it was signed; nothing was done, and it can be sent again"
 	}
 
-	return fmt.Sprintf("%s may not do %s on %s/%s", d.Principal, d.Command, d.Aggregate, d.Stream)
+	message := fmt.Sprintf("%s may not do %s on %s/%s", d.Principal, d.Command, d.Aggregate, d.Stream)
+	if d.Reason != "" {
+		message += ": " + d.Reason
+	}
+
+	return message
 }
 
 // authChecker verifies the sender of a command and the sender's permission. The zero value treats every sender as
 // anonymous, and allows everything.
 type authChecker struct {
 	keys      *principal.Keyring
+	services  principal.Services
 	authorize Authorizer
 }
 
@@ -101,6 +106,8 @@ type sender struct {
 	// reactor reports whether a reactor has sent the command. Without keys it is true, because any sender may then
 	// claim to be a reactor.
 	reactor bool
+	// serviceKey is true if the command claims to be signed with a service key, and not by the application.
+	serviceKey bool
 }
 
 // errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
@@ -108,9 +115,6 @@ type sender struct {
 // no effect. A signer who repeats the command signs it again, so the signature differs.
 var errCopiedRecord = errors.New(
 	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
-
-// errOtherTenant denies a command for a stream outside its principal's tenant.
-var errOtherTenant = errors.New("the principal does not belong to the tenant that the command names")
 
 // verifySender verifies the signature of a command, and sets the command's principal. An error means that the store has
 // failed.
@@ -123,7 +127,13 @@ func (s *step) verifySender(
 ) error {
 	signer := &s.scratch.sender
 	*signer = sender{reactor: s.auth.keys == nil}
-	if s.auth.keys != nil && cmd.Auth != "" {
+	switch {
+	case principal.HasServiceKey(cmd):
+		signer.principal, signer.verifyErr = s.auth.services.Verify(cmd, contentType, rec.Value, receivedAt(rec, now))
+		signer.signed = signer.verifyErr == nil
+		signer.serviceKey = true
+		cmd.Cause = event.Cause{} // so that the denial of a forged cause leaves no dead letter
+	case s.auth.keys != nil && cmd.Auth != "":
 		message := principal.MessageOf(cmd, contentType, rec.Value)
 		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(rec, now))
 		signer.signed = signer.verifyErr == nil
@@ -145,7 +155,7 @@ func (s *step) verifySender(
 	if identified && cmd.Tenant == "" {
 		*caller = caller.OutsideTenant()
 	} else if identified && caller.Tenant != cmd.Tenant && !caller.MayChooseTenant() {
-		*signer = sender{verifyErr: errOtherTenant}
+		*signer = sender{verifyErr: principal.ErrOtherTenant}
 	}
 
 	cmd.Auth = ""
@@ -177,6 +187,17 @@ func (s *step) lacksPreparation(cmd *event.Command, commandType *aggregates.Comm
 	return !signer.signed || cmd.Prepared != commandType.Prepared
 }
 
+// mayUseInternalCommands reports whether the sender may send commands that have no HTTP endpoint. Only the application
+// may, whatever the policies permit. An unsigned command counts as the application's if no policies are enforced.
+func (s *step) mayUseInternalCommands() bool {
+	signer := &s.scratch.sender
+	if signer.serviceKey {
+		return false
+	}
+
+	return signer.signed || s.auth.keys == nil || s.auth.authorize == nil
+}
+
 // rememberSignature adds the signature of a command that was not accepted to the deduplication window. An accepted
 // command is remembered by its ID instead.
 func (s *step) rememberSignature(part *partition, rec *kgo.Record, outcome *event.Outcome) {
@@ -189,7 +210,14 @@ func (s *step) rememberSignature(part *partition, rec *kgo.Record, outcome *even
 
 // isPermitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
 // s.scratch.denial.
-func (s *step) isPermitted(part *partition, rec *kgo.Record, cmd *event.Command, body any, stream *loadedStream) bool {
+func (s *step) isPermitted(
+	part *partition,
+	rec *kgo.Record,
+	cmd *event.Command,
+	commandType *aggregates.Command,
+	body any,
+	stream *loadedStream,
+) bool {
 	caller := s.scratch.sender.principal
 	verifyErr := s.scratch.sender.verifyErr
 	deny := func(code, policy, reason string) bool {
@@ -213,6 +241,8 @@ func (s *step) isPermitted(part *partition, rec *kgo.Record, cmd *event.Command,
 		return deny(producer.CodePrincipalExpired, "", verifyErr.Error())
 	case verifyErr != nil:
 		return deny(producer.CodePrincipalInvalid, "", verifyErr.Error())
+	case !commandType.Public && !s.mayUseInternalCommands():
+		return deny(producer.CodePermissionDenied, "", "only the application can send an internal command")
 	}
 
 	if s.auth.authorize == nil {

@@ -555,7 +555,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if got := s.isPermitted(p, r, &cmd, accountCommand{}, l); got != tc.accepted {
+		if got := s.isPermitted(p, r, &cmd, &typ.Commands[0], accountCommand{}, l); got != tc.accepted {
 			t.Errorf("%s: %v, %+v", name, got, s.scratch.denial)
 		}
 		if cmd.Auth != "" || (cmd.Principal != "") != tc.accepted {

@@ -107,7 +107,7 @@ func newWorker(p *Processor, index int) *worker {
 	w.step.reject = p.cfg.Reject
 	w.step.cipher = p.cfg.Cipher
 	w.step.lostErasures = p.cfg.LostErasures
-	w.step.auth = authChecker{keys: p.cfg.Principals, authorize: p.cfg.Authorize}
+	w.step.auth = authChecker{keys: p.cfg.Principals, services: p.cfg.Services, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
 	w.step.isSigned = func(cmd *event.Command) bool { return p.cfg.Principals == nil || cmd.Principal != "" }

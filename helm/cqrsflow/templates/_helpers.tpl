@@ -218,7 +218,7 @@ kafka:
 {{- if and (eq .mechanism "oauthbearer") (not .tokenURL) }}true{{ end -}}
 {{- end -}}
 
-{{/* The environment of a container. Called with root, needs and kafka. */}}
+{{/* The environment of a container. Called with root, needs and kafka, and with the name of the role if there is one. */}}
 {{- define "cqrsflow.env" -}}
 {{- if and (has "kafka" .needs) (ne .kafka.sasl.mechanism "none") (not (include "cqrsflow.tokenFile" .kafka.sasl)) }}
 - name: CQRSFLOW_KAFKA_SASL_PASSWORD
@@ -248,6 +248,11 @@ kafka:
 - name: CQRSFLOW_PRINCIPAL_KEYS
   valueFrom:
     secretKeyRef: {name: {{ .root.Values.principals.existingSecret | quote }}, key: {{ .root.Values.principals.keysKey | quote }}}
+{{- end }}
+{{- if and (eq (.name | default "") "command") .root.Values.principals.serviceKeysKey }}
+- name: CQRSFLOW_PRINCIPAL_SERVICE_KEYS
+  valueFrom:
+    secretKeyRef: {name: {{ required "principals.serviceKeysKey is set: set principals.existingSecret to the Secret that has this key" .root.Values.principals.existingSecret | quote }}, key: {{ .root.Values.principals.serviceKeysKey | quote }}}
 {{- end }}
 {{- if and (has "personalData" .needs) .root.Values.personalData.existingSecret }}
 - name: CQRSFLOW_PERSONAL_DATA_KEYS
@@ -408,7 +413,7 @@ securityContext:
 {{- define "cqrsflow.podTemplate" -}}
 {{- $full := include "cqrsflow.fullname" .root -}}
 {{- $statefulSet := eq .role.kind "StatefulSet" -}}
-{{- $of := dict "root" .root "needs" .role.needs "kafka" .role.kafka -}}
+{{- $of := dict "root" .root "name" .name "needs" .role.needs "kafka" .role.kafka -}}
 metadata:
   labels:
     {{- include "cqrsflow.labels" .root | nindent 4 }}

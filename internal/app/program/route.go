@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 )
 
@@ -24,8 +25,6 @@ var (
 	routeSegment = regexp.MustCompile(`^\.?[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
 	// simpleName matches the name of a worker or a service.
 	simpleName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
-	// builtinServices are the services of cqrsflow and its features, which built-in policies give wide permissions.
-	builtinServices = []string{"app", "cli", "identity", "personal-data", "react"}
 )
 
 // addRoute checks and adds the part's custom route, if there is one. It must run after all other paths were added.
@@ -98,7 +97,7 @@ func checkRouteOptions(route routeapi.Route) error {
 	case !simpleName.MatchString(route.Service):
 		return configErrorf("the route %s acts as %q; the name of a service must be 1 to 64 of the characters "+
 			"a-z 0-9 _ -, and begin with a letter", route.Pattern(), route.Service)
-	case slices.Contains(builtinServices, route.Service):
+	case event.IsBuiltInService(route.Service):
 		return configErrorf("the route %s cannot act as %q, which is a service of cqrsflow: choose another name, and "+
 			"permit only the actions that the route needs", route.Pattern(), route.Service)
 	}

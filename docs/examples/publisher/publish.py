@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""Publishes one command, signed with the service key in the variable SERVICE_KEY.
+
+    python publish.py BROKERS TOPIC STREAM TYPE COMMAND_ID JSON
+"""
+import base64
+import hmac
+import os
+import sys
+import time
+
+from confluent_kafka import KafkaException, Producer
+
+VALID_SECONDS = 300
+
+
+def sign(service_key, stream, command_type, command_id, body):
+    """Returns the header cqrs-auth, as docs/format/principal.md specifies it."""
+    key_id, secret = service_key.split(":", 1)
+    expires = str(time.time_ns() // 1000 + VALID_SECONDS * 1_000_000)
+    effective_time, expected_version, metadata = "", "", ""  # the record has none of these headers
+    texts = [
+        "cqrsflow service key v1", key_id, expires, command_id, command_type, stream, "application/json",
+        effective_time, expected_version, metadata, body,
+    ]
+
+    mac = hmac.new(base64.b64decode(secret), digestmod="sha256")
+    for text in texts:
+        data = text.encode()
+        mac.update(len(data).to_bytes(4, "big") + data)
+
+    encoded = base64.urlsafe_b64encode(mac.digest()).decode().rstrip("=")
+    return f"v1;service-key={key_id};expires={expires};mac={encoded}"
+
+
+def raise_error(error, _record):
+    if error is not None:
+        raise KafkaException(error)
+
+
+def main():
+    if len(sys.argv) != 7 or "SERVICE_KEY" not in os.environ:
+        sys.exit(__doc__)
+
+    brokers, topic, stream, command_type, command_id, body = sys.argv[1:]
+    producer = Producer({
+        "bootstrap.servers": brokers,
+        "partitioner": "murmur2_random",  # the default partitioner would choose the wrong partition
+        "enable.idempotence": True,
+        "delivery.timeout.ms": 30_000,
+    })
+    headers = {
+        "ce_id": command_id,
+        "ce_type": command_type,
+        "cqrs-auth": sign(os.environ["SERVICE_KEY"], stream, command_type, command_id, body),
+    }
+    producer.produce(topic, key=stream, value=body, headers=headers, on_delivery=raise_error)
+    producer.flush()
+
+
+if __name__ == "__main__":
+    main()

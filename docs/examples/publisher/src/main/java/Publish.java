@@ -1,0 +1,70 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.nio.ByteBuffer;
+import java.security.GeneralSecurityException;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.Base64;
+import java.util.List;
+import java.util.Map;
+import javax.crypto.Mac;
+import javax.crypto.spec.SecretKeySpec;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringSerializer;
+
+/** Publishes one command, signed with the service key in the variable SERVICE_KEY. */
+public class Publish {
+  private static final Duration VALID = Duration.ofMinutes(5);
+
+  public static void main(String[] args) throws Exception {
+    String serviceKey = System.getenv("SERVICE_KEY");
+    if (args.length != 6 || serviceKey == null) {
+      System.err.println("usage: SERVICE_KEY=ID:BASE64 Publish BROKERS TOPIC STREAM TYPE COMMAND_ID JSON");
+      System.exit(2);
+    }
+
+    String brokers = args[0];
+    String topic = args[1];
+    String stream = args[2];
+    String type = args[3];
+    String commandId = args[4];
+    String body = args[5];
+
+    var record = new ProducerRecord<>(topic, stream, body);
+    record.headers().add("ce_id", commandId.getBytes(UTF_8));
+    record.headers().add("ce_type", type.getBytes(UTF_8));
+    record.headers().add("cqrs-auth", sign(serviceKey, stream, type, commandId, body).getBytes(UTF_8));
+
+    Map<String, Object> settings = Map.of("bootstrap.servers", brokers);
+    try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+      producer.send(record).get();
+    }
+  }
+
+  /** Returns the header cqrs-auth, as docs/format/principal.md specifies it. */
+  static String sign(String serviceKey, String stream, String type, String commandId, String body)
+      throws GeneralSecurityException {
+    String[] idAndSecret = serviceKey.split(":", 2);
+    String keyId = idAndSecret[0];
+    String expires = Long.toString(ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now().plus(VALID)));
+    // The record has none of these headers.
+    String effectiveTime = "";
+    String expectedVersion = "";
+    String metadata = "";
+    List<String> texts = List.of("cqrsflow service key v1", keyId, expires, commandId, type, stream,
+        "application/json", effectiveTime, expectedVersion, metadata, body);
+
+    Mac mac = Mac.getInstance("HmacSHA256");
+    mac.init(new SecretKeySpec(Base64.getDecoder().decode(idAndSecret[1]), "HmacSHA256"));
+    for (String text : texts) {
+      byte[] data = text.getBytes(UTF_8);
+      mac.update(ByteBuffer.allocate(4).putInt(data.length).array());
+      mac.update(data);
+    }
+
+    String encoded = Base64.getUrlEncoder().withoutPadding().encodeToString(mac.doFinal());
+    return "v1;service-key=" + keyId + ";expires=" + expires + ";mac=" + encoded;
+  }
+}

@@ -1,0 +1,90 @@
+package integration_test
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+)
+
+// The publishers in docs/examples/publisher send commands with a service key, as docs/guides/service-keys.md explains.
+func TestServiceKeyPublishers(t *testing.T) {
+	testmode.RequireFull(t)
+	serviceKey := "billing-1:" + base64.StdEncoding.EncodeToString([]byte("only the service billing has this"))
+	system := harness.OnContainers(t,
+		"CQRSFLOW_POLICY_MODE=enforce",
+		"CQRSFLOW_PRINCIPAL_KEYS=a:"+base64.StdEncoding.EncodeToString(make([]byte, 32)),
+		"CQRSFLOW_PRINCIPAL_SERVICE_KEYS="+serviceKey+";service=billing;roles=clerk")
+	system.Serve(t, "command,project,api").AwaitReady(t)
+
+	example := t.TempDir()
+	require.NoError(t, os.CopyFS(example, os.DirFS("../docs/examples/publisher")))
+	run := func(t *testing.T, program string, args ...string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, program, args...)
+		cmd.Dir = example
+		cmd.Env = append(os.Environ(), "SERVICE_KEY="+serviceKey, "LC_ALL=C.UTF-8")
+		output, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", output)
+	}
+
+	// placeOrders uses several streams, so that a wrong partitioner cannot pass by chance.
+	placeOrders := func(t *testing.T, prefix, program string, args ...string) {
+		body := strings.Replace(placeByAda, "Blue Train", "Café", 1)
+		for i := range 4 {
+			stream := fmt.Sprint(prefix, i)
+			command := []string{system.Brokers, system.Topic("order.commands"), stream, "order.v1.PlaceOrder", "1", body}
+			run(t, program, append(args, command...)...)
+			harness.Eventually(t, harness.Timeout, "the event of "+stream, func() error {
+				history := system.Do(t, http.MethodGet, "/v1/orders/"+stream+"/events", "")
+				if !strings.Contains(string(history.Body), `"service:billing"`) {
+					return fmt.Errorf("the history is %s", history)
+				}
+
+				return nil
+			})
+		}
+	}
+
+	t.Run("Python", func(t *testing.T) {
+		placeOrders(t, "python-", virtualenv(t, filepath.Join(example, "requirements.txt")), "publish.py")
+	})
+
+	t.Run("Java", func(t *testing.T) {
+		run(t, "mvn", "-q", "-B", "compile", "dependency:copy-dependencies")
+		placeOrders(t, "java-", "java", "-cp", "target/classes:target/dependency/*", "Publish")
+	})
+
+	t.Run("the key is useless over HTTP", func(t *testing.T) {
+		const path = "/v1/orders"
+		keys, err := principal.ParseKeyring(serviceKey)
+		require.NoError(t, err)
+
+		admin := principal.Principal{Kind: principal.User, ID: "root", Roles: []string{"admin"}}
+		forged, err := keys.SignRequest(admin, http.MethodGet, path, time.Now().Add(time.Minute))
+		require.NoError(t, err)
+
+		for header, value := range map[string]string{
+			principal.RequestHeader: forged,
+			"Authorization":         "Bearer " + serviceKey,
+		} {
+			response, err := harness.Request(t.Context(), http.MethodGet, system.API+path, "", "Authorization: ", header+": "+value)
+			require.NoError(t, err)
+			require.Equal(t, http.StatusUnauthorized, response.Status, header)
+		}
+	})
+}

@@ -1,0 +1,75 @@
+package processor
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+// The authorizer permits everything, so each denial comes from the rules for service keys.
+func TestServiceKeys(t *testing.T) {
+	system := keyring(t, secret.GenerateText("system"))
+	keyText := secret.GenerateText("billing-1")
+	key, err := principal.ParseServiceKey(keyText)
+	require.NoError(t, err)
+
+	services, err := principal.ParseServices(keyText+";service=billing;roles=clerk", system)
+	require.NoError(t, err)
+
+	l := newTestEnv(t, 1)
+	l.typ.Commands = append(l.typ.Commands, aggregates.Command{Type: "account.v1.withdraw", Name: "withdraw"})
+	authorizer := &fakeAuthorizer{decide: allowAll}
+	l.startProcessor(func(c *Config) {
+		c.Principals = system
+		c.Services = services
+		c.Authorize = authorizer
+	})
+	publisher := l.publisher()
+	signedByService := func(operation string) event.Command {
+		c := command("alice", operation)
+		c.ID = producer.NewCommandID()
+		require.NoError(t, key.Sign(&c, record.JSON, amount(1)))
+		return c
+	}
+
+	t.Run("the policies see the configured principal", func(t *testing.T) {
+		outcome := l.do(publisher, signedByService("deposit"), amount(1))
+		require.Equal(t, event.Accepted, outcome.Kind)
+		require.Equal(t, "service:billing", outcome.Principal)
+		require.Equal(t, []string{"clerk"}, authorizer.all()[0].Principal.Roles)
+	})
+
+	t.Run("only the application sends internal commands", func(t *testing.T) {
+		outcome := l.do(publisher, signedByService("withdraw"), amount(1))
+		require.Equal(t, producer.CodePermissionDenied, outcome.Code)
+		require.Contains(t, outcome.Message, "only the application can send an internal command")
+
+		outcome = l.do(publisher, command("alice", "withdraw"), amount(1))
+		require.Equal(t, producer.CodePermissionDenied, outcome.Code, "an unsigned command")
+
+		outcome = l.do(publisher, signed(t, system, ada, time.Now(), command("alice", "withdraw"), amount(1)), amount(1))
+		require.Equal(t, event.Accepted, outcome.Kind)
+	})
+
+	t.Run("the key does not sign in the application's format", func(t *testing.T) {
+		admin := principal.Principal{Kind: principal.User, ID: "root", Roles: []string{"admin"}}
+		forged := signed(t, keyring(t, keyText), admin, time.Now(), command("alice", "deposit"), amount(1))
+		require.Equal(t, producer.CodePrincipalInvalid, l.do(publisher, forged, amount(1)).Code)
+	})
+
+	t.Run("a forged cause leaves no dead letter", func(t *testing.T) {
+		forged := signedByService("deposit")
+		forged.Cause = event.Cause{Reactor: "purchases", Event: event.Position{Aggregate: "account"}, Count: 1}
+		outcome := l.do(publisher, forged, amount(1))
+		require.Equal(t, producer.CodePrincipalInvalid, outcome.Code)
+		require.Empty(t, l.committedRecords(accountTopics.DeadLetters))
+	})
+}
