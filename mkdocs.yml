@@ -75,6 +75,7 @@ nav:
           - guides/transactions.md
           - guides/sagas.md
           - guides/deadlines.md
+          - guides/deleting-streams.md
           - guides/subscribers.md
           - guides/prepare.md
           - guides/metadata.md

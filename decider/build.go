@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
@@ -178,6 +179,7 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 
 	d.check()
 	d.addErasure()
+	d.addDeletion()
 	d.typ.Funcs.Variants = d.buildVariants()
 	if d.mistakes != nil {
 		return nil, errors.Join(d.mistakes...)
@@ -232,7 +234,10 @@ func (d *definition) setFuncs() {
 			panic(aggregates.Unhandled(e))
 		}
 
-		apply(state, e)
+		if !aggregates.IsDeleted(state) { // an imported history can have events after a deletion
+			apply(state, e)
+		}
+
 		return state
 	}
 }
@@ -419,7 +424,16 @@ func (d *definition) newDispatcher(name string, handlers []handler) aggregates.V
 					"decidertest.NewStreams", event.ErrUnknownType, h.Type)
 		}
 
+		// The erasure of a subject must succeed in all of the subject's streams.
+		if aggregates.IsDeleted(state) && h.Type != personal.ForgetType {
+			return nil, aggregates.RejectDeleted(d.typ.Name, c.Stream)
+		}
+
 		events, err := h.decide(Command(aggregates.HandlerCommandOf(&c)), state, body)
+		if err == nil {
+			events, err = d.typ.CompleteDeletion(events)
+		}
+
 		recorded := make([]any, len(events))
 		for i, e := range events {
 			recorded[i] = asRecorded(c.Stream, e)

@@ -89,7 +89,8 @@ type Tx struct {
 }
 
 // Read returns the state and the version of a stream within a transaction, including the effects of earlier steps. If
-// the stream does not exist, Read returns the empty state and version 0. The caller must not modify the state.
+// the stream does not exist or has been deleted, Read returns the empty state and version 0. The caller must not modify
+// the state.
 //
 // Read also returns the empty state and version 0 if the stream cannot be used, for example because its ID is invalid
 // or its type is outside the boundary. The transaction is then rejected for that reason, regardless of what its handler
@@ -114,7 +115,7 @@ func (a *Aggregate[S]) Do(tx *Tx, id event.StreamID, command proto.Message) (S, 
 }
 
 func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version event.Version) {
-	if stream == nil {
+	if stream == nil || aggregates.IsDeleted(stream.State) {
 		return state.ProtoReflect().New().Interface().(S), 0
 	}
 

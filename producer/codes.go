@@ -24,6 +24,8 @@ const (
 	CodeInternal = "internal"
 	// CodeStreamUndecodable means that the stream contains an event that cannot be decoded.
 	CodeStreamUndecodable = "stream_undecodable"
+	// CodeStreamDeleted means that the stream has been deleted (see decider.Delete).
+	CodeStreamDeleted = "stream_deleted"
 	// CodePermissionDenied means that the authorization policies do not allow the command.
 	CodePermissionDenied = "permission_denied"
 	// CodePrincipalInvalid means that the command's signature could not be verified.

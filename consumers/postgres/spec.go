@@ -58,8 +58,8 @@ type Spec struct {
 	// Personal fields stay encrypted in these events, so a stored copy is erased together with the log.
 	Raw bool
 	// Filter, if set, selects events by their envelope. Events for which it returns false are skipped without being
-	// decoded. A handler in On gets decider.Forgotten regardless of Filter. With Apply, Filter must pass that event
-	// if the projection stores personal data.
+	// decoded. A handler in On gets decider.Forgotten and decider.Deleted regardless of Filter. With Apply, Filter must
+	// pass these events if the projection stores personal data, or rows of deletable streams.
 	Filter func(*event.Envelope) bool
 
 	// Parallel declares that the order of different streams does not matter, and that no two partitions change the same

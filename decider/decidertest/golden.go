@@ -106,7 +106,7 @@ func foldHash[S proto.Message](t TB, aggregate *decider.Aggregate[S], events []p
 	hash := sha256.New()
 	state := aggregate.Fold()
 	hash.Write(encodeState(t, state))
-	for _, e := range asRecorded(defaultCommand.Stream, events) {
+	for _, e := range asRecorded(aggregate, defaultCommand.Stream, events) {
 		state = aggregate.Evolve(state, e)
 		sum := sha256.Sum256(encodeState(t, state))
 		hash.Write(sum[:])

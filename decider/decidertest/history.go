@@ -12,8 +12,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// asRecorded returns events as a stream records them, which differs for the result of decider.Forget.
-func asRecorded(stream event.StreamID, events []proto.Message) []proto.Message {
+// asRecorded returns events as a stream records them, which differs for the results of decider.Forget and
+// decider.Delete.
+func asRecorded(aggregate Aggregate, stream event.StreamID, events []proto.Message) []proto.Message {
+	// An invalid aggregate, and a decision with events after a deletion, fail the test elsewhere.
+	if definition, ok := aggregate.(aggregates.Definition); ok && aggregate.Err() == nil {
+		events, _ = aggregates.MustTypeOf(definition).CompleteDeletion(events)
+	}
+
 	recorded := slices.Clone(events)
 	for i, e := range recorded {
 		if forgotten, ok := e.(*decider.Forgotten); ok && !forgotten.GetSubjectIsStream() {

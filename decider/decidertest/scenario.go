@@ -94,7 +94,7 @@ func Given[S proto.Message](t TB, aggregate *decider.Aggregate[S], events ...pro
 
 func (s *Scenario[S]) extend(events []proto.Message) {
 	s.t.Helper()
-	for _, e := range asRecorded(s.stream, events) {
+	for _, e := range asRecorded(s.aggregate, s.stream, events) {
 		s.states = append(s.states, evolve(s.t, s.aggregate, s.State(), e))
 		s.events = append(s.events, e)
 		checkErasure(s.t, aggregates.MustTypeOf(s.aggregate), s.stream, s.events)
@@ -175,7 +175,8 @@ func (d *Decision[S]) Then(want ...proto.Message) *Scenario[S] {
 		t.Fatalf("the command was not accepted: %v", d.err)
 	}
 
-	if diff := diff(asRecorded(d.stream, want), d.events); diff != "" && len(want)+len(d.events) > 0 {
+	want = asRecorded(d.scenario.aggregate, d.stream, want)
+	if diff := diff(want, d.events); diff != "" && len(want)+len(d.events) > 0 {
 		t.Errorf("unexpected events (-want +got):\n%s", diff)
 	}
 

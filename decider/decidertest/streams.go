@@ -146,7 +146,7 @@ type Events struct {
 
 // In describes the events that a test expects in one stream. Pass the result to [Outcome.Then].
 func In(a Aggregate, id event.StreamID, events ...proto.Message) Events {
-	return Events{aggregate: a, id: id, events: asRecorded(id, events)}
+	return Events{aggregate: a, id: id, events: asRecorded(a, id, events)}
 }
 
 // When decides a command or a transaction as the processor would. It checks the validation rules of the schema, rejects

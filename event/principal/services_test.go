@@ -156,22 +156,22 @@ func TestWrongServiceKeysAreRefused(t *testing.T) {
 
 	key := "k:" + ownSecret
 	for text, want := range map[string]string{
-		key:                                         "must have the form",
-		key + "; service=a":                         "without spaces",
-		key + ";service=a;role=clerk":               "must have the form",
-		key + ";service=a;tenant=":                  "must have the form",
-		key + ";service=a;service=b":                "must have the form",
-		key + ";service=cli":                        "a service of cqrsflow",
-		key + ";service=inbound.bank":               "the name of a service",
-		key + ";service=a;roles=Clerk":              "up to 16 roles",
-		key + ";service=a;tenant=a/b":               "tenant",
-		ownSecret + ";service=a":                    "has no ID",
-		"k:c2hvcnQ=;service=a":                      "at least 32",
-		"k:" + systemSecret + ";service=a":          "same secret as old in principal.keys",
-		key + ";service=a " + key + ";service=b":    "entry 2: the key k is listed twice",
-		key + ";service=a l" + key + ";service=b":   "same secret as the key k",
-		key + ";service=a,l" + key + ";service=b":   "must have the form",
-		key + ";service=a;roles=b,l" + key: "up to 16 roles",
+		key:                                       "must have the form",
+		key + "; service=a":                       "without spaces",
+		key + ";service=a;role=clerk":             "must have the form",
+		key + ";service=a;tenant=":                "must have the form",
+		key + ";service=a;service=b":              "must have the form",
+		key + ";service=cli":                      "a service of cqrsflow",
+		key + ";service=inbound.bank":             "the name of a service",
+		key + ";service=a;roles=Clerk":            "up to 16 roles",
+		key + ";service=a;tenant=a/b":             "tenant",
+		ownSecret + ";service=a":                  "has no ID",
+		"k:c2hvcnQ=;service=a":                    "at least 32",
+		"k:" + systemSecret + ";service=a":        "same secret as old in principal.keys",
+		key + ";service=a " + key + ";service=b":  "entry 2: the key k is listed twice",
+		key + ";service=a l" + key + ";service=b": "same secret as the key k",
+		key + ";service=a,l" + key + ";service=b": "must have the form",
+		key + ";service=a;roles=b,l" + key:        "up to 16 roles",
 	} {
 		_, err := ParseServices(text, system)
 		require.ErrorIs(t, err, event.ErrConfig, want)

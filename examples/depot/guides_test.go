@@ -15,7 +15,7 @@ var codeBlock = regexp.MustCompile("(?ms)^ *```(?:go|proto|yaml)\n(.*?)^ *```")
 // Each paragraph of code in these guides is part of this package, so the compiler and the tests have checked it.
 func TestGuidesShowThisCode(t *testing.T) {
 	var sources strings.Builder
-	for _, pattern := range []string{"*.go", "*.yaml", "v1/*.proto"} {
+	for _, pattern := range []string{"*.go", "customers/*.go", "*.yaml", "v1/*.proto"} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 
@@ -26,8 +26,8 @@ func TestGuidesShowThisCode(t *testing.T) {
 
 	code := withoutLayout(sources.String())
 	for _, guide := range []string{
-		"correcting-events", "inbound", "long-streams", "migrating-from-a-table", "outbound", "prepare",
-		"public-endpoint", "routes", "schedules", "splitting-an-event", "webhooks",
+		"correcting-events", "deleting-streams", "inbound", "long-streams", "migrating-from-a-table", "outbound",
+		"prepare", "public-endpoint", "routes", "schedules", "splitting-an-event", "webhooks",
 	} {
 		t.Run(guide, func(t *testing.T) {
 			blocks := codeBlock.FindAllStringSubmatch(read(t, "../../docs/guides/"+guide+".md"), -1)

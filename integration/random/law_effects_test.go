@@ -46,7 +46,9 @@ func checkEffects(f facts, log eventLog, faults period, now time.Time) error {
 
 	found := map[effectID]bool{}
 	for s, events := range log {
+		isDeleted := false
 		for _, message := range events {
+			isDeleted = isDeleted || proto.MessageName(message) == "cqrsflow.v1.Deleted"
 			event, isBankEvent := message.(body)
 			if !isBankEvent {
 				continue
@@ -55,6 +57,8 @@ func checkEffects(f facts, log eventLog, faults period, now time.Time) error {
 			id := idOf(s, event)
 			want, hasCause := expected[id]
 			switch {
+			case isDeleted:
+				return lawEffects.violated("%v follows the deletion of its stream", id)
 			case found[id]:
 				return lawEffects.violated("%v is in the log twice", id)
 			case !hasCause:

@@ -144,12 +144,31 @@ func (r *run) checkPayouts(m model) error {
 		if want := m.payoutRow(s); !m.samePayout(s, got[s], want) {
 			return lawRows.unmet("the row of %v is %+v, want %+v", s, got[s], want)
 		}
+		if err := r.checkDeletion(m, s); err != nil {
+			return err
+		}
 
 		delete(got, s)
 	}
 
 	if len(got) > 0 {
 		return lawRows.unmet("the payouts %v have rows, but no events", got)
+	}
+
+	return nil
+}
+
+// checkDeletion requires that a deleted payout has no history and no past state.
+func (r *run) checkDeletion(m model, s stream) error {
+	if !m.isDeleted(s) {
+		return nil
+	}
+
+	for i, path := range []string{s.path() + "/events", s.path() + "/state?version=1"} {
+		resp, err := r.attempt(r.processes[i%processCount], request{tenant: s.tenant, method: http.MethodGet, path: path})
+		if err != nil || resp.Status != http.StatusNotFound {
+			return lawRows.unmet("%s of the deleted %v has the response %v (%v), want 404", path, s, resp, err)
+		}
 	}
 
 	return nil

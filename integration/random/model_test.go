@@ -46,12 +46,21 @@ func (m model) accountRow(s stream) (row accountRow, err error) {
 	return row, nil
 }
 
-func (m model) payoutRow(s stream) payoutRow {
-	closed := slices.ContainsFunc(m.log[s], func(event proto.Message) bool {
+func (m model) isClosed(s stream) bool {
+	return slices.ContainsFunc(m.log[s], func(event proto.Message) bool {
 		_, isClosed := event.(*bankv1.Closed)
 		return isClosed
 	})
-	if closed {
+}
+
+func (m model) isDeleted(s stream) bool { return m.isClosed(s) && bank.IsDeletedWhenClosed(s.id) }
+
+// payoutRow returns the zero value for a payout that has no row.
+func (m model) payoutRow(s stream) payoutRow {
+	if m.isDeleted(s) {
+		return payoutRow{}
+	}
+	if m.isClosed(s) {
 		return payoutRow{version: len(m.log[s])}
 	}
 

@@ -208,7 +208,7 @@ func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
 	switch resp.Code() {
 	case "insufficient_funds", "payout_unknown":
 		return true
-	case "invalid_data_subject":
+	case "invalid_data_subject", "stream_deleted":
 		return verb == "relink"
 	case "not_found", "unknown_command":
 		return verb == "reward"

@@ -1,6 +1,7 @@
 package aggregates
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -46,6 +47,10 @@ func Unhandled(e any) error {
 	if m, ok := e.(proto.Message); ok && schemas.Name(m) == personal.ForgottenType {
 		return fmt.Errorf("%w: there is nothing to forget, because neither the state nor an event of the aggregate "+
 			"has a field with the option (cqrsflow.v1.personal)", event.ErrUnknownType)
+	}
+
+	if m, ok := e.(proto.Message); ok && schemas.Name(m) == DeletedType {
+		return fmt.Errorf("%w: to delete streams, add decider.Deletable() to the aggregate", event.ErrUnknownType)
 	}
 
 	if m, ok := e.(proto.Message); ok {
@@ -123,6 +128,11 @@ func (c Protobuf) EncodeState(buf []byte, state any) ([]byte, error) {
 // DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable.
 func (c Protobuf) DecodeState(data []byte) (any, error) {
 	m := c.State.ProtoReflect().New().Interface()
+	if bytes.Equal(data, tombstone) { // unmarshal would discard its field
+		SetDeleted(m)
+		return m, nil
+	}
+
 	if err := unmarshal(schemas.ContentTypeProtobuf, data, m); err != nil {
 		return nil, err
 	}

@@ -92,6 +92,10 @@ func (tx *Tx) Run(body any) error {
 	}
 
 	subject.Commanded = true
+	if IsDeleted(subject.State) {
+		return RejectDeleted(subject.Type.Name, subject.ID)
+	}
+
 	err = tx.variant(subject.Type).Transact(tx, body)
 	if tx.failed != nil {
 		return tx.failed

@@ -38,8 +38,8 @@ type Type struct {
 	Messages map[string]protoreflect.MessageType
 	// Relations are the relations between a stream and users, sorted by name.
 	Relations []Relation
-	// AnyFirst is set by the option with the same name in package decider.
-	AnyFirst bool
+	// AnyFirst and Deletable are set by the options with the same names in package decider.
+	AnyFirst, Deletable bool
 	// Boundary, Shared and Unique are also set by options of package decider. The application sets Tenanted if it has
 	// tenants and the type is not Shared.
 	Boundary         string
@@ -138,8 +138,11 @@ func (t *Type) Attributes(state any) map[string]any {
 }
 
 // View returns the form of a state that clients receive: its decider.View, or the state itself if the type has no view.
-// It returns nil for a hidden stream.
+// It returns nil for a hidden or deleted stream.
 func (t *Type) View(state any) any {
+	if IsDeleted(state) {
+		return nil
+	}
 	if t.Funcs.View == nil {
 		return state
 	}

@@ -123,7 +123,7 @@ type Schemas struct {
 
 // Principals configures how the senders of commands are authenticated.
 type Principals struct {
-	Keys string `key:"principal.keys" secret:"true" help:"Keys that sign the principal of a command, so that the command processor can verify the sender. Format: <id>:<base64 of at least 32 bytes>, …, with the current key first. Required unless policy.mode is off, in which case senders are recorded unverified if no keys are set. With the embedded Kafka, a key is generated."`
+	Keys        string `key:"principal.keys" secret:"true" help:"Keys that sign the principal of a command, so that the command processor can verify the sender. Format: <id>:<base64 of at least 32 bytes>, …, with the current key first. Required unless policy.mode is off, in which case senders are recorded unverified if no keys are set. With the embedded Kafka, a key is generated."`
 	ServiceKeys string `key:"principal.service_keys" secret:"true" help:"Keys with which other services sign the commands that they publish to Kafka, separated by white space. Format: <id>:<base64 of at least 32 bytes>;service=NAME;roles=A,B;tenant=NAME. Roles and tenant are optional, and tenant=* means all tenants. Only the role 'command' needs them. See docs/guides/service-keys.md."`
 }
 

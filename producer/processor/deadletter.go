@@ -57,13 +57,14 @@ func (w *worker) reportRejectedReactions(reactions []rejectedReaction) {
 }
 
 // shouldDeadLetter reports whether a command has failed for a reason other than a rejection by the aggregate: the
-// command is unknown to this application, is not permitted, or cannot be decided.
+// command is unknown to this application, is not permitted, cannot be decided, or is for a deleted stream.
 func shouldDeadLetter(o *event.Outcome) bool {
 	if o.Kind == event.Rejected {
 		return slices.Contains([]string{
 			producer.CodeInternal, producer.CodeStreamUndecodable,
 			producer.CodeEventTooLarge, producer.CodeRejectedByOperator,
 			producer.CodeOutsideBoundary, producer.CodeTransactionTooLarge,
+			producer.CodeStreamDeleted,
 		}, o.Code)
 	}
 
@@ -93,7 +94,8 @@ func (s *step) deadLetter(part *partition, cmd *event.Command, outcome *event.Ou
 		letter.Offset = outcome.CommandOffset
 		letter.DeadLetteredAt = outcome.RecordedTime
 		letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
-		letter.Automatic = signer.reactor && outcome.Code != producer.CodeRejectedByOperator
+		isFinal := outcome.Code == producer.CodeRejectedByOperator || outcome.Code == producer.CodeStreamDeleted
+		letter.Automatic = signer.reactor && !isFinal
 		if !signer.reactor {
 			letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason
 		}

@@ -241,9 +241,17 @@ func (s *step) decide(
 	s.scratch.digest = s.scratch.digestOf(cmd.Type, senderInput(&commandType, body), rec.Value)
 	outcome.Digest = s.scratch.digest[:]
 
-	// 3. Check permission. This comes before the lookup in step 4, because a caller who has lost the permission must
-	// not get the outcome of a repeated command.
-	if !s.isPermitted(part, rec, cmd, &commandType, body, subject) {
+	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
+	previous, err := part.lookup(key)
+	if err != nil {
+		return err
+	}
+
+	// 3. Check permission. This comes before step 4, because a caller who has lost the permission must not get the
+	// outcome of a repeated command. A deleted stream is the exception: it has no state to reveal, and no owner who
+	// could be permitted, but its former owner must be able to repeat the command that deleted it.
+	repeatsOnDeleted := previous != nil && s.scratch.sender.verifyErr == nil && aggregates.IsDeleted(subject.State)
+	if !repeatsOnDeleted && !s.isPermitted(part, rec, cmd, &commandType, body, subject) {
 		denial := &s.scratch.denial
 		outcome.Kind = event.Denied
 		outcome.Code = denial.Code
@@ -251,13 +259,7 @@ func (s *step) decide(
 		return nil
 	}
 
-	// 4. Look for a repeated command.
-	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
-	previous, err := part.lookup(key)
-	if err != nil {
-		return err
-	}
-
+	// 4. Answer a repeated command.
 	if previous != nil {
 		if previous.HasDigest && previous.Digest != s.scratch.digest {
 			return invalid(producer.CodeCommandIDReused,

@@ -3,12 +3,14 @@ package main
 import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 )
 
 // payouts are outside the boundary. A deadline closes them.
 var payouts = decider.New[*bankv1.Payout]("payout",
 	decider.Version(uint32(release())),
+	decider.Deletable(),
 	decider.Handle(order),
 	decider.Handle(relink),
 	decider.Handle(closePayout, decider.Internal),
@@ -42,7 +44,12 @@ func relinked(s *bankv1.Payout, e *bankv1.Relinked) {
 	s.Payer = &bankv1.Person{Id: e.PayerId, Name: s.Payer.GetName()}
 }
 
-// closePayout erases the name that the refund still needs.
+// closePayout erases the name that the refund still needs, and deletes some payouts.
 func closePayout(_ decider.Command, s *bankv1.Payout, _ *bankv1.Close) (decider.Events, error) {
-	return decider.Events{&bankv1.Closed{Ref: s.Ref, Account: s.Account, Payer: s.Payer}, decider.ForgetAll()}, nil
+	closed := &bankv1.Closed{Ref: s.Ref, Account: s.Account, Payer: s.Payer}
+	if bank.IsDeletedWhenClosed(s.Ref) {
+		return decider.Events{closed, decider.Delete()}, nil
+	}
+
+	return decider.Events{closed, decider.ForgetAll()}, nil
 }

@@ -15,56 +15,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
-// Every aggregate with personal fields has the event decider.Forgotten, so its type does not tell which aggregates a
-// consumer is interested in. The consumer's other events do.
-
-// erasureSources returns the aggregate types whose Forgotten events a consumer of eventTypes receives: those from which
-// it also receives other events. If none of them has Forgotten, the consumer receives that event from all aggregates.
-func erasureSources(types []*aggregates.Type, eventTypes []string) []*aggregates.Type {
-	all := withEvent(types, personal.ForgottenType)
-	var related []*aggregates.Type
-	for _, aggregateType := range all {
-		isSource := func(name string) bool {
-			return name != personal.ForgottenType && len(recordedAs(aggregateType, name)) > 0
-		}
-		if slices.ContainsFunc(eventTypes, isSource) {
-			related = append(related, aggregateType)
-		}
-	}
-
-	if len(related) == 0 {
-		return all
-	}
-
-	return related
-}
-
-// filterErasures extends a consumer's filter, which may be nil, so that it passes exactly the Forgotten events of the
-// erasureSources. Those of other aggregate types can be in the same log, if that is a consistency boundary. The
-// consumer's filter is not asked, because an erasure lacks the metadata and the principal of the events that it erases.
-func filterErasures(
-	types []*aggregates.Type,
-	eventTypes []string,
-	filter func(*event.Envelope) bool,
-) func(*event.Envelope) bool {
-	if !slices.Contains(eventTypes, personal.ForgottenType) {
-		return filter
-	}
-
-	isSource := map[string]bool{}
-	for _, source := range erasureSources(types, eventTypes) {
-		isSource[source.Name] = true
-	}
-
-	return func(e *event.Envelope) bool {
-		if e.Type == personal.ForgottenType {
-			return isSource[e.Aggregate]
-		}
-
-		return filter == nil || filter(e)
-	}
-}
-
 var errNoErasureHandler = errors.New("this subscriber stores personal data in another release, but this release " +
 	"has no handler for *decider.Forgotten: deploy a release with that handler, and retry this dead letter")
 
@@ -92,7 +42,7 @@ func (s Subscriber) KeepingErasures(types []*aggregates.Type) Subscriber {
 	s.StoresPersonalData = true // so that a seek skips no erasure either
 	s.Projection.Wants = wants
 	s.Projection.Aggregates = slices.Sorted(maps.Keys(wants))
-	s.Projection.Filter = filterErasures(types, events, nil)
+	s.Projection.Filter = filterBuiltInEvents(types, events, nil)
 	if key := s.Key; key != nil {
 		s.Key = func(e *event.Recorded) string {
 			if e.Type == personal.ForgottenType { // The application's function does not expect this type.

@@ -15,7 +15,7 @@ import (
 
 // recordedEventTypes returns, by log, the recorded event types that a consumer must read to receive the types in
 // eventTypes. The result contains these types themselves, and the old types that are upcast to them. It contains
-// decider.Forgotten only for the logs of the erasureSources.
+// a built-in event only for the logs of its builtInSources.
 //
 // Some upcasters need a real event to choose the new type. Their old types are always included. That is harmless,
 // because a handler is called only if the upcaster returns the handler's type.
@@ -44,8 +44,8 @@ func recordedEventTypes(types []*aggregates.Type, eventTypes []string) (byLog ma
 
 // sourcesOf returns the aggregate types from which a consumer of eventTypes receives the event type with that name.
 func sourcesOf(types []*aggregates.Type, eventTypes []string, name string) []*aggregates.Type {
-	if name == personal.ForgottenType {
-		return erasureSources(types, eventTypes)
+	if isBuiltInEvent(name) {
+		return builtInSources(types, eventTypes, name)
 	}
 
 	return withEvent(types, name)
@@ -80,8 +80,11 @@ func explainMissing(types []*aggregates.Type, name string) string {
 		}
 	}
 
-	if name == personal.ForgottenType {
+	switch name {
+	case personal.ForgottenType:
 		return "which only aggregates with personal fields have"
+	case aggregates.DeletedType:
+		return "which only aggregates with decider.Deletable have"
 	}
 
 	return "which no aggregate registers; is their aggregate among the parts of the program?"

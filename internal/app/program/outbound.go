@@ -33,7 +33,7 @@ func (r *resolver) addOutbound(part Part) error {
 		return configErrorf("the outbound topic %s publishes events of the type %s", spec.Name, missing)
 	}
 
-	resolved.Filter = filterErasures(r.set.Types, spec.Events, nil)
+	resolved.Filter = filterBuiltInEvents(r.set.Types, spec.Events, nil)
 
 	// The reactor is created only to validate its configuration.
 	if _, err := reactors.New(resolved.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {

@@ -259,9 +259,12 @@ func (r *resolver) addProjection(part Part) error {
 		if err := checkErasure(name, r.set.Types, events); err != nil {
 			return err
 		}
+		if err := checkDeletion(name, r.set.Types, events); err != nil {
+			return err
+		}
 
 		resolved.Aggregates = slices.Sorted(maps.Keys(resolved.Wants))
-		resolved.Filter = filterErasures(r.set.Types, events, resolved.Filter)
+		resolved.Filter = filterBuiltInEvents(r.set.Types, events, resolved.Filter)
 	}
 
 	for _, aggregate := range resolved.Aggregates {
@@ -325,7 +328,7 @@ func (r *resolver) addSubscriber(part Part) error {
 	}
 
 	resolved.Projection.Aggregates = slices.Sorted(maps.Keys(resolved.Projection.Wants))
-	resolved.Projection.Filter = filterErasures(r.set.Types, events, nil)
+	resolved.Projection.Filter = filterBuiltInEvents(r.set.Types, events, nil)
 	r.set.Subscribers = append(r.set.Subscribers, resolved)
 	return r.reserveName("this program", "subscriber", resolved.Name)
 }
@@ -429,7 +432,7 @@ func (r *resolver) addReactor(part Part) error {
 		return configErrorf("the reactor %s: %w", resolved.Name, err)
 	}
 
-	resolved.Filter = filterErasures(r.set.Types, events, nil)
+	resolved.Filter = filterBuiltInEvents(r.set.Types, events, nil)
 
 	// The reactor is created only to validate its configuration.
 	if _, err := reactors.New(resolved.Configure(reactors.Config{Aggregates: r.set.ByName()})); err != nil {

@@ -53,13 +53,17 @@ func (Model) Migrations() fs.FS {
 }
 
 // Views returns the views history_events and history_outcomes, which contain the rows of one tenant, and the views
-// all_history_events and all_history_outcomes, which contain the rows of all tenants.
+// all_history_events and all_history_outcomes, which contain the rows of all tenants. These views leave out deleted
+// streams, which only the views with the suffix "_with_deleted" have.
 func (Model) Views() map[string]string {
 	return map[string]string{
 		"history_events":       "tenant_events",
 		"history_outcomes":     "tenant_outcomes",
-		"all_history_events":   "events",
-		"all_history_outcomes": "outcomes",
+		"all_history_events":   "served_events",
+		"all_history_outcomes": "served_outcomes",
+
+		"all_history_events_with_deleted":   "events",
+		"all_history_outcomes_with_deleted": "outcomes",
 	}
 }
 

@@ -58,6 +58,7 @@ type History interface {
 		cursor string,
 		limit int,
 	) (readstore.Page[readstore.Event], error)
+	IsDeleted(ctx context.Context, aggregate string, stream event.StreamID) (bool, error)
 	UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
 	Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error)
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)

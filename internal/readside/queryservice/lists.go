@@ -260,7 +260,7 @@ const historyRetryInterval = 50 * time.Millisecond
 
 // refold recomputes the state of a row from the stream's events, if the row does not match the current schema. That
 // happens while a list is rebuilt after a field was renamed. A client would otherwise read the renamed field as unset.
-// isVisible is false if the aggregate's view now hides the stream.
+// isVisible is false if the aggregate's view now hides the stream, or if the stream has been deleted since.
 func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (isVisible bool, err error) {
 	if !row.OtherSchema {
 		return true, nil
@@ -273,6 +273,9 @@ func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (
 	}
 
 	snapshot, err := s.stateOfRow(ctx, list, row)
+	if errors.Is(err, readstore.ErrDeleted) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
@@ -293,7 +296,8 @@ func (s *Service) stateOfRow(ctx context.Context, list List, row *readstore.Stat
 	at := readstore.At{Version: row.Version}
 	for {
 		snapshot, err := s.cfg.History.State(ctx, list.Type.Name, event.StreamID(row.ID), at)
-		if !errors.Is(err, event.ErrNotFound) && !errors.Is(err, query.ErrNotYet) {
+		isMissing := errors.Is(err, event.ErrNotFound) || errors.Is(err, query.ErrNotYet)
+		if !isMissing || errors.Is(err, readstore.ErrDeleted) {
 			return snapshot, err
 		}
 

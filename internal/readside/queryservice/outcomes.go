@@ -139,6 +139,12 @@ func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string
 func (s *Service) canSeeOutcome(
 	ctx context.Context, stream Stream, outcome event.Outcome, scope policy.Scope,
 ) (bool, error) {
+	// After a deletion, a caller learns only the outcomes of its own commands.
+	isDeleted, err := s.isDeleted(ctx, stream)
+	if err != nil || isDeleted {
+		return outcome.Principal == stream.Type.Caller(principal.FromContext(ctx)).String(), err
+	}
+
 	sender := s.senderFilter(ctx, stream.Type)
 
 	// Senders may see their commands. Transactions are an exception: a transaction is recorded for each stream that it
@@ -297,7 +303,8 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 	}
 
 	snapshot, err := s.cfg.History.State(ctx, outcome.Aggregate, outcome.Stream, readstore.At{Version: outcome.Version})
-	if _, isUnreadable := errors.AsType[*readstore.EventError](err); isUnreadable {
+	_, isUnreadable := errors.AsType[*readstore.EventError](err)
+	if isUnreadable || errors.Is(err, readstore.ErrDeleted) {
 		return nil, nil // the outcome is known regardless
 	}
 	if err != nil {

@@ -212,7 +212,20 @@ func (s *Service) CheckOperator(ctx context.Context, origin Origin, action strin
 
 // CanSeeHistory reports whether the caller may see the events and earlier states of a stream.
 func (s *Service) CanSeeHistory(ctx context.Context, stream Stream) (bool, error) {
+	if isDeleted, err := s.isDeleted(ctx, stream); err != nil || isDeleted {
+		return false, err
+	}
+
 	return s.isInScope(ctx, stream, s.scopeOf(ctx, stream.Type, ReadHistory), 0)
+}
+
+// isDeleted reports whether a stream has been deleted. It needs no query for an aggregate type that is not deletable.
+func (s *Service) isDeleted(ctx context.Context, stream Stream) (bool, error) {
+	if !stream.Type.Deletable || s.cfg.History == nil {
+		return false, nil
+	}
+
+	return s.cfg.History.IsDeleted(ctx, stream.Type.Name, stream.ID)
 }
 
 // CanSeeSubject reports whether the caller may know the subject of the transaction that appended an event. The subject

@@ -34,7 +34,8 @@ func LatestState(
 		}
 
 		snapshot, err := history.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
-		isBehind := (err == nil || isNotFound(err)) && snapshot.Version < minVersion
+		isMissing := isNotFound(err) && !errors.Is(err, readstore.ErrDeleted)
+		isBehind := (err == nil || isMissing) && snapshot.Version < minVersion
 		if !isBehind {
 			return snapshot.State, err
 		}

@@ -62,6 +62,7 @@ func (e *EventError) Unwrap() error { return e.Err }
 // State folds a stream with its aggregate's decider, up to a point in its history. The snapshot has the version and the
 // recorded time of the last folded event. The error is:
 //   - event.ErrNotFound if the stream has no events
+//   - ErrDeleted if the stream has been deleted; only a subscriber can read its earlier states
 //   - query.ErrNotYet if the stream had no events at that time, or has not reached the version
 //   - an *EventError if this version of the program cannot read an event
 //   - event.ErrCorrupt if a version is missing
@@ -112,9 +113,11 @@ func (h *History) State(
 	}
 
 	// Rows are folded as they arrive, so that a long stream is never in memory as a whole.
-	rows, _ := h.pool.Query(ctx, eventSelect+clause.String()+` ORDER BY version`, clause.args...)
+	view := eventsView(ctx)
+	rows, _ := h.pool.Query(ctx, eventSelect+view+clause.String()+` ORDER BY version`, clause.args...)
 	defer rows.Close()
-	lastVersion := snapshot.Version
+	cachedVersion := snapshot.Version
+	lastVersion := cachedVersion
 	for rows.Next() {
 		var envelope event.Envelope
 		if err := scanEnvelope(rows, &envelope); err != nil {
@@ -149,6 +152,18 @@ func (h *History) State(
 		return aggregates.Snapshot{}, err
 	}
 
+	// If the view has returned no event, it may hide the stream, whose earlier state can still be in the cache.
+	isDeleted := aggregates.IsDeleted(snapshot.State)
+	if view == servedEvents && lastVersion == cachedVersion {
+		if isDeleted, err = h.IsDeleted(ctx, aggregate, stream); err != nil {
+			return aggregates.Snapshot{}, err
+		}
+	}
+
+	if isDeleted {
+		return aggregates.Snapshot{}, deleted(aggregate, stream)
+	}
+
 	if handling, isHandler := personal.HandlingOf(ctx); isHandler && events.HasErased && !handling.AcceptErased {
 		if err := h.checkNotErasedAfter(ctx, address, lastVersion); err != nil {
 			return aggregates.Snapshot{}, err
@@ -161,7 +176,7 @@ func (h *History) State(
 
 	// No event was read. Either the stream does not exist, or it was created after RecordedAt.
 	if lastVersion == 0 {
-		created, err := h.createdAt(ctx, address)
+		created, err := h.createdAt(ctx, view, address)
 		if err != nil {
 			return aggregates.Snapshot{}, err
 		}

@@ -45,16 +45,16 @@ type Event struct {
 	Err error
 }
 
-// eventSelect selects the columns that scanEnvelope reads.
+// eventSelect selects the columns that scanEnvelope reads. The name of a view must follow.
 const eventSelect = `
 SELECT aggregate, stream, version, type, time, recorded_time, content_type, data, coalesce(causation_id, ''),
        coalesce(correlation_id, ''), coalesce(traceparent, ''), coalesce(principal, ''), command_offset,
        last_of_command, partition, event_offset, coalesce(variant, ''), coalesce(origin, ''), tenant, boundary,
        coalesce(transaction, ''), coalesce(subject_aggregate, ''), coalesce(subject_stream, ''), metadata, reactions
-FROM {views}.all_history_events `
+FROM `
 
 // Events returns at most limit events of a stream after a version, oldest first, and whether more events follow. The
-// page is also limited to PageBytes. For a stream without events, the error is event.ErrNotFound.
+// page is also limited to PageBytes. For a deleted stream, or one without events, the error is event.ErrNotFound.
 func (h *History) Events(
 	ctx context.Context,
 	aggregate string,
@@ -62,7 +62,7 @@ func (h *History) Events(
 	after event.Version,
 	limit int,
 ) (events []Event, more bool, err error) {
-	events, more, err = h.StoredEvents(ctx, aggregate, stream, after, limit)
+	events, more, err = h.storedEvents(ctx, eventsView(ctx), aggregate, stream, after, limit)
 	if err != nil {
 		return nil, false, err
 	}
@@ -74,10 +74,21 @@ func (h *History) Events(
 	return events, more, nil
 }
 
-// StoredEvents is like Events, but neither decrypts nor decodes the events.
+// StoredEvents is like Events, but neither decrypts nor decodes the events, and also reads deleted streams.
 func (h *History) StoredEvents(
 	ctx context.Context,
 	aggregate string,
+	stream event.StreamID,
+	after event.Version,
+	limit int,
+) (events []Event, more bool, err error) {
+	return h.storedEvents(ctx, recordedEvents, aggregate, stream, after, limit)
+}
+
+// storedEvents reads a page of a stream's events from a view.
+func (h *History) storedEvents(
+	ctx context.Context,
+	view, aggregate string,
 	stream event.StreamID,
 	after event.Version,
 	limit int,
@@ -87,8 +98,8 @@ func (h *History) StoredEvents(
 		return nil, false, err
 	}
 
-	rows, _ := h.pool.Query(ctx, eventSelect+whereStream+`AND version > $4 ORDER BY version LIMIT $5`, aggregate,
-		string(stream), address.Tenant, int64(after), limit+1)
+	rows, _ := h.pool.Query(ctx, eventSelect+view+whereStream+`AND version > $4 ORDER BY version LIMIT $5`,
+		aggregate, string(stream), address.Tenant, int64(after), limit+1)
 	events, more, err = collect(rows, limit, scanEvent, eventBytes)
 	if err != nil {
 		return nil, false, StoreError(ctx, fmt.Sprintf("events of %s/%s", aggregate, stream), err)
@@ -99,7 +110,7 @@ func (h *History) StoredEvents(
 	}
 
 	if after > 0 { // the page is empty, but the stream may have earlier events
-		_, err = h.createdAt(ctx, address)
+		_, err = h.createdAt(ctx, view, address)
 		return nil, false, err
 	}
 
@@ -122,7 +133,7 @@ func (h *History) LastPage(
 	}
 
 	rows, _ := h.pool.Query(ctx,
-		eventSelect+whereStream+`AND ($5::bigint = 0 OR version < $5) ORDER BY version DESC LIMIT $4`,
+		eventSelect+eventsView(ctx)+whereStream+`AND ($5::bigint = 0 OR version < $5) ORDER BY version DESC LIMIT $4`,
 		aggregate, string(stream), address.Tenant, limit, int64(beforeVersion))
 	events, _, err := collect(rows, limit, scanEvent, eventBytes)
 	if err != nil || len(events) == 0 {
@@ -203,8 +214,8 @@ func (h *History) resolveStream(
 const whereStream = `WHERE aggregate = $1 AND stream = $2 AND tenant = $3 `
 
 // createdAt returns the recorded time of a stream's first event, or event.ErrNotFound.
-func (h *History) createdAt(ctx context.Context, address event.Address) (time.Time, error) {
-	const sql = `SELECT recorded_time FROM {views}.all_history_events ` + whereStream + `ORDER BY version LIMIT 1`
+func (h *History) createdAt(ctx context.Context, view string, address event.Address) (time.Time, error) {
+	sql := `SELECT recorded_time FROM ` + view + whereStream + `ORDER BY version LIMIT 1`
 	var recorded time.Time
 	err := h.pool.QueryRow(ctx, sql, address.Aggregate, string(address.Stream), address.Tenant).Scan(&recorded)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -226,7 +237,8 @@ func notFound(aggregate string, stream event.StreamID) error {
 // outcomeSQL selects one outcome of a command ID, which can have several outcomes, even of different principals. It
 // prefers the caller's outcomes. Among these, it prefers the first accepted outcome, because only that outcome is not a
 // repeated response and contains the events. If no attempt was accepted, it selects the last attempt.
-const outcomeSQL = outcomeSelect + whereStream + `AND command_id = $6
+// It includes deleted streams, because the sender of a deletion must be able to learn its outcome.
+const outcomeSQL = outcomeSelect + `{views}.all_history_outcomes_with_deleted ` + whereStream + `AND command_id = $6
 ORDER BY coalesce(principal, '') = $5 DESC, kind = $4 DESC, replayed,
 	CASE WHEN kind = $4 THEN command_offset ELSE -command_offset END
 LIMIT 1`

@@ -7,16 +7,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// outcomeSelect selects the columns that scanOutcome reads.
+// outcomeSelect selects the columns that scanOutcome reads. The name of a view must follow.
 const outcomeSelect = `
 SELECT aggregate, stream, command_id, kind, coalesce(code, ''), coalesce(message, ''), fields, version, events,
        coalesce(position, ''), replayed, coalesce(correlation_id, ''), coalesce(principal, ''), recorded_time,
        partition, command_offset, coalesce(variant, ''), coalesce(command, ''), coalesce(origin, ''), dead_lettered, tenant,
        boundary
-FROM {views}.all_history_outcomes `
+FROM `
+
+// servedOutcomes is the view of the outcomes that leaves out deleted streams.
+const servedOutcomes = `{views}.all_history_outcomes `
 
 // outcomesSQL is the statement of History.Outcomes. Kind 1 is event.Accepted.
-const outcomesSQL = outcomeSelect + whereStream + `
+const outcomesSQL = outcomeSelect + servedOutcomes + whereStream + `
 AND ($6::smallint[] IS NULL OR kind = ANY ($6)) AND command_offset < $4
 AND ($7 = '' OR principal = $7 OR kind = 1 AND events <> '[]')
 ORDER BY command_offset DESC LIMIT $5`

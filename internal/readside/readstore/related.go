@@ -17,14 +17,14 @@ import (
 )
 
 // relatedSQL selects the events with the correlation ID or command ID $1 that follow the cursor ($3 to $6).
-const relatedSQL = eventSelect + `
+const relatedSQL = eventSelect + servedEvents + `
 WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
 	AND (recorded_time, aggregate, stream, version) > ($3, $4, $5, $6)
 ORDER BY recorded_time, aggregate, stream, version LIMIT $7`
 
 // newestRelatedSQL is relatedSQL in reverse. For the first page, the cursor's version ($6) is 0, which is not the
 // version of any event.
-const newestRelatedSQL = eventSelect + `
+const newestRelatedSQL = eventSelect + servedEvents + `
 WHERE (correlation_id = $1 OR causation_id = $1) AND aggregate = ANY ($2) AND tenant IN ($8, '')
 	AND ($6::bigint = 0 OR (recorded_time, aggregate, stream, version) < ($3, $4, $5, $6))
 ORDER BY recorded_time DESC, aggregate DESC, stream DESC, version DESC LIMIT $7`
@@ -110,7 +110,7 @@ func (h *History) related(
 
 // unsuccessfulCommandsSQL excludes the outcomes of accepted commands, whose kind is 1. The number is a literal, so that
 // PostgreSQL's planner can skip these outcomes.
-const unsuccessfulCommandsSQL = outcomeSelect + `
+const unsuccessfulCommandsSQL = outcomeSelect + servedOutcomes + `
 WHERE (command_id = $1 OR correlation_id COLLATE "C" = $1) AND kind > 1
 	AND aggregate = ANY ($2) AND tenant IN ($4, '')
 ORDER BY recorded_time LIMIT $3`
@@ -126,12 +126,12 @@ func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregate
 
 // followedSQL selects the events of the types $2 that reactors have caused in response to the events $1, which are
 // named as in event.Outcome.Origins.
-const followedSQL = eventSelect +
+const followedSQL = eventSelect + servedEvents +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
 // unsuccessfulFollowUpsSQL selects the commands that reactors have sent in response to the events $1. It leaves out
 // accepted commands (kind 1) and dead-lettered commands.
-const unsuccessfulFollowUpsSQL = outcomeSelect + `
+const unsuccessfulFollowUpsSQL = outcomeSelect + servedOutcomes + `
 WHERE origin = ANY ($1) AND kind > 1 AND NOT dead_lettered ORDER BY recorded_time LIMIT $2`
 
 // maxFollowed limits the events, and the unsuccessful outcomes, that Followed returns.

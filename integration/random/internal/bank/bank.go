@@ -70,3 +70,6 @@ type Entry struct {
 	// Release is the release that has written the entry.
 	Release int `json:"release"`
 }
+
+// IsDeletedWhenClosed selects the payouts that are deleted when they close: those whose ref ends with an even digit.
+func IsDeletedWhenClosed(ref string) bool { return ref[len(ref)-1]%2 == 0 }

@@ -139,8 +139,8 @@ var ProblemKinds = []ProblemKind{
 		409,
 		"Rejected",
 		"The aggregate's rules do not allow the command in its current state. The code comes from the aggregate, or " +
-			"is not_unique or transaction_too_large. The fields version and state show the aggregate when the " +
-			"command was decided.",
+			"is not_unique, stream_deleted or transaction_too_large. The fields version and state show the aggregate " +
+			"when the command was decided.",
 	},
 	{
 		CodeConflict,

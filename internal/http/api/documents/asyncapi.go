@@ -3,6 +3,7 @@ package documents
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -287,8 +288,8 @@ func asyncRecord(
 // withAddress adds the record key and the header ce_subject to a message, if the tenants or the boundary of its
 // aggregate type require them. It returns the message.
 func withAddress(typ *aggregates.Type, message *asyncMessage) *asyncMessage {
-	// All aggregate types with personal fields share these messages, so the address of one type would be misleading.
-	if message.Name == personal.ForgetType || message.Name == personal.ForgottenType {
+	// Several aggregate types can share these messages, so the address of one type would be misleading.
+	if slices.Contains([]string{personal.ForgetType, personal.ForgottenType, aggregates.DeletedType}, message.Name) {
 		message.Summary = strings.TrimSpace(message.Summary + " The record is addressed like the others of its stream.")
 		return message
 	}
