@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
 // Options are the inputs of a process that do not come from the settings.
@@ -182,4 +183,14 @@ func (p *Process) WithApp(ctx context.Context) context.Context {
 func FromContext(ctx context.Context) *App {
 	a, _ := ctx.Value(appKey{}).(*App)
 	return a
+}
+
+// SchemaRegistryOf returns Process.SchemaRegistry of the App in ctx, or nil.
+func SchemaRegistryOf(ctx context.Context) *serde.Client {
+	a := FromContext(ctx)
+	if a == nil {
+		return nil
+	}
+
+	return a.process.SchemaRegistry
 }

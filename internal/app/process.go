@@ -41,6 +41,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -76,6 +77,8 @@ type Process struct {
 	Verifiers []auth.Verifier
 	// Searcher replaces PostgreSQL's full-text search, unless it is nil.
 	Searcher Searcher
+	// SchemaRegistry has the schemas of foreign topics. It is nil in a program without registry.Part.
+	SchemaRegistry *serde.Client
 
 	// Cipher encrypts and decrypts personal fields. It is set in the Connect phase, and is nil in a program without
 	// personal data.

@@ -163,6 +163,7 @@ func (p *Process) openReactors(context.Context) error {
 		Instance:       p.Settings.Processor.Instance,
 		Aggregates:     p.Program.ByName(),
 		Cipher:         p.Cipher,
+		SchemaRegistry: p.SchemaRegistry,
 		NewLogs:        p.newLogs,
 		SessionTimeout: p.Settings.Processor.SessionTimeout,
 		Sign:           p.signer(reactors.ServiceName).Sign,

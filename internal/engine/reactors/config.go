@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -68,6 +69,8 @@ type Config struct {
 	React Reaction
 	// Outbound makes the reactor publish records to a foreign topic instead of sending commands.
 	Outbound *Outbound
+	// SchemaRegistry is passed to Outbound.LookUpSchemas.
+	SchemaRegistry *serde.Client
 	// First is where to begin in a topic that the reactor has never read. It is ignored if the log was ever recovered
 	// after a loss. If it is empty or does not apply, a reactor without offsets waits for Reactor.Seek.
 	First consumers.From

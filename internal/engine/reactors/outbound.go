@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -25,10 +26,16 @@ type Outbound struct {
 	Topic string
 	// Records returns new records for an event, without their topic and partition. If it returns an error, panics or
 	// exceeds Timeout, the event and the later events of its stream are dead-lettered.
-	Records func(*event.Recorded) ([]*kgo.Record, error)
+	Records RecordsFunc
+	// LookUpSchemas is set instead of Records if the records need IDs from a schema registry. Each session calls it
+	// before its first poll, so outside of any transaction. While it fails, the events wait as for a missing topic.
+	LookUpSchemas func(context.Context, *serde.Client) (RecordsFunc, error)
 	// Timeout (default 5 s) limits the time for decoding an event and calling Records.
 	Timeout time.Duration
 }
+
+// RecordsFunc is the type of Outbound.Records.
+type RecordsFunc func(*event.Recorded) ([]*kgo.Record, error)
 
 // blockedLogInterval is how often the reactor logs that its outbound topic cannot be written.
 const blockedLogInterval = time.Minute
@@ -39,6 +46,8 @@ type outboundTarget struct {
 	// described is the topic at the start of the session, and checkedAt is when it was last compared with Kafka.
 	described topicDescription
 	checkedAt time.Time
+	// recordsOf is nil until the schemas have been looked up.
+	recordsOf RecordsFunc
 }
 
 // topicDescription is the state of an outbound topic in Kafka.
@@ -51,7 +60,7 @@ type topicDescription struct {
 // openOutbound describes the outbound topic. It also succeeds if the topic cannot be written.
 // The session then joins the group without polling, because the offsets of a group without members expire.
 func (r *Reactor) openOutbound(ctx context.Context) (target, error) {
-	o := &outboundTarget{reactor: r, checkedAt: time.Now()}
+	o := &outboundTarget{reactor: r, checkedAt: time.Now(), recordsOf: r.cfg.Outbound.Records}
 	var err error
 	if o.described, err = o.describe(ctx); err != nil {
 		return nil, fmt.Errorf("%s: %w", r, err)
@@ -86,19 +95,24 @@ func (o *outboundTarget) partitions() kadm.TopicsSet {
 
 func (o *outboundTarget) await(ctx context.Context) error {
 	cfg := &o.reactor.cfg
-	if o.described.problem == "" {
+	problem := o.findProblem(ctx)
+	if problem == "" {
 		return o.checkUnchanged(ctx)
 	}
 
-	o.reactor.recordFailure(errors.New(o.described.problem))
-	o.reactor.setBlocked(true)
 	defer o.reactor.setBlocked(false)
-
 	var loggedAt time.Time
-	for {
+	for ; problem != ""; problem = o.findProblem(ctx) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+
+		// The error has no category, so the process does not wait for this reactor to become ready.
+		o.reactor.recordFailure(errors.New(problem))
+		o.reactor.setBlocked(true)
 		if time.Since(loggedAt) >= blockedLogInterval {
 			loggedAt = time.Now()
-			cfg.Logger.Error("the outbound topic cannot be written; its events wait", "error", o.described.problem)
+			cfg.Logger.Error("the outbound topic cannot be written; its events wait", "error", problem)
 		}
 
 		if backoff.Sleep(ctx, cfg.TopicCheckInterval) != nil {
@@ -109,6 +123,24 @@ func (o *outboundTarget) await(ctx context.Context) error {
 			return err
 		}
 	}
+
+	return nil
+}
+
+// findProblem returns why nothing can be published, or "". It looks up the schemas if that has not succeeded yet.
+func (o *outboundTarget) findProblem(ctx context.Context) string {
+	if o.described.problem != "" || o.recordsOf != nil {
+		return o.described.problem
+	}
+
+	cfg := &o.reactor.cfg
+	recordsOf, err := cfg.Outbound.LookUpSchemas(ctx, cfg.SchemaRegistry)
+	if err != nil {
+		return err.Error()
+	}
+
+	o.recordsOf = recordsOf
+	return ""
 }
 
 // setBlocked sets Status.Blocked.
@@ -149,7 +181,7 @@ func (o *outboundTarget) records(
 	_ *record.Encoder, e *event.Recorded, _ []runner.PendingCommand,
 ) ([]*kgo.Record, error) {
 	cfg := &o.reactor.cfg
-	records, err := decodeAndCall(cfg, cmp.Or(cfg.Outbound.Timeout, defaultTimeout), *e, cfg.Outbound.Records)
+	records, err := decodeAndCall(cfg, cmp.Or(cfg.Outbound.Timeout, defaultTimeout), *e, o.recordsOf)
 	if err != nil {
 		return nil, err
 	}

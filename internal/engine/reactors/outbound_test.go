@@ -28,6 +28,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -400,6 +401,32 @@ func TestOutboundWaitsForItsTopic(t *testing.T) {
 	f.createTopic(2, nil)
 	f.assertPublished(versions(3, 2, 3))
 	f.awaitRecovered(r)
+}
+
+func TestOutboundWaitsForItsSchemas(t *testing.T) {
+	f := newOutboundFixture(t, nil)
+	f.createTopic(2, nil)
+	f.pay(3, 2)
+
+	var isRegistered atomic.Bool
+	records := f.cfg.Outbound.Records
+	f.cfg.Outbound.Records = nil
+	f.cfg.Outbound.LookUpSchemas = func(context.Context, *serde.Client) (reactors.RecordsFunc, error) {
+		if !isRegistered.Load() {
+			return nil, fmt.Errorf("%w: the registry is down", event.ErrUnavailable)
+		}
+
+		return records, nil
+	}
+
+	r, _ := start(t, f.cfg)
+	f.awaitBlocked(r, "the registry is down")
+	logtest.Until(t, "the group is joined, so that its offsets do not expire", func() bool { return r.Status().Joined })
+
+	isRegistered.Store(true)
+	f.assertPublished(versions(3, 1, 2))
+	f.awaitRecovered(r)
+	assertDeadLetters(t, r)
 }
 
 func TestOutboundWaitsForItsACL(t *testing.T) {

@@ -70,7 +70,8 @@ type Status struct {
 	// zero while it works.
 	Reason  string
 	Failing time.Time
-	// Blocked reports whether the outbound topic is missing or may not be written. Reason explains that.
+	// Blocked reports whether the outbound topic is missing, may not be written, or lacks its schemas. Reason explains
+	// that.
 	Blocked bool
 	// Partitions contains the latest measurement of the whole group's lag; it is empty if that failed. It must not be
 	// modified.

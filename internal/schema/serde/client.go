@@ -1,0 +1,100 @@
+package serde
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Config configures a Client.
+type Config struct {
+	// URL is the base URL of the registry's API. If it is empty, every request fails like during an outage.
+	URL string
+	// Username and Password are used for basic authentication if Username is set.
+	Username, Password string
+	// Register lets [Client.Framing] register the schemas that a subject lacks.
+	Register bool
+}
+
+// Client is the client of a schema registry. It is safe for concurrent use.
+type Client struct {
+	cfg Config
+	api *sr.Client
+
+	// mu guards the caches, and is not held during requests.
+	mu       sync.Mutex
+	decoders map[decoderKey]compiledDecoder
+	framings map[framingKey][]byte
+}
+
+var errNoURL = errors.New("no registry is configured; set foreign_registry.url")
+
+// NewClient returns a client without connecting to the registry. Errors wrap event.ErrConfig.
+func NewClient(cfg Config) (*Client, error) {
+	if parsed, err := url.Parse(cfg.URL); err != nil || parsed.User != nil || parsed.RawQuery != "" {
+		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password or query, because errors "+
+			"show the URL; use foreign_registry.username and foreign_registry.password", event.ErrConfig)
+	}
+
+	options := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
+	if cfg.Username != "" {
+		options = append(options, sr.BasicAuth(cfg.Username, cfg.Password))
+	}
+	if cfg.URL == "" {
+		options = append(options, sr.PreReq(func(*http.Request) error { return errNoURL }))
+	}
+
+	api, err := sr.NewClient(options...)
+	if err != nil {
+		return nil, fmt.Errorf("%w: schema registry: %w", event.ErrConfig, err)
+	}
+
+	return &Client{
+		cfg:      cfg,
+		api:      api,
+		decoders: map[decoderKey]compiledDecoder{},
+		framings: map[framingKey][]byte{},
+	}, nil
+}
+
+// isNotFound reports whether the registry itself says that it lacks a subject, a version or a schema. The status 404
+// alone is not enough, because a proxy or a wrong URL causes that status for every request.
+func isNotFound(err error) bool {
+	response, ok := errors.AsType[*sr.ResponseError](err)
+	codes := []int{sr.ErrSubjectNotFound.Code, sr.ErrVersionNotFound.Code, sr.ErrSchemaNotFound.Code}
+	return ok && response.StatusCode == http.StatusNotFound && slices.Contains(codes, response.ErrorCode)
+}
+
+// unavailable returns the error for a failed request. Even a rejected request counts as an outage, because wrong
+// credentials or a wrong URL say nothing about a record.
+func unavailable(action string, err error) error {
+	if errors.Is(err, errNoURL) {
+		err = errNoURL
+	} else if response, ok := errors.AsType[*sr.ResponseError](err); ok {
+		err = errors.New(describeResponse(response))
+	}
+
+	return fmt.Errorf("%w: schema registry: %s: %w", event.ErrUnavailable, action, err)
+}
+
+// describeResponse omits the raw body, which can be a whole page of a proxy.
+func describeResponse(response *sr.ResponseError) string {
+	status := fmt.Sprintf("%s has responded with the status %d", response.URL, response.StatusCode)
+	switch {
+	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
+		return status + "; check foreign_registry.username, foreign_registry.password and the permissions of that user"
+	case response.StatusCode == http.StatusNotFound && !isNotFound(response):
+		return status + ", but not like a schema registry; check foreign_registry.url"
+	case response.ErrorCode != 0:
+		return fmt.Sprintf("%s: %.500s", status, response.Message)
+	default:
+		return status
+	}
+}

@@ -1,0 +1,77 @@
+package serde
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Schema is a schema from the registry.
+type Schema struct {
+	Text string
+	// References contains the schemas that Text needs, directly or indirectly. Each follows the schemas that it needs.
+	References []Reference
+}
+
+// Reference is a schema that another schema refers to by a name, such as the path of an import.
+type Reference struct{ Name, Text string }
+
+var errNoSchema = errors.New("the response contains no schema; check foreign_registry.url")
+
+// withReferences fetches the references of a schema. The error wraps event.ErrMalformed if a reference does not exist,
+// and event.ErrUnavailable otherwise.
+func (c *Client) withReferences(ctx context.Context, root sr.Schema) (Schema, error) {
+	// Records stay readable after the owner has deleted their subjects, unless the deletion is permanent.
+	ctx = sr.WithParams(ctx, sr.ShowDeleted)
+	schema := Schema{Text: root.Schema}
+	visited := map[sr.SchemaReference]bool{}
+
+	var visit func([]sr.SchemaReference) error
+	visit = func(references []sr.SchemaReference) error {
+		for _, reference := range references {
+			if visited[reference] {
+				continue
+			}
+
+			visited[reference] = true
+			fetched, err := c.fetchReference(ctx, reference)
+			if err != nil {
+				return err
+			}
+			if err := visit(fetched.References); err != nil {
+				return err
+			}
+
+			schema.References = append(schema.References, Reference{Name: reference.Name, Text: fetched.Schema})
+		}
+
+		return nil
+	}
+
+	err := visit(root.References)
+	return schema, err
+}
+
+func (c *Client) fetchReference(ctx context.Context, reference sr.SchemaReference) (sr.Schema, error) {
+	name := fmt.Sprintf("version %d of the subject %s", reference.Version, reference.Subject)
+	fetched, err := c.api.SchemaByVersion(ctx, reference.Subject, reference.Version)
+	return fetched.Schema, checkFetched(name, fetched.Schema, err)
+}
+
+// checkFetched classifies the result of a request for the named schema.
+func checkFetched(name string, schema sr.Schema, err error) error {
+	switch {
+	case isNotFound(err):
+		return fmt.Errorf("%w: the schema registry does not have %s", event.ErrMalformed, name)
+	case err != nil:
+		return unavailable("fetch "+name, err)
+	case schema.Schema == "":
+		return unavailable("fetch "+name, errNoSchema)
+	default:
+		return nil
+	}
+}
