@@ -26,7 +26,7 @@ func list(t *testing.T, args ...string) []string {
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
 	const features = `cqrsflow/cqrsflow/(auth|web|variants|otlp|personaldata|embedded|cli|examples|` +
-		`consumers/(elasticsearch|inbound|outbound|schedule))\b|` +
+		`consumers/(elasticsearch|inbound|outbound|registry|schedule))\b|` +
 		`kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
 	for pkg, limit := range map[string]struct {
 		modules   int
@@ -44,6 +44,23 @@ func TestWhatAnImportLinks(t *testing.T) {
 			if regexp.MustCompile(limit.forbidden).MatchString(linked) {
 				t.Errorf("%s links %s", pkg, linked)
 			}
+		}
+	}
+}
+
+// The library of a format is linked only by the programs that import that format.
+func TestFormatsLinkOnlyTheirLibrary(t *testing.T) {
+	libraries := regexp.MustCompile(`^github.com/(twmb/avro|santhosh-tekuri/jsonschema/v6)$`)
+	for packages, want := range map[string][]string{
+		"./consumers/registry/avro":       {"github.com/twmb/avro"},
+		"./consumers/registry/jsonschema": {"github.com/santhosh-tekuri/jsonschema/v6"},
+
+		"./consumers/registry ./consumers/inbound ./consumers/outbound ./cqrsflowtest ./cli ./cmd/cqrsflow": {},
+	} {
+		linked := list(t, append([]string{"-deps"}, strings.Fields(packages)...)...)
+		got := slices.DeleteFunc(linked, func(pkg string) bool { return !libraries.MatchString(pkg) })
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s links other libraries than expected (-want +got):\n%s", packages, diff)
 		}
 	}
 }
@@ -77,8 +94,8 @@ func TestImportablePackages(t *testing.T) {
 	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`,
 		"./..."),
 		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
-	if len(importable) > 33 {
-		t.Errorf("%d packages can be imported, more than 33: %v", len(importable), importable)
+	if len(importable) > 36 {
+		t.Errorf("%d packages can be imported, more than 36: %v", len(importable), importable)
 	}
 
 	for _, pkg := range importable {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/consumers/registry"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
@@ -156,7 +157,7 @@ func notesOf(s config.Setting) string {
 
 // documentedSchema returns the settings of all features, including those that cmd/cqrsflow does not have.
 var documentedSchema = sync.OnceValue(func() *config.Schema {
-	p, err := app.NewProgram(append(allParts(), personaldata.Part())...)
+	p, err := app.NewProgram(append(allParts(), personaldata.Part(), registry.Part())...)
 	if err != nil {
 		panic(err) // the parts are compiled in
 	}

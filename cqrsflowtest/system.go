@@ -48,6 +48,8 @@ type System struct {
 	dir    string
 	stop   context.CancelFunc
 	ended  chan error
+	// registry is nil if the application lacks registry.Part.
+	registry *testRegistry
 }
 
 // current is the system of this test binary.
@@ -67,7 +69,8 @@ var current struct {
 //
 // The tests use the Config, including its Authenticate function and its policies, but never the configured servers. The
 // fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the
-// variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2.
+// variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2. A registry.Part is replaced with
+// an empty registry in memory, in which outbound topics register their schemas.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
 	current.hasMain = true
 	current.config = c
@@ -127,13 +130,20 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 	parts = slices.DeleteFunc(slices.Clone(parts), isEmbedded)
 	testClock := &clock{}
 	parts = append(parts, embedded.Config{Kafka: freePort}.Part(), testClock.part())
+	schemaRegistry, err := replaceRegistry(parts)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+
 	application, err := cqrsflow.New(c, parts...)
 	if err != nil {
+		schemaRegistry.close()
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
 	s := &System{App: application, clock: testClock, dir: dir, stop: stop, ended: make(chan error, 1)}
+	s.registry = schemaRegistry
 	s.server = httptest.NewServer(application)
 	s.URL = s.server.URL
 	readyCtx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -169,6 +179,7 @@ func (s *System) close() error {
 	s.server.CloseClientConnections() // Close would wait for live queries
 	s.server.Close()
 	s.stop()
+	defer s.registry.close()
 	return errors.Join(<-s.ended, os.RemoveAll(s.dir))
 }
 

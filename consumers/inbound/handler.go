@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -36,11 +37,13 @@ type Command[C proto.Message] struct {
 	Metadata event.Metadata
 }
 
-// Handler turns records into commands. Create it with [JSON], [Proto] or [Raw].
+// Handler turns records into commands. Create it with [JSON], [Proto], [Registered] or [Raw].
 type Handler struct {
 	// commands are the types of the commands that handle may return.
 	commands []string
 	handle   func(context.Context, *kgo.Record) (Command[proto.Message], error)
+	// format is nil unless Registered has created the handler.
+	format *serde.Format
 }
 
 // Raw returns a Handler that passes each record to the function handle, which decodes the record itself.
@@ -111,7 +114,7 @@ func JSON[V any, C proto.Message](
 }
 
 // Proto is like [JSON] for values in protobuf's binary format. V must be the type of a generated message. A value with
-// the framing of a schema registry needs [Raw].
+// the framing of a schema registry needs [Registered].
 func Proto[V, C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
 	commands ...proto.Message,

@@ -53,7 +53,7 @@ func (s Spec) check(program *app.Program) error {
 		return fmt.Errorf("its Timeout is %v; it must be at least 1ms, such as 10 * time.Second, or 0 for the default",
 			s.Timeout)
 	case s.On.handle == nil:
-		return errors.New("it has no handler: set On with inbound.JSON, inbound.Proto or inbound.Raw")
+		return errors.New("it has no handler: set On with inbound.JSON, Proto, Registered or Raw")
 	case len(s.On.commands) == 0:
 		return errors.New("its handler returns commands of any type: pass an empty message of each type after the " +
 			"function")
@@ -64,6 +64,10 @@ func (s Spec) check(program *app.Program) error {
 			return fmt.Errorf("its RetryOn contains %q; it must list the codes of rejections, which are in "+
 				"snake_case, such as %q", code, "order_not_found")
 		}
+	}
+
+	if err := s.On.checkFormat(program); err != nil {
+		return err
 	}
 
 	_, err := targetsOf(s, program)

@@ -1,7 +1,8 @@
 // Package outbound publishes chosen events to a Kafka topic that other teams read (docs/guides/outbound.md).
 //
-// A [Spec] has one function for each event type. [On] turns an event into a CloudEvent, [Tombstone] into a record
-// without a value, and [Raw] into records of any format. Add the Spec to the application with [Part].
+// A [Spec] has one function for each event type. [On] turns an event into a CloudEvent, [Registered] into a record
+// with the ID of its schema in a registry, [Tombstone] into a record without a value, and [Raw] into records of any
+// format. Add the Spec to the application with [Part].
 //
 // Consumers that read with the isolation level read_committed receive each record exactly once. The records that the
 // events of one stream cause for one key are in the order of these events. A record contains only the data that the

@@ -6,16 +6,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Handler turns events of one type into records. Create it with [On], [Tombstone] or [Raw].
+// Handler turns events of one type into records. Create it with [On], [Registered], [Tombstone] or [Raw].
 type Handler struct {
 	kind handlerKind
 	// event is the name of the event type.
 	event string
 	// data is a nil message of the type that an On handler returns.
 	data proto.Message
+	// subject and format are the arguments of Registered.
+	subject string
+	format  serde.Format
 	// call is nil if the application has passed no function.
 	call func(*event.Recorded) ([]output, error)
 }
@@ -27,12 +31,15 @@ const (
 	cloudEventHandler handlerKind = iota
 	tombstoneHandler
 	rawHandler
+	registeredHandler
 )
 
 // output is a record as a handler returns it. If data is not nil, the record becomes a CloudEvent with that data.
 type output struct {
 	Record
 	data proto.Message
+	// subject is set if the value still needs the framing for that subject of the schema registry.
+	subject string
 }
 
 // Record is a record of an outbound topic.
@@ -100,7 +107,7 @@ func Tombstone[E proto.Message](keyOf func(e *event.Recorded, body E) (key strin
 }
 
 // Raw returns a Handler that publishes any number of records for every event with a body of type E. Use it if the
-// consumers prescribe another format, such as Avro. The records are published as they are, except that they get the
+// consumers prescribe another format, such as CSV. The records are published as they are, except that they get the
 // event's traceparent header unless they have one. They must not be modified after the function has returned.
 //
 // If the function returns an error, none of the event's records is published, and the event is dead-lettered. After

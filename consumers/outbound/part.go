@@ -26,13 +26,19 @@ func Part(spec Spec) cqrsflow.Part {
 		Name:         spec.Name,
 		First:        spec.First,
 		AcceptErased: spec.AcceptErased,
-		Outbound:     reactors.Outbound{Topic: spec.Topic, Records: spec.kafkaRecords, Timeout: spec.Timeout},
+		Outbound:     reactors.Outbound{Topic: spec.Topic, Timeout: spec.Timeout},
 	}
+	if slices.ContainsFunc(spec.On, Handler.isRegistered) {
+		definition.LookUpSchemas = spec.lookUpSchemas
+	} else {
+		definition.Records = spec.kafkaRecords(nil)
+	}
+
 	for _, handler := range spec.On {
 		definition.Events = append(definition.Events, handler.event)
 	}
 
-	feature := app.Feature{Name: "outbound", Start: start, Doctor: doctor, Commands: commands}
+	feature := app.Feature{Name: "outbound", Validate: checkFormats, Start: start, Doctor: doctor, Commands: commands}
 	part := app.ItemPart[cqrsflow.Part](feature, spec)
 	return app.WithDomain(part, program.Part{Outbound: definition, Err: spec.validate()})
 }
@@ -100,7 +106,7 @@ func (s Spec) describe() api.OutboundTopic {
 			topic.Messages = append(topic.Messages, handler.data.ProtoReflect().Descriptor())
 		case tombstoneHandler:
 			topic.Tombstones = true
-		case rawHandler:
+		case rawHandler, registeredHandler:
 			topic.Raw = true
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
@@ -24,8 +25,10 @@ const (
 
 // Records returns the records, in order, that an event causes. An error is the reason why the event would be
 // dead-lettered. Records needs no server, so tests can call it with an event that has only Body and the fields that the
-// handlers use.
-func (s Spec) Records(e *event.Recorded) ([]Record, error) {
+// handlers use. The values of [Registered] handlers lack their framing here, because that needs the registry.
+func (s Spec) Records(e *event.Recorded) ([]Record, error) { return s.records(e, nil) }
+
+func (s Spec) records(e *event.Recorded, framings framings) ([]Record, error) {
 	outputs, err := s.callHandlers(e)
 	if err != nil {
 		return nil, err
@@ -41,6 +44,9 @@ func (s Spec) Records(e *event.Recorded) ([]Record, error) {
 		}
 
 		maps.Copy(record.Headers, out.Headers)
+		if framing := framings[out.subject]; framing != nil {
+			record.Value = slices.Concat(framing, out.Value)
+		}
 		if out.data != nil {
 			dataType := schemas.Name(out.data)
 			if err := s.setCloudEvent(&record, e, out.data, countByType[dataType]); err != nil {
@@ -125,9 +131,15 @@ func cloudEventID(e *event.Envelope, dataType string, index int) string {
 	return fmt.Sprintf("%s-%x", e.RecordedTime.UTC().Format("20060102T150405.000000Z"), sum[:hashBytes])
 }
 
-// kafkaRecords is like Records, for the engine.
-func (s Spec) kafkaRecords(e *event.Recorded) ([]*kgo.Record, error) {
-	records, err := s.Records(e)
+// kafkaRecords returns a function like Records, for the engine.
+func (s Spec) kafkaRecords(framings framings) reactors.RecordsFunc {
+	return func(e *event.Recorded) ([]*kgo.Record, error) {
+		records, err := s.records(e, framings)
+		return toKafka(records), err
+	}
+}
+
+func toKafka(records []Record) []*kgo.Record {
 	converted := make([]*kgo.Record, len(records))
 	for i, record := range records {
 		converted[i] = &kgo.Record{Key: record.Key, Value: record.Value, Timestamp: record.Timestamp}
@@ -137,5 +149,5 @@ func (s Spec) kafkaRecords(e *event.Recorded) ([]*kgo.Record, error) {
 		}
 	}
 
-	return converted, err
+	return converted
 }

@@ -84,7 +84,7 @@ func (s Spec) findMistake() error {
 
 	for i, handler := range s.On {
 		if handler.call == nil {
-			return fmt.Errorf("handler %d has no function: pass one to outbound.On, Tombstone or Raw", i+1)
+			return fmt.Errorf("handler %d has no function: pass one to outbound.On, Registered, Tombstone or Raw", i+1)
 		}
 		if handler.kind == cloudEventHandler && handler.data == nil {
 			return fmt.Errorf("handler %d returns an interface, whose schema cannot be documented: add one handler "+

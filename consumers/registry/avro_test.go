@@ -1,0 +1,118 @@
+package registry_test
+
+import (
+	"encoding/binary"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/cqrsflow/cqrsflow/consumers/registry"
+	"github.com/cqrsflow/cqrsflow/consumers/registry/avro"
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+func avroLong(n int64) []byte { return binary.AppendVarint(nil, n) }
+
+func avroString(text string) []byte { return append(avroLong(int64(len(text))), text...) }
+
+func avroField(kind string) string { return avroRecord("Scan", `{"name": "a", "type": `+kind+`}`) }
+
+const (
+	millis = `{"type": "long", "logicalType": "timestamp-millis"}`
+	micros = `{"type": "long", "logicalType": "timestamp-micros"}`
+)
+
+func TestAvroRejectsIncompatibleSchemas(t *testing.T) {
+	const oneSymbol = `{"type": "enum", "name": "E", "symbols": ["A"]}`
+	const twoSymbols = `{"type": "enum", "name": "E", "symbols": ["A", "B"]}`
+	for want, tc := range map[string]struct{ writer, reader string }{
+		"has no default":        {avroRecord("Scan", ""), avroField(`"long"`)},
+		"incompatible types":    {avroField(`"long"`), avroField(`"int"`)},
+		"enum symbol":           {avroField(twoSymbols), avroField(oneSymbol)},
+		"has timestamp-micros":  {avroField(micros), avroField(`["null", ` + millis + `]`)},
+		"the schema is invalid": {avroField(`"Undefined"`), avroField(`"long"`)},
+	} {
+		t.Run(want, func(t *testing.T) {
+			f := newFixture(t)
+			_, err := decode(f, avro.Format[any](tc.reader), f.register("s", sr.TypeAvro, tc.writer), avroLong(0))
+			require.ErrorIs(t, err, event.ErrMalformed)
+			require.ErrorContains(t, err, want)
+			require.NotErrorIs(t, err, registry.ErrOtherType, "a handler may skip such records")
+		})
+	}
+}
+
+func TestAvroRecognizesAnotherRecord(t *testing.T) {
+	f := newFixture(t)
+	framing := f.register("s", sr.TypeAvro, avroRecord("Loss", `{"name": "a", "type": "long"}`))
+	_, err := decode(f, avro.Format[any](avroField(`"long"`)), framing, avroLong(1))
+	require.ErrorIs(t, err, registry.ErrOtherType)
+}
+
+func TestAvroRejectsWrongBodies(t *testing.T) {
+	const huge = 1 << 50
+	for name, tc := range map[string]struct {
+		kind string
+		body []byte
+	}{
+		"truncated":           {`"string"`, avroString(secret)[:10]},
+		"trailing bytes":      {`"long"`, append(avroLong(1), secret...)},
+		"huge string":         {`"string"`, avroLong(huge)},
+		"huge array":          {`{"type": "array", "items": "long"}`, avroLong(huge)},
+		"huge array of nulls": {`{"type": "array", "items": "null"}`, append(avroLong(huge), 0)},
+		"huge map":            {`{"type": "map", "values": "long"}`, avroLong(huge)},
+		"unknown branch":      {`["null", "long"]`, avroLong(7)},
+		"deep recursion":      {`["null", "Scan"]`, append(slices.Repeat(avroLong(1), 100_000), 0)},
+	} {
+		// A field that the reader lacks is skipped by other code.
+		for action, reader := range map[string]string{"read": avroField(tc.kind), "skipped": avroRecord("Scan", "")} {
+			t.Run(name+" is "+action, func(t *testing.T) {
+				f := newFixture(t)
+				_, err := decode(f, avro.Format[any](reader), f.register("s", sr.TypeAvro, avroField(tc.kind)), tc.body)
+				require.ErrorIs(t, err, event.ErrMalformed)
+				require.NotContains(t, err.Error(), "Ada")
+			})
+		}
+	}
+}
+
+func TestAvroErrorsQuoteNoValue(t *testing.T) {
+	type value struct {
+		A map[string]int8 `avro:"a"`
+	}
+	type symbol struct {
+		A string `avro:"a"`
+	}
+
+	t.Run("decode", func(t *testing.T) {
+		f := newFixture(t)
+		schema := avroField(`{"type": "map", "values": "long"}`)
+		_, err := decode(f, avro.Format[value](schema), f.register("s", sr.TypeAvro, schema),
+			avroLong(1), avroString(secret), avroLong(18151210), avroLong(0))
+		require.ErrorContains(t, err, "at the field a")
+		require.NotRegexp(t, "Ada|18151210", err.Error())
+	})
+
+	t.Run("encode", func(t *testing.T) {
+		format := avro.Format[symbol](avroField(`{"type": "enum", "name": "E", "symbols": ["A"]}`))
+		_, err := codecOf(t, format).Encode(&symbol{A: secret})
+		require.ErrorContains(t, err, "at the field a")
+		require.NotContains(t, err.Error(), "Ada")
+	})
+}
+
+func TestAvroFindsItsVersion(t *testing.T) {
+	f := newFixture(t)
+	f.register("place", sr.TypeAvro, avroRecord("Place", `{"name": "time", "type": `+millis+`}`))
+	want := f.register("s", sr.TypeAvro, avroField(`"Place"`),
+		sr.SchemaReference{Name: "Place", Subject: "place", Version: 1})
+	f.register("s", sr.TypeAvro, avroField(avroRecord("Place", `{"name": "time", "type": `+micros+`}`)))
+	f.register("s", sr.TypeAvro, avroField(`"long"`))
+
+	own := avroField(avroRecord("Place", `{"name": "time", "doc": "In UTC.", "type": `+millis+`}`))
+	got, err := f.client.Framing(t.Context(), codecOf(t, avro.Format[any](own)), "s")
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+}

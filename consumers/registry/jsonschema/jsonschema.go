@@ -1,0 +1,94 @@
+// Package jsonschema is the JSON format for the schema registry of inbound and outbound topics. See package registry.
+//
+// It uses github.com/santhosh-tekuri/jsonschema, which only the programs that import this package link.
+package jsonschema
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/cqrsflow/cqrsflow/consumers/registry"
+	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+)
+
+// Format returns the format for values of type V with a JSON Schema. Without the keyword $schema, it is of draft 7. It
+// must not refer to other documents. If the schema is invalid, the application fails to start.
+//
+// For an inbound topic, the schema is the reader's schema: the writer's schema must be a JSON Schema in the registry,
+// but each body is validated against this schema. List the members that the application needs as "required". The body
+// is then decoded as by inbound.JSON. A body becomes a dead letter if it has more than 100 levels, or a number with
+// more than 100 characters or with an exponent of more than three digits.
+//
+// A published value is encoded by encoding/json, and validated. It gets the ID of the newest version of the subject
+// that is the same JSON, apart from white space and the order of members.
+func Format[V any](schema string) registry.Format[V] {
+	return registry.Format[V](serde.NewFormat(newCodec(schema)))
+}
+
+// codec implements serde.Codec.
+type codec struct {
+	text     string
+	document any
+	compiled *jsonschema.Schema
+}
+
+func newCodec(text string) (*codec, error) {
+	document, err := jsonschema.UnmarshalJSON(strings.NewReader(text))
+	if err != nil {
+		return nil, fmt.Errorf("the schema is not JSON: %w", err)
+	}
+
+	const location = "urn:cqrsflow:schema"
+	compiler := jsonschema.NewCompiler()
+	compiler.DefaultDraft(jsonschema.Draft7)
+	compiler.UseLoader(jsonschema.SchemeURLLoader{}) // The default loader reads files.
+	if err := compiler.AddResource(location, document); err != nil {
+		return nil, err
+	}
+
+	compiled, err := compiler.Compile(location)
+	return &codec{text: text, document: document, compiled: compiled}, err
+}
+
+func (*codec) Type() sr.SchemaType { return sr.TypeJSON }
+
+func (c *codec) Text() (string, error) { return c.text, nil }
+
+func (c *codec) Encode(value any) ([]byte, error) {
+	body, err := json.Marshal(value)
+	if err != nil { // The error can quote the value.
+		return nil, fmt.Errorf("encoding/json cannot encode this %T", value)
+	}
+
+	return body, c.validate(body)
+}
+
+func (c *codec) Decoder(serde.Schema) (serde.Decoder, error) { return c.decode, nil }
+
+func (c *codec) decode(body []byte, target any) error {
+	if err := c.validate(body); err != nil {
+		return err
+	}
+	if string(bytes.TrimSpace(body)) == "null" {
+		return errors.New("the value is null")
+	}
+
+	if strictjson.DecodeForeign(body, target) != nil { // The error can quote the value.
+		return fmt.Errorf("the body satisfies the schema, but does not fit the Go type %T", target)
+	}
+
+	return nil
+}
+
+func (c *codec) Match(registered serde.Schema) ([]int, bool) {
+	document, err := jsonschema.UnmarshalJSON(strings.NewReader(registered.Text))
+	return nil, err == nil && reflect.DeepEqual(document, c.document)
+}
