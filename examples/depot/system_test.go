@@ -47,7 +47,8 @@ func TestMain(m *testing.M) {
 		refreshes.Add(1)
 		return nil
 	})
-	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: authenticate}, append(depot.Parts(config), worker)...)
+	parts := append(depot.Parts(config), depot.PartnerParts()...)
+	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: authenticate}, append(parts, worker)...)
 }
 
 // authenticate accepts the header "Authorization: admin". All other callers are anonymous.
