@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 )
 
 func TestHelpGroupsCommands(t *testing.T) {
@@ -33,5 +35,29 @@ func TestHelpGroupsCommands(t *testing.T) {
 		} {
 			assert.Regexp(t, `(?m)^`+group+`\n(  .*\n)*  `+command+` `, help)
 		}
+	})
+}
+
+func TestHelpCommand(t *testing.T) {
+	for _, words := range []string{"", "dev", "publish", "projection", "projection rebuild", "user"} {
+		t.Run("help "+words, func(t *testing.T) {
+			_, want, _ := runCLI(t, "", nil, strings.Fields(words+" --help")...)
+			code, got, _ := runCLI(t, "", nil, strings.Fields("help "+words)...)
+			assert.Zero(t, code)
+			assert.Contains(t, got, "Usage: cqrsflow "+words)
+			assert.Equal(t, want, got)
+		})
+	}
+
+	t.Run("an unknown subcommand is an error", func(t *testing.T) {
+		code, _, stderr := runCLI(t, "", nil, "help", "nonsense")
+		assert.Equal(t, tool.ExitUsage, code)
+		assert.Contains(t, stderr, "nonsense")
+	})
+
+	t.Run("the subcommand never runs", func(t *testing.T) {
+		code, got, _ := runCLI(t, "", nil, "help", "consumer", "pause", "--")
+		assert.Zero(t, code)
+		assert.Contains(t, got, "Usage: cqrsflow consumer pause")
 	})
 }

@@ -89,7 +89,7 @@ const commandLineIntroduction = `# Command line
 
 This page lists every command with its arguments and flags. An application that calls 'cli.Main' has the commands of
 the core and those of its features. The page calls the program 'cqrsflow'; in your module, write 'go run .' instead.
-'cqrsflow COMMAND --help' prints the same information.
+'cqrsflow help COMMAND' or 'cqrsflow COMMAND --help' prints the same information.
 
 Most commands also take settings, such as the addresses of the servers. Each command links to its sections of the
 [configuration](configuration.md), which has their flags and environment variables. '--config FILE' reads the settings

@@ -106,6 +106,11 @@ func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 		args = slices.Concat([]string{"version"}, args[1:])
 	}
 
+	if len(args) > 0 && args[0] == "help" {
+		// The flag comes first, so that no later argument, such as --, can make the subcommand run.
+		args = slices.Concat([]string{"--help"}, args[1:])
+	}
+
 	if i := slices.Index(args, ""); i >= 0 {
 		// Reject empty arguments. For example, `dead-letters retry orders "$STREAM"` would retry all streams if the
 		// variable is not set.
