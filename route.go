@@ -2,6 +2,7 @@ package cqrsflow
 
 import (
 	"net/http"
+	"reflect"
 	"strings"
 	"time"
 
@@ -87,6 +88,24 @@ func MaxBody(bytes int64) RouteOption {
 // Summary describes a [Route] in the API documentation, in one sentence.
 func Summary(text string) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Summary = text }}
+}
+
+// Accepts declares in the API documentation that the body of a request to a [Route] is a T as JSON. T is a protobuf
+// message, in protobuf's JSON format, or any other type that encoding/json supports. The handler still decodes and
+// validates the body. By default, the documentation shows no body. [New] returns an error if the method is GET.
+func Accepts[T any]() RouteOption {
+	return RouteOption{func(r *routeapi.Route) { r.Request = reflect.TypeFor[T]() }}
+}
+
+// Returns declares in the API documentation that a [Route] responds with a status and a T as JSON. T is a protobuf
+// message, as schemas.JSON encodes it, or any other type that encoding/json supports. The handler still writes the
+// response and sets its Content-Type. By default, the documentation shows a 2XX response without a type.
+//
+// Use the option once for each status. [New] returns an error if a status is repeated, or is not from 200 to 299.
+func Returns[T any](status int) RouteOption {
+	return RouteOption{func(r *routeapi.Route) {
+		r.Responses = append(r.Responses, routeapi.Response{Status: status, Body: reflect.TypeFor[T]()})
+	}}
 }
 
 // Problem returns an error with which a [RouteHandler] responds with a problem (RFC 9457). status must be from 400 to

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
@@ -33,6 +35,40 @@ import (
 func noContent(w http.ResponseWriter, _ *http.Request, _ *cqrsflow.App) error {
 	w.WriteHeader(http.StatusNoContent)
 	return nil
+}
+
+type invalidTag struct {
+	Count int `json:"count" minimum:"few"`
+}
+
+type upload struct {
+	Name  string   `json:"name"`
+	Parts []upload `json:"parts,omitempty"`
+}
+
+// checkRouteTypes checks the documentation of the routes of routeParts that declare types.
+func checkRouteTypes(t *testing.T, handler http.Handler) {
+	get := func(path string) string {
+		response := httptest.NewRecorder()
+		handler.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
+		return response.Body.String()
+	}
+	document := get("/openapi.json")
+	const schema = ".content.application/json.schema"
+	for path, want := range map[string]string{
+		"paths./uploads.post.requestBody" + schema + ".$ref":         "Upload",
+		"paths./uploads.post.responses.201" + schema + ".items.$ref": "Upload",
+		"paths./uploads.post.responses.202" + schema + ".$ref":       `Body\d*`,
+		"paths./uploads.put.requestBody" + schema + ".$ref":          "/order.v1.AnnotateOrder",
+		"paths./uploads.put.responses.200" + schema + ".$ref":        "/order.v1.AnnotateOrder.out",
+		"components.schemas.*Upload.properties.name.type":            "string",
+		"paths./sql.get.responses.2XX.description":                   "The application defines the response.",
+	} {
+		assert.Regexp(t, want+"$", gjson.Get(document, path).String(), path)
+	}
+
+	assert.False(t, gjson.Get(document, "paths./uploads.post.responses.2XX").Exists(), "the response without a type")
+	assert.Contains(t, get("/docs"), "-X PUT --json")
 }
 
 func TestInvalidRoutesAndWorkers(t *testing.T) {
@@ -68,6 +104,11 @@ func TestInvalidRoutesAndWorkers(t *testing.T) {
 		"timeout unit":      {route("GET /a", cqrsflow.Timeout(10)), "at least 1ms"},
 		"timeout":           {route("GET /a", cqrsflow.Timeout(time.Hour)), "at most 1m"},
 		"body limit":        {route("GET /a", cqrsflow.MaxBody(0)), "body limit"},
+		"body of a GET":     {route("GET /a", cqrsflow.Accepts[string]()), "a GET request has no body"},
+		"status":            {route("GET /a", cqrsflow.Returns[string](404)), "from 200 to 299"},
+		"status twice":      {route("GET /a", cqrsflow.Returns[string](200), cqrsflow.Returns[int](200)), "twice"},
+		"type":              {route("POST /a", cqrsflow.Accepts[chan int]()), "OpenAPI cannot describe"},
+		"struct tag":        {route("GET /a", cqrsflow.Returns[invalidTag](200)), "OpenAPI cannot describe"},
 		"As without Public": {route("GET /a", cqrsflow.As("payments")), "every user could act as"},
 		"As the erasure": {
 			route("GET /a", cqrsflow.Public(), cqrsflow.As("personal-data")),
@@ -179,7 +220,10 @@ func routeParts(release <-chan struct{}) []cqrsflow.Part {
 			permit (principal == Service::"payments", action == Action::"order.v1.AnnotateOrder", resource);`),
 		cqrsflow.Route("POST /hooks/{name}", echo, public, cqrsflow.MaxBody(100), cqrsflow.Summary("A webhook.")),
 		cqrsflow.Route("GET /hooks/{name}", echo),
-		cqrsflow.Route("POST /uploads", noContent, cqrsflow.MaxBody(3<<20)),
+		cqrsflow.Route("POST /uploads", noContent, cqrsflow.MaxBody(3<<20), cqrsflow.Accepts[upload](),
+			cqrsflow.Returns[[]upload](http.StatusCreated), cqrsflow.Returns[struct{ Job int }](http.StatusAccepted)),
+		cqrsflow.Route("PUT /uploads", noContent,
+			cqrsflow.Accepts[*orderv1.AnnotateOrder](), cqrsflow.Returns[orderv1.AnnotateOrder](http.StatusOK)),
 		cqrsflow.Route("POST /v1/notes/{id}/add", annotate),
 		cqrsflow.Route("POST /anonymous/{id}", annotate, public),
 		cqrsflow.Route("POST /payments/{id}", annotate, public, cqrsflow.As("payments")),
@@ -369,6 +413,8 @@ func TestRoutes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
+	t.Run("declared types", func(t *testing.T) { checkRouteTypes(t, backend) })
 
 	for setup, app := range map[string]*cqrsflow.App{
 		"no gateway": backend, "gateway in the process": withGateway, "gateway in another process": remoteGateway,

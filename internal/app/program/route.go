@@ -2,6 +2,7 @@ package program
 
 import (
 	"net/http"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -42,6 +43,10 @@ func (r *resolver) addRoute(part Part) error {
 		return err
 	}
 
+	if err := checkRouteTypes(route); err != nil {
+		return err
+	}
+
 	if err := r.checkRouteUnused(route); err != nil {
 		return err
 	}
@@ -78,7 +83,7 @@ func checkPattern(route routeapi.Route) error {
 	return nil
 }
 
-// checkRouteOptions checks everything about a route except its pattern.
+// checkRouteOptions checks everything about a route except its pattern and its types.
 func checkRouteOptions(route routeapi.Route) error {
 	switch {
 	case route.Handle == nil:
@@ -100,6 +105,42 @@ func checkRouteOptions(route routeapi.Route) error {
 	case event.IsBuiltInService(route.Service):
 		return configErrorf("the route %s cannot act as %q, which is a service of cqrsflow: choose another name, and "+
 			"permit only the actions that the route needs", route.Pattern(), route.Service)
+	}
+
+	return nil
+}
+
+// checkRouteTypes checks the declared types of a route's request and responses.
+func checkRouteTypes(route routeapi.Route) error {
+	var bodies []reflect.Type
+	if route.Request != nil {
+		if route.Method == http.MethodGet {
+			return configErrorf("the route %s has cqrsflow.Accepts, but a GET request has no body", route.Pattern())
+		}
+
+		bodies = append(bodies, route.Request)
+	}
+
+	declared := map[int]bool{}
+	for _, response := range route.Responses {
+		switch {
+		case response.Status < http.StatusOK || response.Status >= http.StatusMultipleChoices:
+			return configErrorf("the route %s has cqrsflow.Returns with the status %d; it must be from 200 to 299",
+				route.Pattern(), response.Status)
+		case declared[response.Status]:
+			return configErrorf("the route %s has cqrsflow.Returns twice for the status %d",
+				route.Pattern(), response.Status)
+		}
+
+		declared[response.Status] = true
+		bodies = append(bodies, response.Body)
+	}
+
+	for _, body := range bodies {
+		if err := routeapi.CheckBody(body); err != nil {
+			return configErrorf("the route %s declares the type %s, which OpenAPI cannot describe: %v",
+				route.Pattern(), body, err)
+		}
 	}
 
 	return nil

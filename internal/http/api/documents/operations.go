@@ -3,8 +3,10 @@ package documents
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -105,7 +107,7 @@ func DescribeComposite(composite compose.Route) func(*Builder, *apicore.Route) {
 	}
 }
 
-// DescribeCustomRoute describes a custom route. The bodies of its requests and responses are unknown.
+// DescribeCustomRoute describes a custom route. Its bodies are unknown, unless the route declares their types.
 func DescribeCustomRoute(custom routeapi.Route) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, _ *apicore.Route) {
 		path := strings.ReplaceAll(strings.TrimPrefix(custom.Path, "/"), ".", "_")
@@ -115,8 +117,23 @@ func DescribeCustomRoute(custom routeapi.Route) func(*Builder, *apicore.Route) {
 			OperationID: builder.unusedID("route_" + strings.ToLower(custom.Method) + "_" + operationID(path)),
 			Tags:        []string{"custom routes"},
 			Summary:     cmp.Or(strings.TrimSuffix(custom.Summary, "."), custom.Pattern()),
-			Responses:   map[string]*huma.Response{"2XX": {Description: "The application defines the response."}},
+			Responses:   map[string]*huma.Response{},
 		}
+		if custom.Request != nil {
+			op.RequestBody = &huma.RequestBody{Required: true, Content: builder.routeBody(custom.Request, sent)}
+		}
+
+		for _, response := range custom.Responses {
+			op.Responses[strconv.Itoa(response.Status)] = &huma.Response{
+				Description: cmp.Or(http.StatusText(response.Status), "Success"),
+				Content:     builder.routeBody(response.Body, received),
+			}
+		}
+
+		if len(op.Responses) == 0 {
+			op.Responses["2XX"] = &huma.Response{Description: "The application defines the response."}
+		}
+
 		for _, match := range pathVariable.FindAllStringSubmatch(custom.Path, -1) {
 			op.Parameters = append(op.Parameters, pathParam(match[1], "One segment of the path."))
 		}
@@ -127,6 +144,18 @@ func DescribeCustomRoute(custom routeapi.Route) func(*Builder, *apicore.Route) {
 
 		builder.addOperation(op, apicore.CodeTooLarge)
 	}
+}
+
+// routeBody describes a JSON body whose type a custom route has declared.
+func (d *Builder) routeBody(body reflect.Type, dir direction) map[string]*huma.MediaType {
+	var schema *huma.Schema
+	if message := routeapi.MessageOf(body); message != nil {
+		schema = d.message(message, dir)
+	} else {
+		schema = d.registry.Schema(body, true /* allowRef */, "Body" /* the name of an anonymous struct */)
+	}
+
+	return map[string]*huma.MediaType{"application/json": {Schema: schema}}
 }
 
 // DescribePipeline describes the operation that returns the status of the pipeline.

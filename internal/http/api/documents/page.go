@@ -213,6 +213,11 @@ func (d *Builder) curl(op *huma.Operation) string {
 		return "curl " + ExampleHost + path
 	}
 
+	withoutMethod := path
+	if op.Method != http.MethodPost { // with a body, curl sends POST by default
+		path += " -X " + op.Method
+	}
+
 	for media, content := range op.RequestBody.Content {
 		if content.Example != nil {
 			body, _ := json.Marshal(content.Example) // cannot fail: the example was already encoded for the document
@@ -225,7 +230,7 @@ func (d *Builder) curl(op *huma.Operation) string {
 
 		body, err := json.Marshal(d.exampleValue(content.Schema))
 		if err != nil || string(body) == "{}" || string(body) == "null" {
-			return "curl -X POST " + ExampleHost + path
+			return "curl -X " + op.Method + " " + ExampleHost + withoutMethod
 		}
 
 		return "curl " + ExampleHost + path + " --json '" + string(body) + "'"
@@ -243,7 +248,7 @@ func (d *Builder) exampleValue(schema *huma.Schema) any {
 // the value is for. depth limits the recursion, because a schema can contain itself.
 func (d *Builder) example(schema *huma.Schema, name string, depth int) any {
 	const maxDepth = 5
-	if schema.Ref != "" {
+	if schema != nil && schema.Ref != "" {
 		schema = d.registry.SchemaFromRef(schema.Ref)
 	}
 

@@ -4,6 +4,7 @@ package routeapi
 
 import (
 	"net/http"
+	"reflect"
 	"time"
 )
 
@@ -14,6 +15,10 @@ type Route struct {
 	Path string
 	// Summary is one sentence for the API documentation.
 	Summary string
+	// Request is the type of the request's JSON body, for the API documentation. It is nil if it is not declared.
+	Request reflect.Type
+	// Responses are the declared responses, for the API documentation.
+	Responses []Response
 	// Public routes are not authenticated.
 	Public bool
 	// Service is the name of the service that a public route acts as. If it is empty, the route acts as the anonymous
