@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // list returns the distinct lines that `go list` prints.
@@ -80,6 +82,33 @@ func TestLinkedModules(t *testing.T) {
 	got := list(t, "-deps", "-f", format, ".", "./cli", "./cqrsflowtest", "./web/gateway", "./web/console")
 	if diff := cmp.Diff(strings.Fields(string(known)), got); diff != "" {
 		t.Errorf("the linked modules differ from testdata/linked-modules.txt (-want +got):\n%s", diff)
+	}
+}
+
+// The first hour compiles init, the generator, and the project with its tests. None of them may need the dependencies
+// that take longest to compile and that only optional features use. See docs/benchmarks/build.md.
+func TestFirstBuildStaysSmall(t *testing.T) {
+	const module = "github.com/cqrsflow/cqrsflow"
+	roots := []string{"./cmd/cqrsflow/init", "./cmd/protogo"}
+	imported := regexp.MustCompile(`"(` + regexp.QuoteMeta(module) + `[\w/]*)"`)
+	for _, pattern := range []string{"*.go.tmpl", "*/*.go.tmpl"} {
+		templates, err := filepath.Glob("cmd/cqrsflow/internal/scaffold/template/" + pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, templates)
+
+		for _, template := range templates {
+			text, err := os.ReadFile(template)
+			require.NoError(t, err)
+			for _, match := range imported.FindAllStringSubmatch(string(text), -1) {
+				roots = append(roots, match[1])
+			}
+		}
+	}
+
+	expensive := regexp.MustCompile(`go-elasticsearch|google.golang.org/grpc|otel/(sdk|exporters)|gonum|testcontainers|` +
+		module + `/(examples|variants)/`)
+	for _, compiled := range list(t, append([]string{"-deps"}, roots...)...) {
+		assert.NotRegexp(t, expensive, compiled)
 	}
 }
 

@@ -165,6 +165,7 @@ nav:
       - reference/experiments.md
       - Benchmarks:
           - benchmarks/README.md
+          - benchmarks/build.md
           - benchmarks/failover.md
           - benchmarks/growth.md
           - benchmarks/personal-data.md

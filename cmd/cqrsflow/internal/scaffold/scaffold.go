@@ -37,15 +37,13 @@ var templates embed.FS
 // Part adds the init subcommand.
 func Part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
-		return []app.Command{
-			{
-				Name:    "init",
-				Group:   "Run",
-				Help:    initHelp,
-				Grammar: &initCmd{},
-			},
-		}
+		return []app.Command{Command()}
 	}})
+}
+
+// Command returns the init subcommand. It needs no program.
+func Command() app.Command {
+	return app.Command{Name: "init", Group: "Run", Help: initHelp, Grammar: &initCmd{}}
 }
 
 const initHelp = "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
