@@ -21,9 +21,10 @@ import (
 )
 
 type devCmd struct {
-	Reset   bool   `help:"Delete the data of earlier runs first."`
-	Import  string `type:"path" placeholder:"FILE" help:"Import a file once all roles are ready, using the program's first import. See the import command."`
-	Restore string `type:"path" placeholder:"DIR" help:"Start from a backup. See the restore command. The data directory must contain no events, or only the events of this restore."`
+	Reset          bool     `help:"Delete the data of earlier runs first."`
+	ResetAggregate []string `placeholder:"NAME" help:"Delete the events of an aggregate type or a boundary first. The other aggregates and the users stay. Can be repeated."`
+	Import         string   `type:"path" placeholder:"FILE" help:"Import a file once all roles are ready, using the program's first import. See the import command."`
+	Restore        string   `type:"path" placeholder:"DIR" help:"Start from a backup. See the restore command. The data directory must contain no events, or only the events of this restore."`
 	restoreFlags
 	Settings subcommand.Settings `embed:""`
 }
@@ -36,6 +37,10 @@ func newDevCmd(program *app.Program) devCmd {
 func (c *devCmd) Run(env *subcommand.Env) error {
 	if env.Program.Feature("embedded") == nil {
 		return errors.New("dev needs embedded servers: add embedded.Servers() to this program, or use serve")
+	}
+
+	if len(c.ResetAggregate) > 0 && (c.Reset || c.Restore != "") {
+		return subcommand.UsageError{Err: errors.New("--reset-aggregate cannot be combined with --reset or --restore")}
 	}
 
 	session := &devSession{Env: env, startTime: time.Now(), display: progress.New(env.Stderr)}
@@ -54,11 +59,12 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	settings.Roles.Roles = env.Program.Schema.RoleNames()
 	settings.Kafka = config.Kafka{} // Ignore environment variables that are meant for an external Kafka cluster.
 	options := app.Options{
-		Standalone: true,
-		Embed:      true,
-		Reset:      c.Reset,
-		Started:    session.onStarted,
-		Logger:     displayLogger(settings, session.display, env.Stderr),
+		Standalone:      true,
+		Embed:           true,
+		Reset:           c.Reset,
+		ResetAggregates: c.ResetAggregate,
+		Started:         session.onStarted,
+		Logger:          displayLogger(settings, session.display, env.Stderr),
 	}
 
 	restoreOptions, err := c.options(c.Restore)

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/embedded/internal/edits"
 	"github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -77,6 +78,10 @@ func start(p *app.Process) (err error) {
 			event.ErrConfig, p.Settings.Name("postgres.url"))
 	}
 
+	if err := edits.CheckReset(p); err != nil {
+		return err
+	}
+
 	s := &servers{Process: p}
 	if p.Reset {
 		p.At(app.Servers, s.reset)
@@ -85,6 +90,7 @@ func start(p *app.Process) (err error) {
 	p.At(app.Servers, s.start)
 	if p.Local {
 		p.At(app.Servers, func(ctx context.Context) error { return checkPrefix(ctx, p.Settings) })
+		edits.Register(p)
 		s.kafkaListener, err = p.Listen("dev.kafka", config.Of[Config](p.Settings).Kafka)
 	}
 

@@ -68,6 +68,9 @@ func (c Config) Part() cqrsflow.Part {
 		Doctor:    doctor,
 		KeyBackup: &app.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
 		Recovered: keybackup.Recovered,
+		ResetAggregates: func(ctx context.Context, settings *config.Settings, types []string) error {
+			return keystore.DeleteAggregates(ctx, deployment.Database(settings), namesOf(settings), types)
+		},
 		RequiredKeys: map[string][]string{
 			config.RoleCommand: {"postgres.url"},
 			config.RoleReact:   {"postgres.url"},

@@ -60,7 +60,7 @@ func (r *reader) enter(t *testing.T, commands string) {
 	const startDev = "go run . dev\n"
 	switch {
 	case strings.HasPrefix(commands, "git clone "): // This repository is the clone.
-	case strings.HasPrefix(commands, "go run ./cmd/cqrsflow init "):
+	case strings.HasPrefix(commands, "go run ./cmd/cqrsflow/init "):
 		r.run(t, "../..", strings.ReplaceAll(commands, "../helpdesk", r.dir))
 	case strings.HasPrefix(commands, "api() "):
 		r.functions += commands

@@ -31,6 +31,8 @@ type Options struct {
 	// Embed lets the "embedded" feature start Kafka and PostgreSQL, unless the settings contain their addresses. Reset
 	// deletes the data of these embedded servers first.
 	Embed, Reset bool
+	// ResetAggregates names the logs whose data the "embedded" feature deletes first.
+	ResetAggregates []string
 	// Login is the application's custom authentication. It may be nil.
 	Login  func(*http.Request) (principal.Principal, error)
 	Logger *slog.Logger

@@ -66,6 +66,9 @@ type Feature struct {
 	// Recovered adapts the feature's state in PostgreSQL to a log that `cqrsflow recover` has recovered. No role is
 	// running. It can be called again for the same loss. The notes are sentences for the operator.
 	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)
+	// ResetAggregates deletes the feature's state for aggregate types whose events `cqrsflow dev` has deleted. No role
+	// is running. After an interruption, it is called again.
+	ResetAggregates func(ctx context.Context, settings *config.Settings, types []string) error
 	// Start is called before a process starts anything. It registers steps with Process.At.
 	Start func(*Process) error
 	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,

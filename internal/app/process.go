@@ -107,7 +107,7 @@ type Process struct {
 	// AwaitSchedule waits until no occurrence of a schedule is due, for package cqrsflowtest. It is nil in a process
 	// without schedules.
 	AwaitSchedule func(ctx context.Context, name string) error
-	// Notes are lines for the first screen of `cqrsflow dev`. Steps of the Ready phase add them.
+	// Notes are lines for the first screen of `cqrsflow dev`. Steps add them, up to the Ready phase.
 	Notes []string
 
 	app *App

@@ -236,6 +236,12 @@ func (p *partition) beginRound(now time.Time) {
 	current.window = store.EpochStart(current.lastMarker.GetWindow().GetEpoch())
 }
 
+// SnapshotInvalidation returns the record that makes all earlier snapshots of a partition unusable. It counts only if
+// it is written in a transaction. The partition must have no owner, and no local store.
+func SnapshotInvalidation(snapshotsTopic string, partition int32) *kgo.Record {
+	return &kgo.Record{Topic: snapshotsTopic, Partition: partition, Key: []byte(markerKey)}
+}
+
 // writeMarker writes a marker to the snapshots topic. A nil marker means that there is no complete round.
 func (p *partition) writeMarker(marker *cqrsflowv1.CheckpointMarker, emit emit) error {
 	rec := &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(markerKey)}

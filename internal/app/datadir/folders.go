@@ -86,6 +86,9 @@ func Reset(settings *config.Settings) error {
 	return emptyFolders(settings, Kafka, Postgres, Stores, instances, Secrets, Outbox)
 }
 
+// ResetStores deletes the local stores of command processors.
+func ResetStores(settings *config.Settings) error { return emptyFolders(settings, Stores) }
+
 // emptyFolders deletes the contents of folders in the data directory. It deletes nothing if one of the folders does
 // not belong to cqrsflow. The marker files stay, so that an interrupted call can be repeated.
 func emptyFolders(settings *config.Settings, folders ...string) error {

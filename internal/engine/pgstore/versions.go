@@ -243,13 +243,16 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 	return s.Names.Drop(ctx, tx, s.Version(projection, version))
 }
 
+// progressTables are the tables whose rows refer to offsets in a log.
+var progressTables = []string{"checkpoints", "dead_letters", "waiting", "dropped"}
+
 // deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.
 func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {
 	if _, err := tx.Exec(ctx, blockWriters, s.Of(projection), version); err != nil {
 		return err
 	}
 
-	for _, table := range []string{"checkpoints", "dead_letters", "waiting", "dropped"} {
+	for _, table := range progressTables {
 		if _, err := tx.Exec(ctx, s.SQL("DELETE FROM {meta}."+table+" WHERE consumer = $1 AND version = $2"),
 			projection, version); err != nil {
 			return err

@@ -184,8 +184,8 @@ func (h History) checkUnused(ctx context.Context, typ *aggregates.Type, conflict
 	}
 
 	if example != "" {
-		return fmt.Errorf("%w: this program would misread the recorded data of the aggregate %s, such as %s:%s\n"+
-			"In development, `dev --reset` deletes all events instead", event.ErrConfig, typ.Name, example, list)
+		return fmt.Errorf("%w: this program would misread the recorded data of the aggregate %s, such as %s:%s\n%s",
+			event.ErrConfig, typ.Name, example, list, resetHint(typ.Name, typ.Log()))
 	}
 
 	misreads := slices.ContainsFunc(conflicts, func(f finding) bool { return !f.Missing })
@@ -201,6 +201,17 @@ func (h History) checkUnused(ctx context.Context, typ *aggregates.Type, conflict
 	return fmt.Errorf("%w: this program would misread data of the aggregate %s that running processes can still "+
 		"write:%s\n"+
 		"No such record exists yet, so you can also stop the role command first", event.ErrConfig, typ.Name, list)
+}
+
+// resetHint returns a sentence with the command that deletes the events of an aggregate type in development.
+func resetHint(aggregate, log string) string {
+	deleted := aggregate
+	if log != aggregate {
+		deleted = "all aggregate types in the boundary " + log
+	}
+
+	return fmt.Sprintf("In development, `dev --reset-aggregate %s` deletes the events of %s instead, and keeps the "+
+		"other aggregates and the users", log, deleted)
 }
 
 // findAffected returns a description of an event or a command that a conflict affects, or "" if there is none.

@@ -85,11 +85,16 @@ func (c *contents) add(r *kgo.Record) error {
 	return nil
 }
 
-// write stores releases and inventories, and replaces those with the same key.
+// write stores releases and inventories, and replaces those with the same key. A nil value deletes its key.
 func (h History) write(ctx context.Context, values map[string]any) error {
 	topic := topology.SchemasTopic(h.Prefix)
 	var records []*kgo.Record
 	for key, changed := range values {
+		if changed == nil {
+			records = append(records, &kgo.Record{Topic: topic, Key: []byte(key)})
+			continue
+		}
+
 		value, err := json.Marshal(changed)
 		if err != nil {
 			return fmt.Errorf("encode the record %s: %w", key, err)

@@ -170,7 +170,8 @@ func (h History) findMissingAggregates(
 
 		problems = append(problems, fmt.Sprintf("the aggregate type %[1]s has events, such as %[2]s. If it was "+
 			"renamed, its streams would start empty: keep the name and set decider.Plural, or migrate with `cqrsflow "+
-			"restore --rename-aggregate %[1]s=NEW`. If it was removed, %[3]s", name, example, removal))
+			"restore --rename-aggregate %[1]s=NEW`. If it was removed, %[3]s. %[4]s",
+			name, example, removal, resetHint(name, log)))
 	}
 
 	return problems, nil

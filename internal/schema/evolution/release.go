@@ -21,7 +21,7 @@ type release struct {
 	Aggregate string `json:"aggregate"`
 	// Fingerprint identifies the release: it is a hash of the version and of all schemas, including those of commands.
 	Fingerprint string `json:"fingerprint"`
-	// Version is the aggregate's decider.Version.
+	// Version is the aggregate's decider.Version, or noVersion.
 	Version uint32 `json:"version"`
 	// States are the schemas of the state and of its view.
 	States []Schema `json:"states,omitempty"`

@@ -1,0 +1,210 @@
+// Package edits adapts the data of `cqrsflow dev` to a program that has been edited (docs/adr/0069).
+//
+// # Steps
+//
+// These steps run when the embedded servers have started, and before any role starts:
+//
+//  1. Add the logs of --reset-aggregate to the pending resets, which are a file (pending.go).
+//  2. Delete the pending logs, and the data that refers to their events (reset.go).
+//  3. If a log is pending, or the executable has changed, discard everything that the application's code has computed
+//     from the events (refold.go). Then store the checksum of the executable.
+//  4. When the process has created the topics again, position the consumers at their start, and delete the file of the
+//     pending resets (reset.go).
+//
+// # Invariants
+//
+//   - Nothing is changed unless both Kafka and PostgreSQL are embedded.
+//   - Each step can be repeated, and no role runs while a reset is pending. So the next start completes an interrupted
+//     reset, with or without the flag.
+//   - Only a reset deletes events, or the progress of consumers that have effects.
+package edits
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// The files are in the folder of the embedded Kafka, so that they are deleted together with the events.
+const (
+	// checksumFile contains the checksum of the executable that has computed the stored states and rows.
+	checksumFile = "executable.crc32"
+	// pendingFile contains the pending resets.
+	pendingFile = "pending-resets.json"
+)
+
+// CheckReset returns an error that wraps event.ErrConfig if a process is asked to reset an aggregate type, but uses an
+// external server. Call it before the embedded servers add their addresses to the settings.
+func CheckReset(p *app.Process) error {
+	if len(p.ResetAggregates) == 0 || ownsAllData(p) {
+		return nil
+	}
+
+	return fmt.Errorf("%w: --reset-aggregate changes only dev's embedded servers, but %s or %s names another server",
+		event.ErrConfig, p.Settings.Name("postgres.url"), p.Settings.Name("kafka.brokers"))
+}
+
+// ownsAllData reports whether the process is `cqrsflow dev`, and embeds both servers.
+func ownsAllData(p *app.Process) bool {
+	return p.Standalone && p.Local && !p.Settings.Has("postgres.url")
+}
+
+// Register adds the steps to a process with an embedded Kafka. Call it after the step that starts the servers has been
+// registered, and before that step runs.
+func Register(p *app.Process) {
+	d := &dev{Process: p, prefix: p.Settings.General.Prefix}
+	if !ownsAllData(p) {
+		p.At(app.Servers, d.leaveUnchanged)
+		return
+	}
+
+	p.At(app.Servers, d.adapt)
+	p.At(app.Connect, d.finishResets)
+}
+
+// dev is a process with an embedded Kafka.
+type dev struct {
+	*app.Process
+	prefix string
+	// client, admin and history are valid only during adapt. The client of the process does not exist yet, and must not
+	// see the topics that are about to be deleted.
+	client  *kgo.Client
+	admin   *kadm.Client
+	history evolution.History
+	pending pendingResets
+}
+
+// leaveUnchanged is the step of a process that does not adapt the data. It deletes the checksum, because the process is
+// about to store states that another executable must not trust.
+func (d *dev) leaveUnchanged(context.Context) error {
+	if err := d.readPending(); err != nil {
+		return err
+	}
+
+	if len(d.pending) > 0 {
+		return fmt.Errorf("%w: a reset of the data in %s was interrupted: to complete it, run `dev` without %s",
+			event.ErrConfig, d.Settings.General.Data, d.Settings.Name("postgres.url"))
+	}
+
+	return d.removeFile(checksumFile)
+}
+
+// adapt runs the steps 1 to 3.
+func (d *dev) adapt(ctx context.Context) (err error) {
+	if d.client, err = d.newClient(); err != nil {
+		return err
+	}
+	defer d.client.Close()
+	d.admin = kadm.NewClient(d.client)
+	d.history = evolution.History{Client: d.client, Prefix: d.prefix}
+
+	if err := d.addPending(ctx); err != nil {
+		return err
+	}
+
+	checksum, err := executableChecksum()
+	if err != nil {
+		return err
+	}
+
+	stored, err := d.readFile(checksumFile)
+	if err != nil {
+		return err
+	}
+	if string(stored) == checksum && len(d.pending) == 0 {
+		return nil
+	}
+
+	// Without this, the former executable would trust the data that an interrupted run has left half discarded.
+	if err := d.removeFile(checksumFile); err != nil {
+		return err
+	}
+
+	if err := d.discard(ctx); err != nil {
+		return err
+	}
+
+	return d.writeFile(checksumFile, []byte(checksum))
+}
+
+// discard deletes the pending logs, and all data that was computed from events.
+func (d *dev) discard(ctx context.Context) error {
+	hasRun, err := topology.Exists(ctx, d.client, topology.SchemasTopic(d.prefix))
+	if err != nil {
+		return fmt.Errorf("look for the data of earlier runs: %w", err)
+	}
+	if !hasRun {
+		return nil
+	}
+
+	for _, log := range d.pending.logs() {
+		if err := d.deleteLog(ctx, log); err != nil {
+			return fmt.Errorf("reset %s: %w", log, err)
+		}
+	}
+
+	if err := d.refold(ctx); err != nil {
+		return fmt.Errorf("discard the states and read models of the former program: %w", err)
+	}
+
+	return nil
+}
+
+// newClient returns a client of the embedded Kafka that writes each record to the partition that the record names.
+func (d *dev) newClient(more ...kgo.Opt) (*kgo.Client, error) {
+	options, err := d.Settings.Kafka.Options()
+	if err != nil {
+		return nil, err
+	}
+
+	options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	return kafkaclient.New(append(options, more...)...)
+}
+
+func (d *dev) pathOf(file string) string {
+	return filepath.Join(d.Settings.General.Data, datadir.Kafka, file)
+}
+
+// readFile returns nil if the file does not exist.
+func (d *dev) readFile(file string) ([]byte, error) {
+	content, err := os.ReadFile(d.pathOf(file))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+
+	return content, err
+}
+
+// writeFile replaces a file atomically.
+func (d *dev) writeFile(file string, content []byte) error {
+	temporary := d.pathOf(file + ".tmp")
+	if err := nofollow.WriteFile(temporary, content); err != nil {
+		return err
+	}
+
+	return os.Rename(temporary, d.pathOf(file))
+}
+
+// removeFile succeeds if the file does not exist.
+func (d *dev) removeFile(file string) error {
+	err := os.Remove(d.pathOf(file))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+
+	return err
+}

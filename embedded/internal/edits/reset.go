@@ -1,0 +1,231 @@
+package edits
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// deleteLog deletes the topics of a pending log, and the data that refers to them, except for the data of projections
+// and subscribers, which refold deletes. Kafka deletes the offsets of consumer groups together with the topics.
+func (d *dev) deleteLog(ctx context.Context, log string) error {
+	deleted, err := d.admin.DeleteTopics(ctx, topology.TopicsOf(d.prefix, log).All()...)
+	if err != nil {
+		return fmt.Errorf("delete the topics: %w", err)
+	}
+
+	for topic, response := range deleted {
+		if response.Err != nil && !errors.Is(response.Err, kerr.UnknownTopicOrPartition) {
+			return fmt.Errorf("delete the topic %s: %w", topic, response.Err)
+		}
+	}
+
+	if err := d.history.ForgetAggregates(ctx, d.pending[log]); err != nil {
+		return err
+	}
+
+	if err := d.dropCausedCommands(ctx, log); err != nil {
+		return fmt.Errorf("drop the dead letters that its events have caused: %w", err)
+	}
+
+	if err := d.clearRecoveredOffsets(ctx, log); err != nil {
+		return fmt.Errorf("clear the offsets of its recoveries: %w", err)
+	}
+
+	for _, feature := range d.Program.Features {
+		if feature.ResetAggregates == nil {
+			continue
+		}
+
+		if err := feature.ResetAggregates(ctx, d.Settings, d.pending[log]); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// dropCausedCommands drops the dead-lettered commands to other logs that the events of a log have caused. A retry would
+// derive such a command from whichever new event has the same offset.
+func (d *dev) dropCausedCommands(ctx context.Context, log string) error {
+	var tombstones []*kgo.Record
+	for _, target := range d.Program.Names() {
+		topic := topology.TopicsOf(d.prefix, target).DeadLetters
+		err := d.readTopic(ctx, topic, func(r *kgo.Record) {
+			letter, err := record.ParseDeadLetter(r, target) // The topic also has other kinds of records.
+			if err == nil && letter.Cause.Event.Aggregate == log {
+				tombstones = append(tombstones, letter.Tombstone(topic))
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	return d.client.ProduceSync(ctx, tombstones...).FirstErr()
+}
+
+// clearRecoveredOffsets removes the offsets that `restore` or `recover` has recorded for a log. The processor would
+// otherwise skip the new commands below these offsets. The generations stay, because they must never decrease.
+func (d *dev) clearRecoveredOffsets(ctx context.Context, log string) error {
+	recoveries, err := topology.ReadRecoveries(ctx, d.client, d.prefix)
+	if err != nil {
+		return err
+	}
+
+	var records []*kgo.Record
+	for key, recovery := range recoveries {
+		if !strings.HasPrefix(key, log+"/") {
+			continue
+		}
+
+		recovery.First = 0
+		recovery.Commands = nil
+		value, err := json.Marshal(recovery)
+		if err != nil {
+			return err
+		}
+
+		records = append(records, &kgo.Record{
+			Topic:   topology.RecoveriesTopic(d.prefix),
+			Key:     []byte(key),
+			Value:   value,
+			Headers: []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}},
+		})
+	}
+
+	return d.client.ProduceSync(ctx, records...).FirstErr()
+}
+
+// readTopic calls visit with the committed records of a topic. A missing topic has no records.
+func (d *dev) readTopic(ctx context.Context, topic string, visit func(*kgo.Record)) error {
+	exists, err := topology.Exists(ctx, d.client, topic)
+	if err != nil || !exists {
+		return err
+	}
+
+	ends, err := d.admin.ListCommittedOffsets(ctx, topic)
+	if err := errors.Join(err, ends.Error()); err != nil {
+		return fmt.Errorf("list the offsets of %s: %w", topic, err)
+	}
+
+	for partition, end := range ends[topic] {
+		span := partitionlog.Span{Topic: topic, Partition: partition, To: end.Offset}
+		err := partitionlog.Read(ctx, d.client, span, nil, func(r *kgo.Record) error {
+			visit(r)
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("read %s: %w", topic, err)
+		}
+	}
+
+	return nil
+}
+
+// finishResets runs step 4.
+func (d *dev) finishResets(ctx context.Context) error {
+	for _, log := range d.pending.logs() {
+		if err := d.positionAtStart(ctx, log); err != nil {
+			return fmt.Errorf("reset %s: position its consumers: %w", log, err)
+		}
+	}
+
+	for _, log := range d.pending.logs() {
+		d.Notes = append(d.Notes, d.describeReset(log))
+	}
+
+	return d.removeFile(pendingFile)
+}
+
+// positionAtStart commits the start of a log for the consumers that could otherwise begin at its end. Such a consumer
+// would miss the events that are appended before it runs, for example while it is paused.
+func (d *dev) positionAtStart(ctx context.Context, log string) error {
+	names := d.consumersToPosition(log)
+	if len(names) == 0 {
+		return nil
+	}
+
+	admin := kadm.NewClient(d.Client)
+	starts, err := admin.ListStartOffsets(ctx, topology.TopicsOf(d.prefix, log).Events)
+	if err := errors.Join(err, starts.Error()); err != nil {
+		return err
+	}
+
+	var offsets kadm.Offsets
+	const unknownEpoch = -1
+	starts.Each(func(s kadm.ListedOffset) { offsets.AddOffset(s.Topic, s.Partition, s.Offset, unknownEpoch) })
+	for _, name := range names {
+		group := runner.GroupID(d.prefix, name, consumeradmin.EffectVersion)
+		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
+			return fmt.Errorf("commit the offsets of %s: %w", group, err)
+		}
+	}
+
+	return nil
+}
+
+// consumersToPosition returns the reactors and outbound topics of a log, and its subscribers with consumers.End.
+func (d *dev) consumersToPosition(log string) (names []string) {
+	if !slices.Contains(d.Program.Names(), log) {
+		return nil
+	}
+
+	for _, reactor := range d.Program.Reactors {
+		if _, reads := reactor.Wants[log]; reads {
+			names = append(names, reactor.Name)
+		}
+	}
+
+	isInLog := func(name string) bool { return aggregates.LogOf(d.Program.Logs, name).Name == log }
+	for _, subscriber := range d.Program.Subscribers {
+		read := subscriber.Projection.Aggregates // Empty means all logs.
+		if subscriber.First == consumers.End && (len(read) == 0 || slices.ContainsFunc(read, isInLog)) {
+			names = append(names, subscriber.Name)
+		}
+	}
+
+	return names
+}
+
+// describeReset returns the lines about a reset for the first screen of dev.
+func (d *dev) describeReset(log string) string {
+	text := fmt.Sprintf("Reset %s: its events were deleted.\n", log)
+
+	targets := map[string]bool{}
+	for _, reactor := range d.Program.Reactors {
+		if _, reads := reactor.Wants[log]; !reads {
+			continue
+		}
+
+		for _, target := range reactor.Targets {
+			if _, isReset := d.pending[target.Log()]; !isReset {
+				targets[target.Log()] = true
+			}
+		}
+	}
+
+	if len(targets) > 0 {
+		text += fmt.Sprintf("  The commands that its reactors have sent to %s remain, and count as repeated if the\n"+
+			"  same stream IDs cause them again. Use new IDs, or reset those aggregates, too.\n",
+			strings.Join(slices.Sorted(maps.Keys(targets)), ", "))
+	}
+
+	return text + "\n"
+}
