@@ -12,7 +12,7 @@ import (
 // aggregates whose other events they handle or, if there are none, from all deletable aggregates.
 type Deleted = cqrsflowv1.Deleted
 
-// Deletable allows the aggregate's handlers to return [Delete]. Each custom projection that handles events of the
+// Deletable allows the aggregate's handlers to return [Delete]. Each custom projection with handlers for events of the
 // aggregate must then also handle [Deleted], or the application does not start. Once a stream has been deleted, the
 // option must stay.
 func Deletable() Option {

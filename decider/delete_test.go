@@ -45,7 +45,8 @@ func TestMistakesWithDeletions(t *testing.T) {
 // After a rollback, a release without the option reads the state from a snapshot.
 func TestAStreamStaysDeletedWithoutTheOption(t *testing.T) {
 	deletable := hotel.Guests.With(decider.Deletable())
-	state := deletable.Fold(&hotelv1.Registered{Email: "ada@example.org"}, decider.Delete(), &hotelv1.Noted{Text: "late"})
+	registered := &hotelv1.Registered{Email: "ada@example.org"}
+	state := deletable.Fold(registered, decider.Delete(), &hotelv1.Noted{Text: "late"})
 	snapshot, err := aggregates.MustTypeOf(deletable).Codec.EncodeState(nil, state)
 	require.NoError(t, err)
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,10 +46,11 @@ func TestServiceKeyPublishers(t *testing.T) {
 	// placeOrders uses several streams, so that a wrong partitioner cannot pass by chance.
 	placeOrders := func(t *testing.T, prefix, program string, args ...string) {
 		body := strings.Replace(placeByAda, "Blue Train", "Café", 1)
+		topic := system.Topic("order.commands")
 		for i := range 4 {
 			stream := fmt.Sprint(prefix, i)
-			command := []string{system.Brokers, system.Topic("order.commands"), stream, "order.v1.PlaceOrder", "1", body}
-			run(t, program, append(args, command...)...)
+			command := []string{system.Brokers, topic, stream, "order.v1.PlaceOrder", "1", body}
+			run(t, program, slices.Concat(args, command)...)
 			harness.Eventually(t, harness.Timeout, "the event of "+stream, func() error {
 				history := system.Do(t, http.MethodGet, "/v1/orders/"+stream+"/events", "")
 				if !strings.Contains(string(history.Body), `"service:billing"`) {
@@ -82,7 +84,8 @@ func TestServiceKeyPublishers(t *testing.T) {
 			principal.RequestHeader: forged,
 			"Authorization":         "Bearer " + serviceKey,
 		} {
-			response, err := harness.Request(t.Context(), http.MethodGet, system.API+path, "", "Authorization: ", header+": "+value)
+			response, err := harness.Request(t.Context(), http.MethodGet, system.API+path, "",
+				"Authorization: ", header+": "+value)
 			require.NoError(t, err)
 			require.Equal(t, http.StatusUnauthorized, response.Status, header)
 		}

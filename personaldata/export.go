@@ -219,6 +219,11 @@ func (s service) exportStream(
 	}
 
 	snapshot, err := history.State(ctx, typ.Name, stream.ID, readstore.At{})
+	if errors.Is(err, readstore.ErrDeleted) && (len(stream.Keys) > 0 || stream.Unforgotten > 0) {
+		// The stream was deleted before its fields were marked, or was imported without the erasure.
+		return ExportedStream{}, fmt.Errorf("%w: the stream is deleted, but its personal data is not erased yet: "+
+			"erase the stream, and export again", event.ErrUnavailable)
+	}
 	if err != nil {
 		return ExportedStream{}, ignoreNotFound(err) // an aborted transaction can leave keys without a stream
 	}

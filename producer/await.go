@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
 
 // Until describes what [Publisher.Await] waits for.
@@ -46,6 +47,13 @@ func (u *Until) findEvent(ctx context.Context, o event.Outcome) (event.Outcome, 
 	}
 
 	return event.Outcome{}, false
+}
+
+// hasOwnEvent reports whether a command has appended an event of one of the types to the stream that it was sent to.
+func hasOwnEvent(o *event.Outcome, types ...string) bool {
+	return slices.ContainsFunc(o.Events, func(ref event.Ref) bool {
+		return slices.Contains(types, ref.Type) && o.AddressOf(ref) == o.Address()
+	})
 }
 
 func (u *Until) isVisible(ctx context.Context, o event.Outcome) bool {
@@ -119,6 +127,11 @@ func (p *Publisher) Await(
 
 	if own, found := until.findEvent(ctx, first); found {
 		return first, own, nil
+	}
+
+	// A deleted stream has no owner who could see it, but the sender of the deletion knows its events anyway.
+	if hasOwnEvent(&first, aggregates.DeletedType) && hasOwnEvent(&first, until.Events...) {
+		return first, first.ForStream(first.Address()), nil
 	}
 
 	// From now on, follow only the streams that the command has changed.

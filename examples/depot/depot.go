@@ -26,7 +26,7 @@ func Parts(config Config) []cqrsflow.Part {
 		cqrsflow.Reactor(CarryOver),
 		cqrsflow.Projection(Addresses),
 		Pricing(config.Tariffs),
-		Label,
+		Label, Status,
 		Tracking(config.LinkSecret), TrackingPolicy,
 		PaymentWebhook(config.WebhookSecret), PaymentPolicy,
 		NightlyDispatch,

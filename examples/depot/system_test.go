@@ -115,6 +115,7 @@ func TestLabel(t *testing.T) {
 	book(t, "labelled")
 
 	require.Contains(t, expect(t, 200, "GET", "/v1/labels/labelled", "", "Authorization: admin"), "Parcel labelled")
+	require.JSONEq(t, `{"status":"booked"}`, expect(t, 200, "GET", "/v1/statuses/labelled", "", "Authorization: admin"))
 	expect(t, 404, "GET", "/v1/labels/missing", "", "Authorization: admin")
 	expect(t, 401, "GET", "/v1/labels/labelled", "")
 }

@@ -165,7 +165,8 @@ func (r *run) checkDeletion(m model, s stream) error {
 	}
 
 	for i, path := range []string{s.path() + "/events", s.path() + "/state?version=1"} {
-		resp, err := r.attempt(r.processes[i%processCount], request{tenant: s.tenant, method: http.MethodGet, path: path})
+		read := request{tenant: s.tenant, method: http.MethodGet, path: path}
+		resp, err := r.attempt(r.processes[i%processCount], read)
 		if err != nil || resp.Status != http.StatusNotFound {
 			return lawRows.unmet("%s of the deleted %v has the response %v (%v), want 404", path, s, resp, err)
 		}

@@ -270,6 +270,10 @@ func (s *step) decide(
 		outcome.Replayed = previous.Offset != rec.Offset
 		outcome.Events = previous.Refs()
 		s.attachState(part, cmd, subject, outcome)
+		if repeatsOnDeleted { // without a check of the permission, the other streams of a transaction stay hidden
+			return nil
+		}
+
 		return s.attachStreams(part, cmd, otherStreams(outcome), outcome)
 	}
 

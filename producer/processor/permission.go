@@ -187,15 +187,10 @@ func (s *step) lacksPreparation(cmd *event.Command, commandType *aggregates.Comm
 	return !signer.signed || cmd.Prepared != commandType.Prepared
 }
 
-// mayUseInternalCommands reports whether the sender may send commands that have no HTTP endpoint. Only the application
-// may, whatever the policies permit. An unsigned command counts as the application's if no policies are enforced.
-func (s *step) mayUseInternalCommands() bool {
-	signer := &s.scratch.sender
-	if signer.serviceKey {
-		return false
-	}
-
-	return signer.signed || s.auth.keys == nil || s.auth.authorize == nil
+// isUnsigned reports whether a command lacks a signature although policies are enforced. Such a command must not get
+// more than a service key does, or the holder of a key could just omit its signature.
+func (s *step) isUnsigned() bool {
+	return !s.scratch.sender.signed && s.auth.keys != nil && s.auth.authorize != nil
 }
 
 // rememberSignature adds the signature of a command that was not accepted to the deduplication window. An accepted
@@ -241,7 +236,9 @@ func (s *step) isPermitted(
 		return deny(producer.CodePrincipalExpired, "", verifyErr.Error())
 	case verifyErr != nil:
 		return deny(producer.CodePrincipalInvalid, "", verifyErr.Error())
-	case !commandType.Public && !s.mayUseInternalCommands():
+	case cmd.Tenant != "" && s.isUnsigned():
+		return deny(producer.CodePermissionDenied, "", "an unsigned command cannot name a tenant")
+	case !commandType.Public && (s.scratch.sender.serviceKey || s.isUnsigned()):
 		return deny(producer.CodePermissionDenied, "", "only the application can send an internal command")
 	}
 

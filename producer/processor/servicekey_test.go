@@ -55,8 +55,8 @@ func TestServiceKeys(t *testing.T) {
 		outcome = l.do(publisher, command("alice", "withdraw"), amount(1))
 		require.Equal(t, producer.CodePermissionDenied, outcome.Code, "an unsigned command")
 
-		outcome = l.do(publisher, signed(t, system, ada, time.Now(), command("alice", "withdraw"), amount(1)), amount(1))
-		require.Equal(t, event.Accepted, outcome.Kind)
+		own := signed(t, system, ada, time.Now(), command("alice", "withdraw"), amount(1))
+		require.Equal(t, event.Accepted, l.do(publisher, own, amount(1)).Kind)
 	})
 
 	t.Run("the key does not sign in the application's format", func(t *testing.T) {
@@ -72,4 +72,20 @@ func TestServiceKeys(t *testing.T) {
 		require.Equal(t, producer.CodePrincipalInvalid, outcome.Code)
 		require.Empty(t, l.committedRecords(accountTopics.DeadLetters))
 	})
+}
+
+// Otherwise the holder of one tenant's key could use the permissions of anonymous callers in all tenants.
+func TestAnUnsignedCommandReachesNoTenant(t *testing.T) {
+	l := newTestEnv(t, 1)
+	l.typ.Tenanted = true
+	l.startProcessor(func(c *Config) {
+		c.Principals = keyring(t, secret.GenerateText("system"))
+		c.Authorize = &fakeAuthorizer{decide: allowAll}
+	})
+
+	unsigned := command("alice", "deposit")
+	unsigned.Tenant = "globex"
+	outcome := l.do(l.publisher(), unsigned, amount(1))
+	require.Equal(t, event.Denied, outcome.Kind)
+	require.Contains(t, outcome.Message, "an unsigned command cannot name a tenant")
 }

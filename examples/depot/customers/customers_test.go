@@ -41,7 +41,12 @@ const policies = `
 @id("own-customer")
 permit (principal is User, action in Action::"customer.commands", resource) when { resource.owner == principal };
 @id("read-own-customer")
-permit (principal is User, action == Action::"customers.read", resource) when { resource.owner == principal };`
+permit (principal is User, action == Action::"customers.read", resource) when { resource.owner == principal };
+@id("own-note")
+permit (principal is User, action in Action::"note.commands", resource)
+when { !resource.exists || resource.owner == principal };
+@id("read-own-note")
+permit (principal is User, action == Action::"notes.read", resource) when { resource.owner == principal };`
 
 // longStreams get more events with one command than the history needs to cache a state.
 var longStreams = decider.New[*depotv1.Ledger]("ledger", decider.Deletable(), decider.Ignore[*depotv1.Charged](),
@@ -51,6 +56,30 @@ var longStreams = decider.New[*depotv1.Ledger]("ledger", decider.Deletable(), de
 	decider.Handle(func(decider.Command, *depotv1.Ledger, *depotv1.Close) (decider.Events, error) {
 		return decider.Events{decider.Delete()}, nil
 	}))
+
+// notes reuse the messages of parcels: Pay sets the owner, Dispatch deletes, and a Scan in the depot "broken"
+// dead-letters the row.
+var notes = decider.New[*depotv1.Parcel]("note", decider.Deletable(),
+	decider.Relation("owner", func(s *depotv1.Parcel) string { return s.Payment }),
+	decider.View(func(s *depotv1.Parcel) *depotv1.Parcel {
+		if s.Depot == "broken" {
+			panic("this state has no view")
+		}
+
+		return s
+	}),
+	decider.Handle(func(_ decider.Command, _ *depotv1.Parcel, cmd *depotv1.Pay) (decider.Events, error) {
+		return decider.Events{&depotv1.Paid{Payment: cmd.Payment}}, nil
+	}),
+	decider.Handle(func(_ decider.Command, _ *depotv1.Parcel, cmd *depotv1.Scan) (decider.Events, error) {
+		return decider.Events{&depotv1.Scanned{Depot: cmd.Depot}}, nil
+	}),
+	decider.Handle(func(decider.Command, *depotv1.Parcel, *depotv1.Dispatch) (decider.Events, error) {
+		return decider.Events{&depotv1.Dispatched{}, decider.Delete()}, nil
+	}),
+	decider.Apply(func(s *depotv1.Parcel, e *depotv1.Paid) { s.Payment = e.Payment }),
+	decider.Apply(func(s *depotv1.Parcel, e *depotv1.Scanned) { s.Depot = e.Depot }),
+	decider.Ignore[*depotv1.Dispatched]())
 
 // plansOfLeavers receives the plan that each customer had on leaving.
 var plansOfLeavers = make(chan string, 10)
@@ -65,6 +94,7 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(customers.Customers, cqrsflow.List(), cqrsflow.Search("plan")),
 		customers.InvoicesPart,
 		cqrsflow.Aggregate(longStreams),
+		cqrsflow.Aggregate(notes, cqrsflow.List()),
 		cqrsflow.Reactor(reactor.Spec{Name: "billing", First: consumers.Start, On: []reactor.Handler{billing}}),
 		cqrsflow.Subscriber(subscribe.Spec{
 			Name: "farewells", First: consumers.Start, On: []subscribe.Handler{subscribe.On(readPlan)},
@@ -220,6 +250,32 @@ func TestACachedStateIsNotServedAfterTheDeletion(t *testing.T) {
 
 	after = send(t, "admin", "/v1/ledgers/l-1/close", `{"next":"l-2"}`)
 	require.Equal(t, http.StatusNotFound, call(t, "admin", http.MethodGet, path, "", after).status)
+}
+
+// The tombstone has no owner, so the former owner has neither the permission to send nor to read.
+func TestTheFormerOwnerCanAwaitAndRepeatTheDeletion(t *testing.T) {
+	testmode.RequireServers(t)
+	send(t, "ada", "/v1/notes/n-1/pay", `{"payment":"ada"}`)
+	for range 2 {
+		send(t, "ada", "/v1/notes/n-1/dispatch", "{}", "Idempotency-Key: last", "Cqrs-Await: depot.v1.Dispatched")
+	}
+
+	require.Equal(t, http.StatusForbidden, call(t, "ada", http.MethodPost, "/v1/notes/n-1/dispatch", "{}").status)
+}
+
+func TestADeadLetteredRowIsNotServedAfterTheDeletion(t *testing.T) {
+	testmode.RequireServers(t)
+	const path = "/v1/notes/n-2"
+	after := send(t, "admin", path+"/pay", `{"payment":"ada"}`)
+	require.Equal(t, http.StatusOK, call(t, "admin", http.MethodGet, path, "", after).status)
+
+	after = send(t, "admin", path+"/scan", `{"depot":"broken"}`, "Prefer: return=minimal")
+	require.Equal(t, http.StatusOK, call(t, "admin", http.MethodGet, path, "", after).status, "the stale row")
+
+	after = send(t, "admin", path+"/dispatch", "{}")
+	require.Equal(t, http.StatusNotFound, call(t, "admin", http.MethodGet, path+"/events", "", after).status)
+	require.Equal(t, http.StatusNotFound, call(t, "admin", http.MethodGet, path, "", after).status)
+	require.NotContains(t, call(t, "admin", http.MethodGet, "/v1/notes", "", after).body, "n-2")
 }
 
 func TestAProjectionMustHandleDeletions(t *testing.T) {

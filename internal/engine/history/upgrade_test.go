@@ -23,6 +23,10 @@ type oldModel struct {
 
 func (m oldModel) Migrations() fs.FS { return m.files }
 
+func (oldModel) Views() map[string]string {
+	return map[string]string{"history_events": "tenant_events", "all_history_events": "events"}
+}
+
 // oldInsert stores the event with the version $1 as a release without metadata does.
 const oldInsert = `INSERT INTO cqrsflow_history_v1.events (aggregate, stream, version, type, time, recorded_time,
 	content_type, data, command_offset, last_of_command, partition, event_offset)

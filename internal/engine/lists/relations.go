@@ -29,6 +29,11 @@ func columnType(relation aggregates.Relation) string {
 func usersOf(relation aggregates.Relation, rows []*row) (joined []string, err error) {
 	joined = make([]string, 0, len(rows))
 	for _, r := range rows {
+		if aggregates.IsDeleted(r.State) { // the application's function may not expect an empty state
+			joined = append(joined, "")
+			continue
+		}
+
 		var users []string
 		err := usercode.Catch(func() error {
 			users = relation.Users(r.id, r.State)

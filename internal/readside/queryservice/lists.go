@@ -260,8 +260,15 @@ const historyRetryInterval = 50 * time.Millisecond
 
 // refold recomputes the state of a row from the stream's events, if the row does not match the current schema. That
 // happens while a list is rebuilt after a field was renamed. A client would otherwise read the renamed field as unset.
-// isVisible is false if the aggregate's view now hides the stream, or if the stream has been deleted since.
+// isVisible is false if the aggregate's view now hides the stream, or if the stream has been deleted.
 func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (isVisible bool, err error) {
+	if row.DeadLettered { // the deletion of the stream may wait behind the dead letter
+		isDeleted, err := s.isDeleted(ctx, Stream{Type: list.Type, ID: event.StreamID(row.ID)})
+		if err != nil || isDeleted {
+			return false, err
+		}
+	}
+
 	if !row.OtherSchema {
 		return true, nil
 	}

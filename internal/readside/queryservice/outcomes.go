@@ -139,10 +139,16 @@ func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string
 func (s *Service) canSeeOutcome(
 	ctx context.Context, stream Stream, outcome event.Outcome, scope policy.Scope,
 ) (bool, error) {
-	// After a deletion, a caller learns only the outcomes of its own commands.
 	isDeleted, err := s.isDeleted(ctx, stream)
-	if err != nil || isDeleted {
-		return outcome.Principal == stream.Type.Caller(principal.FromContext(ctx)).String(), err
+	if err != nil {
+		return false, err
+	}
+
+	// After a deletion, a caller learns only the outcomes of the commands that it has sent to this stream.
+	if isDeleted {
+		isSender := outcome.Principal == stream.Type.Caller(principal.FromContext(ctx)).String()
+		isStep := hasTransactionEvents(outcome) && outcome.Events[0].Aggregate == ""
+		return isSender && !isStep, nil
 	}
 
 	sender := s.senderFilter(ctx, stream.Type)

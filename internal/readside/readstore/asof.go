@@ -154,7 +154,8 @@ func (h *History) State(
 
 	// If the view has returned no event, it may hide the stream, whose earlier state can still be in the cache.
 	isDeleted := aggregates.IsDeleted(snapshot.State)
-	if view == servedEvents && lastVersion == cachedVersion {
+	mayBeHidden := view == servedEvents && lastVersion == cachedVersion
+	if mayBeHidden && (typ.Deletable || cachedVersion > 0) {
 		if isDeleted, err = h.IsDeleted(ctx, aggregate, stream); err != nil {
 			return aggregates.Snapshot{}, err
 		}
