@@ -104,6 +104,7 @@ func samples() []proto.Message {
 		&cqrsflowv1.KnownCommands{Epoch: 7, Generation: 1795536000000, Commands: []byte{1, 2, 3}},
 
 		&cqrsflowv1.Personal{Subject: "guest_id"},
+		&cqrsflowv1.Deleted{},
 		&cqrsflowv1.Forget{Subject: "g-17", AllSubjects: true},
 		&cqrsflowv1.Forgotten{Subject: "g-17", AllSubjects: true, SubjectIsStream: true},
 		&cqrsflowv1.EncryptedFields{Subjects: []*cqrsflowv1.EncryptedFields_Subject{
