@@ -366,7 +366,9 @@ func (h *history) LastPage(context.Context, string, event.StreamID, event.Versio
 	return 0, h.err
 }
 
-func (h *history) IsDeleted(context.Context, string, event.StreamID) (bool, error) { return false, h.err }
+func (h *history) IsDeleted(context.Context, string, event.StreamID) (bool, error) {
+	return false, h.err
+}
 
 func (h *history) Outcomes(
 	_ context.Context,
