@@ -249,7 +249,7 @@ kafka:
   valueFrom:
     secretKeyRef: {name: {{ .root.Values.principals.existingSecret | quote }}, key: {{ .root.Values.principals.keysKey | quote }}}
 {{- end }}
-{{- if and (eq (.name | default "") "command") .root.Values.principals.serviceKeysKey }}
+{{- if and (eq (get . "name") "command") .root.Values.principals.serviceKeysKey }}
 - name: CQRSFLOW_PRINCIPAL_SERVICE_KEYS
   valueFrom:
     secretKeyRef: {name: {{ required "principals.serviceKeysKey is set: set principals.existingSecret to the Secret that has this key" .root.Values.principals.existingSecret | quote }}, key: {{ .root.Values.principals.serviceKeysKey | quote }}}
