@@ -41,6 +41,12 @@ func mayHaveLostDecisions(f facts) bool {
 	return hasLostTheDatabase(f) || (f.performedAny("failover") && f.performedAny("drop", "retry", "seek"))
 }
 
+// mayReplayInAnotherRelease reports whether a seek can have made the other release derive a refund again. Only the
+// first release copies the payer's nickname, so the commands differ, and the second counts as a correction.
+func mayReplayInAnotherRelease(f facts) bool {
+	return f.performedAny("seek") && f.performedAny("update", "rollback")
+}
+
 // mayHaveLostRestoredKeys reports whether the database is lost after a restore. Kafka has no copies of restored keys.
 func mayHaveLostRestoredKeys(f facts) bool { return f.databaseLost && len(f.undone) > 0 }
 
@@ -67,6 +73,10 @@ func (r *run) operate(current status) {
 				r.requestDrop(r.processes[0], letter)
 				return
 			}
+		case strings.Contains(letter.Reason, "command_id_reused") && mayReplayInAnotherRelease(f):
+			// The first command has had its effect, so this drop does not excuse a missing one.
+			r.postDrop(r.processes[0], letter)
+			return
 		case f.performedAny("defect", "update", "rollback") && !retried[letter.Consumer]:
 			retried[letter.Consumer] = true
 			r.requestRetry(r.processes[0], letter.Consumer)
@@ -110,6 +120,10 @@ func (r *run) requestRetry(p *process, consumer string) {
 
 func (r *run) requestDrop(p *process, letter deadLetter) {
 	r.journal.record(func(f *facts) { f.drops[letter.queue()]++ })
+	r.postDrop(p, letter)
+}
+
+func (r *run) postDrop(p *process, letter deadLetter) {
 	r.post(p.ops+"/dead-letters/drop", harness.Object{
 		"consumer": letter.Consumer, "aggregate": letter.Aggregate, "stream": letter.Stream,
 		"record": letter.Record,
