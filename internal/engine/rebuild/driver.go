@@ -142,6 +142,10 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	}
 
 	d.stopOutdatedRunners(versions)
+	if d.lacksOwnVersion(versions) {
+		d.requestOwnVersion(ctx)
+		return false
+	}
 
 	anyFailed := false
 	for _, version := range versions {
@@ -166,6 +170,24 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	}
 
 	return switched
+}
+
+// lacksOwnVersion reports whether this release needs a new version that nobody builds. A process requests that version
+// when it starts, but a failover of PostgreSQL can lose the request.
+func (d *Driver) lacksOwnVersion(versions []Version) bool {
+	active, _ := Of(versions, Active)
+	_, isBuilding := Of(versions, Building)
+	return active.SchemaVersion < d.cfg.SchemaVersion && !isBuilding
+}
+
+// requestOwnVersion repeats the request of the start. The next poll finds the new version.
+func (d *Driver) requestOwnVersion(ctx context.Context) {
+	if err := d.cfg.Store.Restore(ctx); err != nil {
+		d.recordError(ctx, "cannot request the version that this release needs", err)
+		return
+	}
+
+	d.log.Warn("the version that this release needs was lost or cancelled, and has been requested again")
 }
 
 // advanceVersion starts a version's runner, creates its indexes, and switches readers to it, as far as each step is

@@ -708,6 +708,22 @@ func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
 	}
 }
 
+// A failover of PostgreSQL has lost the request that the new release made at its start. Seed 360868496 found this.
+func TestALostRequestForAVersionIsRepeated(t *testing.T) {
+	f := newFixture(t)
+	f.sell(5)
+	before := f.startProcess()
+	before.awaitReady(t)
+	before.stop()
+
+	later := projections(t)[0]
+	later.Model = laterModel{later.Model.(lists.Model)}
+	after := f.startProcessWith(later) // without pgstore.Migrate, so the database has no request
+	after.awaitReady(t)
+	f.awaitTotals("after the switch")
+	require.Contains(t, after.log.String(), "has been requested again")
+}
+
 // After a rollback, the old program has requested a version. It is replaced by the new program before it can finish.
 func TestNewReleaseCancelsTheRebuildOfAnOldRelease(t *testing.T) {
 	f := newFixture(t)

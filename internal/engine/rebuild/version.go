@@ -71,7 +71,8 @@ var ErrGone = fmt.Errorf("%w: the versions of the read model are gone", event.Er
 // Errors wrap event.ErrUnavailable if retrying may help.
 type Store interface {
 	// Restore creates the missing parts of the record of versions and of the active version's tables or indexes, which
-	// are then filled from the log's start. It may be called at any time, also concurrently by several processes.
+	// are then filled from the log's start. If the active version has an earlier schema version than this code, Restore
+	// requests a new version. It may be called at any time, also concurrently by several processes.
 	Restore(ctx context.Context) error
 	// Versions returns the versions, oldest first. The error wraps ErrGone if there is no record of them.
 	Versions(ctx context.Context) ([]Version, error)
