@@ -2,7 +2,6 @@ package event
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -93,19 +92,6 @@ func (c *Command) SendTo(a Address) {
 	c.Boundary = a.Boundary
 	c.Aggregate = a.Aggregate
 	c.Stream = a.Stream
-}
-
-// ReactorService is the name of the service that signs the commands of reactors. Its principal is "service:react".
-const ReactorService = "react"
-
-// AppService is the name of the service that sends the application's commands and queries if their context has no
-// principal, such as those of subscribers. Its principal is "service:app".
-const AppService = "app"
-
-// IsBuiltInService reports whether cqrsflow or one of its features uses the name for a service. Built-in policies give
-// these services wide permissions, so no route and no service key can have such a name.
-func IsBuiltInService(name string) bool {
-	return slices.Contains([]string{AppService, ReactorService, "cli", "identity", "personal-data"}, name)
 }
 
 // Cause identifies the reactor that sent a command, and the event that triggered the reactor. The zero value means that

@@ -4,7 +4,6 @@ import (
 	"crypto/hmac"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,9 +20,6 @@ const (
 	// the deduplication window, so a signature must expire long before that window ends.
 	maxServiceValidity = time.Hour
 )
-
-// serviceName matches the name of a key's service. It has no dot, so it cannot be that of an inbound topic.
-var serviceName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
 
 // Further reasons why [Services.Verify] fails. Each wraps [event.ErrInvalid].
 var (
@@ -96,14 +92,11 @@ func parseService(entry string) (service, error) {
 	}
 
 	name := values["service"]
-	switch {
-	case name == "":
+	if name == "" {
 		return service{}, errEntryForm
-	case !serviceName.MatchString(name):
-		return service{}, errors.New(
-			"the name of a service must be 1 to 64 of the characters a-z 0-9 _ -, and begin with a letter")
-	case event.IsBuiltInService(name):
-		return service{}, fmt.Errorf("%q is a service of cqrsflow: choose another name", name)
+	}
+	if err := event.CheckServiceName(name); err != nil {
+		return service{}, err
 	}
 
 	key, err := parseServiceKey(parts[0])

@@ -24,8 +24,6 @@ var (
 	routeMethods = []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
 	// routeSegment matches a fixed segment of a route's path, such as "payment", "report.csv" or ".well-known".
 	routeSegment = regexp.MustCompile(`^\.?[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
-	// simpleName matches the name of a worker or a service.
-	simpleName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
 )
 
 // addRoute checks and adds the part's custom route, if there is one. It must run after all other paths were added.
@@ -99,12 +97,10 @@ func checkRouteOptions(route routeapi.Route) error {
 	case !route.Public:
 		return configErrorf("the route %s has cqrsflow.As without cqrsflow.Public, so every user could act as %q: "+
 			"add Public and let the handler authenticate requests, or remove As", route.Pattern(), route.Service)
-	case !simpleName.MatchString(route.Service):
-		return configErrorf("the route %s acts as %q; the name of a service must be 1 to 64 of the characters "+
-			"a-z 0-9 _ -, and begin with a letter", route.Pattern(), route.Service)
-	case event.IsBuiltInService(route.Service):
-		return configErrorf("the route %s cannot act as %q, which is a service of cqrsflow: choose another name, and "+
-			"permit only the actions that the route needs", route.Pattern(), route.Service)
+	}
+
+	if err := event.CheckServiceName(route.Service); err != nil {
+		return configErrorf("the route %s cannot act as %q: %v", route.Pattern(), route.Service, err)
 	}
 
 	return nil

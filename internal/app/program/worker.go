@@ -2,8 +2,11 @@ package program
 
 import (
 	"context"
+	"regexp"
 	"slices"
 )
+
+var workerName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
 
 // Worker is a function of the application that runs in the background.
 type Worker struct {
@@ -17,7 +20,7 @@ func (r *resolver) addWorker(part Part) error {
 	switch {
 	case worker == nil:
 		return nil
-	case !simpleName.MatchString(worker.Name):
+	case !workerName.MatchString(worker.Name):
 		return configErrorf("the name %q of a worker must be 1 to 64 of the characters a-z 0-9 _ -, and begin with "+
 			"a letter", worker.Name)
 	case worker.Run == nil:
