@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -119,4 +120,27 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 		pgstore.Migrate(ctx, pgstore.Config{PoolConfig: pooled}, pgmodel.FromSpec(m))); err != nil {
 		t.Error(err)
 	}
+}
+
+// A failover can lose the migration that a release has applied at its start. The release then only prepares the active
+// version again, when it restarts its consumers.
+func TestPrepareRepeatsALostMigrationForReaders(t *testing.T) {
+	create := &fstest.MapFile{Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text);")}
+	addColumn := &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE waiting ADD COLUMN note text;")}
+	earlier, later := waiting, waiting
+	earlier.Migrations = fstest.MapFS{"00001_create.sql": create}
+	later.Migrations = fstest.MapFS{"00001_create.sql": create, "00002_note.sql": addColumn}
+	cfg := pgstore.Config{URL: pgtest.URL(t)}
+	require.NoError(t, pgstore.Migrate(t.Context(), cfg, pgmodel.FromSpec(earlier)))
+
+	store, err := pgstore.Open(t.Context(), cfg)
+	require.NoError(t, err)
+	defer store.Close()
+
+	versions, err := store.Versions(pgmodel.FromSpec(later))
+	require.NoError(t, err)
+	_, err = versions.Prepare(t.Context(), 1)
+	require.NoError(t, err)
+
+	require.Zero(t, count(t, store, "SELECT count(note) FROM cqrsflow_views.waiting"))
 }
