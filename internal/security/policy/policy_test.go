@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	customers "github.com/cqrsflow/cqrsflow/examples/shop/customer"
@@ -64,6 +66,15 @@ func TestDefaults(t *testing.T) {
 	if _, err := Parse(words, Defaults()); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestTwoAggregatesCannotShareACommand(t *testing.T) {
+	commands := []aggregates.Command{{Type: "Expire"}}
+	_, err := NewVocabulary([]*aggregates.Type{
+		{Name: "booking", Plural: "bookings", Commands: commands},
+		{Name: "guest", Plural: "guests", Commands: commands},
+	})
+	require.ErrorContains(t, err, "booking and guest both handle the command Expire")
 }
 
 func user(id string, roles ...string) principal.Principal {

@@ -96,6 +96,9 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 		queries:   map[string]ReadModel{},
 		relations: map[string]bool{},
 	}
+	if err := checkCommandsDistinct(types); err != nil {
+		return nil, err
+	}
 	if err := vocabulary.addRelations(types, readModels); err != nil {
 		return nil, err
 	}
@@ -153,6 +156,25 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 
 	vocabulary.validator = validate.New(resolved)
 	return vocabulary, nil
+}
+
+// checkCommandsDistinct returns an error if two aggregates handle the same message. A command's type is the name of its
+// action, so a policy for one of these aggregates would also apply to the other.
+func checkCommandsDistinct(types []*aggregates.Type) error {
+	handledBy := map[string]string{}
+	for _, t := range types {
+		for _, c := range t.Commands {
+			if other, isHandled := handledBy[c.Type]; isHandled && c.Type != personal.ForgetType {
+				return fmt.Errorf("%w: policies: the aggregates %s and %s both handle the command %s, but a policy "+
+					"names a command by its message; give each aggregate a message of its own",
+					event.ErrConfig, other, t.Name, c.Type)
+			}
+
+			handledBy[c.Type] = t.Name
+		}
+	}
+
+	return nil
 }
 
 // Schema returns the vocabulary as a Cedar schema, for editors and other tools.
