@@ -59,7 +59,7 @@ var longStreams = decider.New[*depotv1.Ledger]("ledger", decider.Deletable(), de
 
 // notes reuse the messages of parcels: Pay sets the owner, Dispatch deletes, and a Scan in the depot "broken"
 // dead-letters the row.
-var notes = decider.New[*depotv1.Parcel]("note", decider.Deletable(),
+var notes = decider.New[*depotv1.Parcel]("note", decider.Deletable(), decider.Boundary("desk"),
 	decider.Relation("owner", func(s *depotv1.Parcel) string { return s.Payment }),
 	decider.View(func(s *depotv1.Parcel) *depotv1.Parcel {
 		if s.Depot == "broken" {
@@ -81,6 +81,12 @@ var notes = decider.New[*depotv1.Parcel]("note", decider.Deletable(),
 	decider.Apply(func(s *depotv1.Parcel, e *depotv1.Scanned) { s.Depot = e.Depot }),
 	decider.Ignore[*depotv1.Dispatched]())
 
+// linkedNotes add a transaction to the notes: Reverse scans the note that it names.
+var linkedNotes = notes.With(decider.Transaction(func(tx *decider.Tx, cmd *depotv1.Reverse) error {
+	_, err := notes.Do(tx, event.StreamID(cmd.Charge), &depotv1.Scan{Depot: "linked"})
+	return err
+}))
+
 // plansOfLeavers receives the plan that each customer had on leaving.
 var plansOfLeavers = make(chan string, 10)
 
@@ -94,7 +100,7 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(customers.Customers, cqrsflow.List(), cqrsflow.Search("plan")),
 		customers.InvoicesPart,
 		cqrsflow.Aggregate(longStreams),
-		cqrsflow.Aggregate(notes, cqrsflow.List()),
+		cqrsflow.Aggregate(linkedNotes, cqrsflow.List()),
 		cqrsflow.Reactor(reactor.Spec{Name: "billing", First: consumers.Start, On: []reactor.Handler{billing}}),
 		cqrsflow.Subscriber(subscribe.Spec{
 			Name: "farewells", First: consumers.Start, On: []subscribe.Handler{subscribe.On(readPlan)},
@@ -261,6 +267,30 @@ func TestTheFormerOwnerCanAwaitAndRepeatTheDeletion(t *testing.T) {
 	}
 
 	require.Equal(t, http.StatusForbidden, call(t, "ada", http.MethodPost, "/v1/notes/n-1/dispatch", "{}").status)
+}
+
+// Without a state, no permission can be checked, so the sender learns nothing about the other stream of a transaction.
+func TestADeletionRevealsNoOtherStreamOfATransaction(t *testing.T) {
+	testmode.RequireServers(t)
+	const key = "Idempotency-Key: link"
+	link := func() response {
+		return call(t, "ada", http.MethodPost, "/v1/notes/subject/reverse", `{"charge":"step","reason":"x"}`, key)
+	}
+	send(t, "ada", "/v1/notes/subject/pay", `{"payment":"ada"}`)
+	send(t, "ada", "/v1/notes/step/pay", `{"payment":"ada"}`)
+	require.Contains(t, link().body, "linked")
+
+	send(t, "ada", "/v1/notes/subject/dispatch", "{}")
+	repeated := link()
+	require.Equal(t, http.StatusOK, repeated.status, repeated.body)
+	require.NotContains(t, repeated.body, "linked")
+
+	const outcomeOfStep = "/v1/notes/step/commands/link"
+	after := "Cqrs-After: " + repeated.position
+	require.Equal(t, http.StatusOK, call(t, "ada", http.MethodGet, outcomeOfStep, "", after).status)
+
+	after = send(t, "ada", "/v1/notes/step/dispatch", "{}")
+	require.Equal(t, http.StatusNotFound, call(t, "ada", http.MethodGet, outcomeOfStep, "", after).status)
 }
 
 func TestADeadLetteredRowIsNotServedAfterTheDeletion(t *testing.T) {
