@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -176,4 +177,16 @@ func TestRecoveries(t *testing.T) {
 	if third.Generation != 1002 || *third.Commands != (CommandsLoss{Next: 0, Events: 110, Outcomes: 95}) {
 		t.Errorf("%+v %+v", third, third.Commands)
 	}
+}
+
+func TestClearRecoveredOffsetsKeepsGenerationsAndOtherAggregates(t *testing.T) {
+	client, top := appliedTopology(t, singleBroker, "order", "order-line")
+	recovered := &Recovery{Format: recoveryFormat, Generation: 7, First: 3, Commands: &CommandsLoss{Next: 5}}
+	written := Recoveries{"order/0": recovered, "order-line/0": recovered}
+	require.NoError(t, top.writeRecoveries(testContext(t), 1, written))
+
+	require.NoError(t, ClearRecoveredOffsets(testContext(t), client, "", "order"))
+
+	cleared := &Recovery{Format: recoveryFormat, Generation: 7}
+	require.Equal(t, Recoveries{"order/0": cleared, "order-line/0": recovered}, recoveries(t, top))
 }

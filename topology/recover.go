@@ -2,9 +2,7 @@ package topology
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -304,14 +302,10 @@ func (t *Topology) writeRecoveries(
 		return err
 	}
 	defer client.Close()
-	var records []*kgo.Record
-	for _, key := range slices.Sorted(maps.Keys(recoveries)) {
-		value, err := json.Marshal(recoveries[key])
-		if err != nil {
-			return fmt.Errorf("encode: %w", err)
-		}
 
-		records = append(records, jsonRecord(topic, key, value))
+	records, err := recoveries.records(t.cfg.Prefix)
+	if err != nil {
+		return err
 	}
 
 	if err := client.ProduceSync(ctx, append(records, extra...)...).FirstErr(); err != nil {

@@ -7,7 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -109,6 +112,48 @@ func (r Recoveries) Of(aggregate string, partition int32) *Recovery {
 
 func recoveryKey(aggregate string, partition int32) string {
 	return aggregate + "/" + strconv.Itoa(int(partition))
+}
+
+// ClearRecoveredOffsets removes the offsets that `restore` or `recover` has recorded for an aggregate type. Call it
+// after deleting the type's topics, or the processor would skip the new commands below these offsets. The generations
+// stay, because they must never decrease. The errors are those of [ReadRecoveries].
+func ClearRecoveredOffsets(ctx context.Context, client *kgo.Client, prefix, aggregate string) error {
+	recoveries, err := ReadRecoveries(ctx, client, prefix)
+	if err != nil {
+		return err
+	}
+
+	maps.DeleteFunc(recoveries, func(key string, _ *Recovery) bool { return !strings.HasPrefix(key, aggregate+"/") })
+	for _, recovery := range recoveries {
+		recovery.First = 0
+		recovery.Commands = nil
+	}
+
+	records, err := recoveries.records(prefix)
+	if err != nil {
+		return err
+	}
+
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("%w: clear the recovered offsets of %s: %w", event.ErrUnavailable, aggregate, err)
+	}
+
+	return nil
+}
+
+// records returns the records that store the recoveries, sorted by key.
+func (r Recoveries) records(prefix string) ([]*kgo.Record, error) {
+	var records []*kgo.Record
+	for _, key := range slices.Sorted(maps.Keys(r)) {
+		value, err := json.Marshal(r[key])
+		if err != nil {
+			return nil, fmt.Errorf("encode the recovery of %s: %w", key, err)
+		}
+
+		records = append(records, jsonRecord(RecoveriesTopic(prefix), key, value))
+	}
+
+	return records, nil
 }
 
 // ReadRecoveries reads the recoveries under the prefix. Errors wrap event.ErrUnavailable, event.ErrConfig if a later

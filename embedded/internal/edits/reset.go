@@ -2,7 +2,6 @@ package edits
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -44,8 +43,8 @@ func (d *dev) deleteLog(ctx context.Context, log string) error {
 		return fmt.Errorf("drop the dead letters that its events have caused: %w", err)
 	}
 
-	if err := d.clearRecoveredOffsets(ctx, log); err != nil {
-		return fmt.Errorf("clear the offsets of its recoveries: %w", err)
+	if err := topology.ClearRecoveredOffsets(ctx, d.client, d.prefix, log); err != nil {
+		return err
 	}
 
 	for _, feature := range d.Program.Features {
@@ -79,38 +78,6 @@ func (d *dev) dropCausedCommands(ctx context.Context, log string) error {
 	}
 
 	return d.client.ProduceSync(ctx, tombstones...).FirstErr()
-}
-
-// clearRecoveredOffsets removes the offsets that `restore` or `recover` has recorded for a log. The processor would
-// otherwise skip the new commands below these offsets. The generations stay, because they must never decrease.
-func (d *dev) clearRecoveredOffsets(ctx context.Context, log string) error {
-	recoveries, err := topology.ReadRecoveries(ctx, d.client, d.prefix)
-	if err != nil {
-		return err
-	}
-
-	var records []*kgo.Record
-	for key, recovery := range recoveries {
-		if !strings.HasPrefix(key, log+"/") {
-			continue
-		}
-
-		recovery.First = 0
-		recovery.Commands = nil
-		value, err := json.Marshal(recovery)
-		if err != nil {
-			return err
-		}
-
-		records = append(records, &kgo.Record{
-			Topic:   topology.RecoveriesTopic(d.prefix),
-			Key:     []byte(key),
-			Value:   value,
-			Headers: []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/json")}},
-		})
-	}
-
-	return d.client.ProduceSync(ctx, records...).FirstErr()
 }
 
 // readTopic calls visit with the committed records of a topic. A missing topic has no records.
