@@ -80,3 +80,10 @@ func TestTransactionsAndDeletedStreams(t *testing.T) {
 	// A deleted stream cannot be the subject either.
 	streams.When(guests, "gone", &hotelv1.Book{GuestId: "new"}).ThenRejected("stream_deleted")
 }
+
+func TestAScenarioOfSeveralStreamsHasOneErasureBeforeADeletion(t *testing.T) {
+	guests := guestsThatReturn(decider.Delete()).With(decider.Deletable())
+	decidertest.NewStreams(t, guests).Given(guests, "ada", &hotelv1.Registered{}).
+		When(guests, "ada", &hotelv1.Anonymize{}).
+		Then(decidertest.In(guests, "ada", decider.Delete()))
+}

@@ -239,8 +239,12 @@ func (s *Streams) decide(typ *aggregates.Type, c Command) (*Outcome, *aggregates
 	}
 
 	for _, e := range tx.Events {
-		outcome.events = append(outcome.events,
-			In(newBuiltAggregate(e.Stream.Type), e.Stream.ID, e.Body.(proto.Message)))
+		// In would complete a deletion for the second time: the transaction has its events as they are recorded.
+		outcome.events = append(outcome.events, Events{
+			aggregate: newBuiltAggregate(e.Stream.Type),
+			id:        e.Stream.ID,
+			events:    []proto.Message{e.Body.(proto.Message)},
+		})
 	}
 
 	outcome.err = s.withEvents(outcome.events).checkUnique(tx.Streams)
