@@ -14,6 +14,22 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
+// commentsOf returns the comments in the schemas of all parts, by full name.
+func commentsOf(parts []Part) (map[string]string, error) {
+	comments := map[string]string{}
+	for _, part := range parts {
+		if part.Schema == nil {
+			continue
+		}
+
+		if err := readComments(part.Schema, comments); err != nil {
+			return nil, err
+		}
+	}
+
+	return comments, nil
+}
+
 // readComments reads the comments of the messages, fields and enums in all .proto files, and stores them in comments by
 // full name. The files are needed because the descriptors in generated code contain no comments.
 func readComments(files fs.FS, comments map[string]string) error {

@@ -225,6 +225,12 @@ type Builtins struct {
 // New combines the built-in parts with the added parts, whose order does not matter. Errors wrap event.ErrConfig, and
 // explain which part is wrong and how to correct it.
 func New(builtins Builtins, parts ...Part) (*Set, error) {
+	// The schemas come first, because generated code that is out of date can be the cause of any other error.
+	comments, err := commentsOf(parts)
+	if err != nil {
+		return nil, err
+	}
+
 	types := slices.Clone(builtins.Types)
 	parts = slices.Clone(parts)
 	hasTenants := slices.ContainsFunc(parts, func(part Part) bool { return part.Tenants })
@@ -262,6 +268,7 @@ func New(builtins Builtins, parts ...Part) (*Set, error) {
 		return nil, err
 	}
 
+	set.Comments = comments
 	set.Tenants = hasTenants
 	return &set, nil
 }

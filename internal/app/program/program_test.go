@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
@@ -77,7 +78,6 @@ func TestResolve(t *testing.T) {
 		{Projection: &model},
 		{Reactor: &react},
 		withList(order, "status"),
-		{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}},
 		{Projection: applyProjection("claims", "order")},
 	})
 	if err != nil {
@@ -105,6 +105,17 @@ func TestResolve(t *testing.T) {
 	if n := len(s.ReadModels()); n != 3 || len(s.Models()) != 3 {
 		t.Errorf("there are %d read models, want 3", n)
 	}
+}
+
+func TestASchemaWithASyntaxErrorIsRefused(t *testing.T) {
+	_, err := New(Builtins{}, Part{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}})
+	require.ErrorIs(t, err, event.ErrConfig)
+	require.ErrorContains(t, err, "cqrsflow.Schema: b.proto:1")
+}
+
+func TestCommentsAreRead(t *testing.T) {
+	s, err := New(Builtins{Types: shoptest.Types()}, Part{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}})
+	require.NoError(t, err)
 
 	if diff := cmp.Diff(map[string]string{
 		"a.v1.Open":        "Opens it. In two lines.",
@@ -275,9 +286,6 @@ func TestMistakes(t *testing.T) {
 		`the relation "driver", which the aggregate order does not have`: {
 			withList(order, "status"),
 			related("orders", false, "driver", "driver = $user"),
-		},
-		`cqrsflow.Schema: b.proto:1`: {
-			{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}},
 		},
 	} {
 		_, err := resolve(Builtins{

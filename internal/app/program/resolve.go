@@ -42,10 +42,9 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 		names:        map[string]string{},
 		views:        map[string]string{},
 		set: Set{
-			Types:    types,
-			Closed:   builtins.Closed,
-			BuiltIn:  namesOf(builtins.Types),
-			Comments: map[string]string{},
+			Types:   types,
+			Closed:  builtins.Closed,
+			BuiltIn: namesOf(builtins.Types),
 		},
 	}
 	var err error
@@ -93,12 +92,6 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 		}
 		if part.Import != nil {
 			r.set.Imports = append(r.set.Imports, *part.Import)
-		}
-
-		if part.Schema != nil {
-			if err := readComments(part.Schema, r.set.Comments); err != nil {
-				return Set{}, err
-			}
 		}
 	}
 

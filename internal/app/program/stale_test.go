@@ -1,9 +1,13 @@
 package program
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestStaleGeneratedCodeIsDetected(t *testing.T) {
@@ -24,4 +28,14 @@ func TestStaleGeneratedCodeIsDetected(t *testing.T) {
 			t.Errorf("after %q: %v", change, err)
 		}
 	}
+}
+
+func TestStaleGeneratedCodeIsReportedBeforeItsConsequences(t *testing.T) {
+	text, err := os.ReadFile("../../../examples/shop/order/v1/commands.proto")
+	require.NoError(t, err)
+
+	edited := strings.Replace(string(text), "customer =", "buyer =", 1)
+	schema := fstest.MapFS{"v1/commands.proto": {Data: []byte(edited)}}
+	_, err = New(Builtins{}, Part{Err: errors.New("mark the field")}, Part{Schema: schema})
+	require.ErrorContains(t, err, "go generate")
 }
