@@ -15,7 +15,17 @@ const (
 )
 
 // commandLine defines the cqrsflow command-line tool.
-var commandLine = tool.Tool{Name: "cqrsflow", Description: "CQRS and event sourcing on Kafka.", Grammar: grammar}
+var commandLine = tool.Tool{
+	Name:        "cqrsflow",
+	Description: "CQRS and event sourcing on Kafka.",
+	Grammar:     grammar,
+	Optional: map[string]string{
+		"user":          "accounts.Part()",
+		"personal-data": "personaldata.Part()",
+		"experiment":    "experiments.Part()",
+		"compare":       "compare.Part()",
+	},
+}
 
 // cli declares, for the parser (kong), the subcommands that every application has. --help lists the groups in the order
 // in which they first appear here.

@@ -11,11 +11,15 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow"
 	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
@@ -36,6 +40,24 @@ func runCLI(t *testing.T, stdin string, environ []string, args ...string) (code 
 		Stderr:  &errs,
 	})
 	return code, out.String(), errs.String()
+}
+
+func TestAMissingCommandNamesItsPart(t *testing.T) {
+	withoutFeatures, err := app.NewProgram(cqrsflow.Aggregate(order.Aggregate))
+	require.NoError(t, err)
+
+	for _, feature := range shop().Features {
+		if feature.Commands == nil {
+			continue
+		}
+
+		for _, command := range feature.Commands(shop()) {
+			var stderr bytes.Buffer
+			env := &subcommand.Env{Program: withoutFeatures, Args: []string{command.Name}, Stderr: &stderr}
+			require.Equal(t, tool.ExitUsage, commandLine.Run(t.Context(), env))
+			require.Contains(t, stderr.String(), "add "+feature.Name+".Part()")
+		}
+	}
 }
 
 func TestUsage(t *testing.T) {

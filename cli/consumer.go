@@ -99,6 +99,8 @@ func remarkOn(status api.Consumer) string {
 		return strings.TrimSuffix(describePause(*status.Pause)+"; "+status.Problem, "; ")
 	case status.State == api.StateStopped:
 		return "no process runs it"
+	case status.Problem == "" && status.Waiting > 0:
+		return "`consumer list " + status.Name + "` shows why events wait"
 	}
 
 	return cmp.Or(status.Problem, "-")

@@ -33,6 +33,8 @@ type Tool struct {
 	Description string
 	// Grammar returns a pointer to the struct with the subcommands, and additional options for the parser.
 	Grammar func(*app.Program) (any, []kong.Option)
+	// Optional maps the name of each subcommand that only some programs have to the part that adds it.
+	Optional map[string]string
 }
 
 // Main runs the subcommand in os.Args for the program that consists of parts, and exits with the subcommand's exit
@@ -117,6 +119,12 @@ func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 		fmt.Fprintf(env.Stderr, "%s: the argument after %q is empty; is a variable of the shell not set? "+
 			"To give a flag an empty value, write --flag=. If - stands for the standard input, write - </dev/null\n",
 			t.Name, strings.Join(args[:i], " "))
+		return ExitUsage
+	}
+
+	if len(args) > 0 && t.Optional[args[0]] != "" && !hasCommand(parser, args[0]) {
+		fmt.Fprintf(env.Stderr, "%s: this program has no command %s; add %s to its parts\n",
+			t.Name, args[0], t.Optional[args[0]])
 		return ExitUsage
 	}
 
