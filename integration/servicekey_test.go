@@ -14,9 +14,12 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -62,13 +65,42 @@ func TestServiceKeyPublishers(t *testing.T) {
 		}
 	}
 
+	// The shop has no consistency boundary, so signInBoundary parses and verifies the record as the processor would.
+	signInBoundary := func(t *testing.T, name, program string, args ...string) {
+		topic := system.Topic(name + ".commands")
+		client, err := kgo.NewClient(kgo.SeedBrokers(system.Brokers), kgo.ConsumeTopics(topic))
+		require.NoError(t, err)
+		defer client.Close()
+
+		ctx, cancel := context.WithTimeout(t.Context(), harness.Timeout)
+		defer cancel()
+		_, err = kadm.NewClient(client).CreateTopic(ctx, 1, 1, nil, topic)
+		require.NoError(t, err)
+
+		command := []string{system.Brokers, topic, "*/wallet/w-1", "wallet.v1.TopUp", "1", "{}"}
+		run(t, program, slices.Concat(args, command)...)
+		records := client.PollRecords(ctx, 1).Records()
+		require.Len(t, records, 1)
+
+		parsed, contentType, err := record.ParseCommand(records[0], name, true, new(record.Names))
+		require.NoError(t, err)
+		services, err := principal.ParseServices(serviceKey+";service=billing", nil)
+		require.NoError(t, err)
+		_, err = services.Verify(&parsed, contentType, records[0].Value, time.Now())
+		require.NoError(t, err)
+	}
+
 	t.Run("Python", func(t *testing.T) {
-		placeOrders(t, "python-", virtualenv(t, filepath.Join(example, "requirements.txt")), "publish.py")
+		python := virtualenv(t, filepath.Join(example, "requirements.txt"))
+		placeOrders(t, "python-", python, "publish.py")
+		signInBoundary(t, "python", python, "publish.py")
 	})
 
 	t.Run("Java", func(t *testing.T) {
 		run(t, "mvn", "-q", "-B", "compile", "dependency:copy-dependencies")
-		placeOrders(t, "java-", "java", "-cp", "target/classes:target/dependency/*", "Publish")
+		args := []string{"-cp", "target/classes:target/dependency/*", "Publish"}
+		placeOrders(t, "java-", "java", args...)
+		signInBoundary(t, "java", "java", args...)
 	})
 
 	t.Run("the key is useless over HTTP", func(t *testing.T) {

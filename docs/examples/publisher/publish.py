@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Publishes one command, signed with the service key in the variable SERVICE_KEY.
 
-    python publish.py BROKERS TOPIC STREAM TYPE COMMAND_ID JSON
+    python publish.py BROKERS TOPIC STREAM_KEY TYPE COMMAND_ID JSON
 """
 import base64
 import hmac
@@ -54,7 +54,11 @@ def main():
         "ce_type": command_type,
         "cqrs-auth": sign(os.environ["SERVICE_KEY"], stream, command_type, command_id, body),
     }
-    producer.produce(topic, key=stream, value=body, headers=headers, on_delivery=raise_error)
+    key = stream
+    if stream.count("/") == 2:  # in a consistency boundary, such as */wallet/w-1
+        key, headers["ce_subject"] = stream.split("/", 1)
+
+    producer.produce(topic, key=key, value=body, headers=headers, on_delivery=raise_error)
     producer.flush()
 
 

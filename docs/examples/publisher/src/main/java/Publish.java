@@ -21,7 +21,7 @@ public class Publish {
   public static void main(String[] args) throws Exception {
     String serviceKey = System.getenv("SERVICE_KEY");
     if (args.length != 6 || serviceKey == null) {
-      System.err.println("usage: SERVICE_KEY=ID:BASE64 Publish BROKERS TOPIC STREAM TYPE COMMAND_ID JSON");
+      System.err.println("usage: SERVICE_KEY=ID:BASE64 Publish BROKERS TOPIC STREAM_KEY TYPE COMMAND_ID JSON");
       System.exit(2);
     }
 
@@ -32,7 +32,14 @@ public class Publish {
     String commandId = args[4];
     String body = args[5];
 
-    var record = new ProducerRecord<>(topic, stream, body);
+    // In a consistency boundary, the stream key has three parts, such as */wallet/w-1.
+    String[] parts = stream.split("/");
+    boolean inBoundary = parts.length == 3;
+    var record = new ProducerRecord<>(topic, inBoundary ? parts[0] : stream, body);
+    if (inBoundary) {
+      record.headers().add("ce_subject", (parts[1] + "/" + parts[2]).getBytes(UTF_8));
+    }
+
     record.headers().add("ce_id", commandId.getBytes(UTF_8));
     record.headers().add("ce_type", type.getBytes(UTF_8));
     record.headers().add("cqrs-auth", sign(serviceKey, stream, type, commandId, body).getBytes(UTF_8));
