@@ -25,7 +25,8 @@ var builtInServices = []string{AppService, ReactorService, "cli", "identity", "p
 // does not quote a malformed name, which could be a misplaced secret.
 func CheckServiceName(name string) error {
 	if !serviceName.MatchString(name) {
-		return errors.New("the name of a service must be 1 to 64 of the characters a-z 0-9 _ -, and begin with a letter")
+		return errors.New(
+			"the name of a service must be 1 to 64 of the characters a-z 0-9 _ -, and begin with a letter")
 	}
 	if slices.Contains(builtInServices, name) {
 		return fmt.Errorf("%q is a service of cqrsflow: choose another name", name)

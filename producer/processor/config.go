@@ -124,9 +124,9 @@ type Hooks struct {
 	Loaded func(aggregate string, cached, read int)
 	// Restored is called when a partition begins to serve, with the number of its events and how long restoring took.
 	Restored func(aggregate string, partition int32, events int64, took time.Duration)
-	// ReactionRejected is called when a command with a causation ID was not accepted. Such a command usually comes from
-	// a reactor, so no caller waits for its outcome. The command is also logged.
-	ReactionRejected func(aggregate, code string)
+	// CausedRejected is called when a command with a causation ID or a service key was not accepted. Usually no caller
+	// waits for the outcome of such a command. The command is also logged.
+	CausedRejected func(aggregate, code string)
 	// Denied is called for every denied command, after its outcome has been committed. It is also logged.
 	Denied func(Denial)
 	// Variant is called when a command that names a variant is decided. The result is "used" if that variant decided.

@@ -9,27 +9,28 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// rejectedReaction is a command that has a cause, usually an event that a reactor handled, and that was not accepted.
-// Its outcome is in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
-type rejectedReaction struct {
+// causedRejection is a command that was not accepted, and that an event or another service has caused. Its outcome is
+// in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
+type causedRejection struct {
 	aggregate, code string
 	// attrs are the attributes of the log line.
 	attrs []any
 }
 
-// rejectedReactionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
+// causedRejectionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
 // caller waits for it.
-func rejectedReactionOf(cmd *event.Command, outcome *event.Outcome) (rejectedReaction, bool) {
-	if outcome.Kind == event.Accepted || cmd.CausationID == "" {
-		return rejectedReaction{}, false
+func causedRejectionOf(cmd *event.Command, from *sender, outcome *event.Outcome) (causedRejection, bool) {
+	isCaused := cmd.CausationID != "" || from.serviceKey
+	if outcome.Kind == event.Accepted || !isCaused {
+		return causedRejection{}, false
 	}
 
 	// Deadlines are read from a list. Whenever the list lags behind the log, a command can be sent for an old deadline.
 	if outcome.Kind == event.Conflict && outcome.Code == producer.CodeNotDue {
-		return rejectedReaction{}, false
+		return causedRejection{}, false
 	}
 
-	return rejectedReaction{
+	return causedRejection{
 		aggregate: outcome.Address().Log(),
 		code:      outcome.Code,
 		attrs: []any{
@@ -37,6 +38,7 @@ func rejectedReactionOf(cmd *event.Command, outcome *event.Outcome) (rejectedRea
 			"stream", string(outcome.Address().Key()),
 			"command", cmd.Type,
 			"commandId", outcome.CommandID,
+			"principal", outcome.Principal,
 			"causationId", cmd.CausationID,
 			"outcome", outcome.Kind.String(),
 			"code", outcome.Code,
@@ -46,12 +48,12 @@ func rejectedReactionOf(cmd *event.Command, outcome *event.Outcome) (rejectedRea
 	}, true
 }
 
-// reportRejectedReactions logs each rejected reaction, and calls Hooks.ReactionRejected for it.
-func (w *worker) reportRejectedReactions(reactions []rejectedReaction) {
-	for i := range reactions {
-		w.log.Warn("a command that an event or another command caused was not accepted", reactions[i].attrs...)
-		if hook := w.p.cfg.Hooks.ReactionRejected; hook != nil {
-			hook(reactions[i].aggregate, reactions[i].code)
+// reportCausedRejections logs each rejection, and calls Hooks.CausedRejected for it.
+func (w *worker) reportCausedRejections(rejections []causedRejection) {
+	for i := range rejections {
+		w.log.Warn("a command that an event or another service caused was not accepted", rejections[i].attrs...)
+		if hook := w.p.cfg.Hooks.CausedRejected; hook != nil {
+			hook(rejections[i].aggregate, rejections[i].code)
 		}
 	}
 }

@@ -47,13 +47,13 @@ func TestCommandBecomesEventsAndOutcome(t *testing.T) {
 	}
 }
 
-// A caller waits for its command's outcome, but a reactor does not. So Hooks.ReactionRejected is called if a reactor's
+// A caller waits for its command's outcome, but a reactor does not. So Hooks.CausedRejected is called if a reactor's
 // command is not accepted.
 func TestRejectedReactionIsReported(t *testing.T) {
 	l := newTestEnv(t, 1)
 	reported := make(chan string, 10)
 	l.startProcessor(func(c *Config) {
-		c.Hooks.ReactionRejected = func(aggregate, code string) { reported <- aggregate + " " + code }
+		c.Hooks.CausedRejected = func(aggregate, code string) { reported <- aggregate + " " + code }
 	})
 	p := l.publisher()
 	l.do(p, command("alice", "withdraw"), amount(7))

@@ -27,7 +27,9 @@ func TestServiceKeys(t *testing.T) {
 	l := newTestEnv(t, 1)
 	l.typ.Commands = append(l.typ.Commands, aggregates.Command{Type: "account.v1.withdraw", Name: "withdraw"})
 	authorizer := &fakeAuthorizer{decide: allowAll}
+	reported := make(chan string, 10)
 	l.startProcessor(func(c *Config) {
+		c.Hooks.CausedRejected = func(_, code string) { reported <- code }
 		c.Principals = system
 		c.Services = services
 		c.Authorize = authorizer
@@ -45,6 +47,21 @@ func TestServiceKeys(t *testing.T) {
 		require.Equal(t, event.Accepted, outcome.Kind)
 		require.Equal(t, "service:billing", outcome.Principal)
 		require.Equal(t, []string{"clerk"}, authorizer.all()[0].Principal.Roles)
+	})
+
+	t.Run("a failure is reported, because the service may never read the outcome", func(t *testing.T) {
+		revokedKey, err := principal.ParseServiceKey(secret.GenerateText("revoked"))
+		require.NoError(t, err)
+
+		revoked := signedByService("deposit")
+		require.NoError(t, revokedKey.Sign(&revoked, record.JSON, amount(1)))
+		l.do(publisher, revoked, amount(1))
+		l.do(publisher, signedByService("withdraw"), amount(1))
+		l.do(publisher, signedByService("deposit"), amount(1)) // its outcome arrives after the hook was called
+
+		require.Len(t, reported, 2)
+		require.Equal(t, producer.CodePrincipalInvalid, <-reported)
+		require.Equal(t, producer.CodePermissionDenied, <-reported)
 	})
 
 	t.Run("only the application sends internal commands", func(t *testing.T) {

@@ -34,9 +34,9 @@ type transaction struct {
 	// touched are the partitions whose commands the transaction has begun to decide.
 	touched []*ownedPartition
 	// The following fields are reported after the commit.
-	outcomes          []outcomeSummary
-	rejectedReactions []rejectedReaction
-	denials           []Denial
+	outcomes         []outcomeSummary
+	causedRejections []causedRejection
+	denials          []Denial
 }
 
 // outcomeSummary contains the arguments for Hooks.Outcome.
@@ -185,8 +185,8 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		}
 
 		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
-		if reaction, ok := rejectedReactionOf(&w.step.scratch.command, &outcome); ok {
-			t.rejectedReactions = append(t.rejectedReactions, reaction)
+		if rejection, ok := causedRejectionOf(&w.step.scratch.command, &w.step.scratch.sender, &outcome); ok {
+			t.causedRejections = append(t.causedRejections, rejection)
 		}
 		if outcome.Kind == event.Denied {
 			t.denials = append(t.denials, w.step.scratch.denial)
@@ -218,7 +218,7 @@ func (t *transaction) afterCommit(sessionCtx context.Context) {
 		}
 	}
 
-	w.reportRejectedReactions(t.rejectedReactions)
+	w.reportCausedRejections(t.causedRejections)
 	w.reportDenials(t.denials)
 }
 

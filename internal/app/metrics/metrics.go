@@ -28,7 +28,7 @@ type Metrics struct {
 	loadedStreams       *prometheus.CounterVec
 	restoreSeconds      *prometheus.HistogramVec
 	restoredEvents      *prometheus.CounterVec
-	rejectedReactions   *prometheus.CounterVec
+	causedRejections    *prometheus.CounterVec
 	panics              *prometheus.CounterVec
 	variants            *prometheus.CounterVec
 	denials             *prometheus.CounterVec
@@ -65,8 +65,8 @@ func New() *Metrics {
 			prometheus.ExponentialBuckets(0.01, 2, 16), "aggregate"),
 		restoredEvents: newCounter("cqrsflow_restored_events_total",
 			"Events read to restore partitions.", "aggregate"),
-		rejectedReactions: newCounter("cqrsflow_caused_commands_rejected_total",
-			"Commands that were not accepted and that have a causation ID, such as the commands of reactors.",
+		causedRejections: newCounter("cqrsflow_caused_commands_rejected_total",
+			"Commands that were not accepted and that have a causation ID, as those of reactors do, or a service key.",
 			"aggregate", "code"),
 		panics: newCounter("cqrsflow_decider_panics_total",
 			"Panics in an aggregate's functions.", "aggregate"),
@@ -112,7 +112,7 @@ func newHistogram(name, help string, buckets []float64, labels ...string) *prome
 func (m *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.expiringTopics, m.commandSeconds, m.timedOutCommands, m.outcomes, m.transactionSeconds,
-		m.transactionCommands, m.loadedStreams, m.restoreSeconds, m.restoredEvents, m.rejectedReactions, m.panics,
+		m.transactionCommands, m.loadedStreams, m.restoreSeconds, m.restoredEvents, m.causedRejections, m.panics,
 		m.denials, m.policyReloads, m.variants, m.appliedRecords, m.deadLetters, m.batchSeconds, m.consumers,
 		m.reactorEvents, m.reactorCommands, m.outboundRecords,
 	}
@@ -141,10 +141,10 @@ func (m *Metrics) ProcessorHooks(aggregateNames []string) processor.Hooks {
 			m.restoreSeconds.WithLabelValues(aggregate).Observe(took.Seconds())
 			m.restoredEvents.WithLabelValues(aggregate).Add(float64(events))
 		},
-		ReactionRejected: func(aggregate, code string) { m.rejectedReactions.WithLabelValues(aggregate, code).Inc() },
-		Variant:          func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
-		Denied:           func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
-		Panicked:         func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
+		CausedRejected: func(aggregate, code string) { m.causedRejections.WithLabelValues(aggregate, code).Inc() },
+		Variant:        func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
+		Denied:         func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
+		Panicked:       func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
 	}
 }
 
