@@ -228,7 +228,9 @@ var keyRemainders = []Remainder{
 	{
 		Place: "postgres-keys",
 		Description: "PostgreSQL's own backups and write-ahead log contain the destroyed keys until they expire, and " +
-			"its files until it reuses the space. These keys are useless without the wrapping key.",
+			"its files until it reuses the space. These keys are useless without the wrapping key. If PostgreSQL " +
+			"returns to a time before this erasure, no query uses them, but consumers can until their events are " +
+			"7 days old, or until the erasure is repeated.",
 	},
 }
 

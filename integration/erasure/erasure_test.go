@@ -119,7 +119,18 @@ func (s *scenario) putBackPostgres(t *testing.T) {
 
 	s.start(t)
 	s.awaitReadModels(t)
+	s.destroyRestoredKeys(t, first)
 	s.audit(t)
+}
+
+// destroyRestoredKeys checks that the restored keys of a guest have been erased without an operator. They are recent, so
+// they are retained for consumers until the erasure is repeated.
+func (s *scenario) destroyRestoredKeys(t *testing.T, g guest) {
+	liveKeys := s.keysInTableWhere(t, "erased_at IS NULL")
+	require.NotEmpty(t, liveKeys)
+	require.Empty(t, decryptAll(ciphertextsOf(t, s.events(t), g), liveKeys))
+
+	s.erase(t, g)
 }
 
 func (s *scenario) addLaterData(t *testing.T) {

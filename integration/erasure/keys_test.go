@@ -101,8 +101,12 @@ func decryptAll(ciphertexts []ciphertext, keys []cipher.AEAD) (plaintexts [][]by
 }
 
 // keysInTable returns all data keys that PostgreSQL has.
-func (s *system) keysInTable(t *testing.T) (keys []cipher.AEAD) {
-	sql := `SELECT uuid_send(id), wrapped FROM ` + s.Prefix + `_personal_data.keys WHERE wrapped IS NOT NULL`
+func (s *system) keysInTable(t *testing.T) []cipher.AEAD { return s.keysInTableWhere(t, "true") }
+
+// keysInTableWhere returns the data keys in PostgreSQL that satisfy an SQL condition.
+func (s *system) keysInTableWhere(t *testing.T, condition string) (keys []cipher.AEAD) {
+	sql := `SELECT uuid_send(id), wrapped FROM ` + s.Prefix + `_personal_data.keys
+		WHERE wrapped IS NOT NULL AND ` + condition
 	rows, _ := s.connect(t).Query(t.Context(), sql)
 	var id, wrapped []byte
 	_, err := pgx.ForEachRow(rows, []any{&id, &wrapped}, func() error {
