@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -11,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
 	"github.com/cqrsflow/cqrsflow/consumers/registry/avro"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
 func avroLong(n int64) []byte { return binary.AppendVarint(nil, n) }
@@ -42,6 +44,69 @@ func TestAvroRejectsIncompatibleSchemas(t *testing.T) {
 			require.NotErrorIs(t, err, registry.ErrOtherType, "a handler may skip such records")
 		})
 	}
+}
+
+func TestAvroComparesLogicalTypes(t *testing.T) {
+	const decimal = `{"type": "bytes", "logicalType": "decimal", "precision": 12, "scale": 2}`
+	const uuid = `{"type": "string", "logicalType": "uuid"}`
+	array := func(items string) string { return `{"type": "array", "items": ` + items + `}` }
+	records := func(first, second string) string {
+		return "[" + avroRecord("A", `{"name": "n", "type": `+first+`}`) + "," +
+			avroRecord("B", `{"name": "n", "type": `+second+`}`) + "]"
+	}
+
+	for name, tc := range map[string]struct {
+		writer, reader string
+		isRead         bool
+	}{
+		"a string as a decimal":            {`"string"`, decimal, false},
+		"bytes as an optional decimal":     {`"bytes"`, `["null", ` + decimal + `]`, false},
+		"a decimal as a string":            {decimal, `"string"`, false},
+		"an int as a timestamp":            {`"int"`, `["null", ` + millis + `]`, false},
+		"a timestamp as a long":            {micros, `"long"`, false},
+		"one branch of the writer":         {`[` + decimal + `, "string"]`, decimal, false},
+		"the items of an array":            {array(`"long"`), array(millis), false},
+		"records with swapped types":       {records(millis, `"long"`), records(`"long"`, millis), false},
+		"records with the same types":      {records(millis, `"long"`), records(millis, `"long"`), true},
+		"a string with a branch for it":    {`"string"`, `[` + decimal + `, "string"]`, true},
+		"a UUID as a string":               {uuid, `"string"`, true},
+		"a timestamp as an optional value": {millis, `["null", ` + millis + `]`, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			reader := codecOf(t, avro.Format[any](avroField(tc.reader)))
+			_, err := reader.Decoder(serde.Schema{Text: avroField(tc.writer)})
+			if tc.isRead {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, "logical type")
+			}
+		})
+	}
+}
+
+func TestAvroFindsAMistypedTag(t *testing.T) {
+	type mistyped struct {
+		IBAN string `avro:"ibna"`
+	}
+	type outer struct {
+		A mistyped `avro:"a"`
+	}
+
+	account := avroRecord("Account", `{"name": "iban", "type": "string"}`)
+	_, err := serde.Format(avro.Format[mistyped](account)).Codec()
+	require.ErrorContains(t, err, "missing field iban")
+	_, err = serde.Format(avro.Format[outer](avroField(account))).Codec()
+	require.ErrorContains(t, err, "missing field iban")
+}
+
+// The check at the start decodes empty values, which such a type does not accept.
+func TestAvroAcceptsATypeWithoutAnEmptyValue(t *testing.T) {
+	type value struct {
+		A time.Time `avro:"a"`
+	}
+
+	_, err := serde.Format(avro.Format[value](avroField(`"string"`))).Codec()
+	require.NoError(t, err)
 }
 
 func TestAvroRecognizesAnotherRecord(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -17,19 +18,43 @@ import (
 
 // Format returns the format for values of type V with an Avro schema, which is JSON without references. V is usually a
 // struct with a field for each field of the schema, with tags such as `avro:"parcel"`. The documentation of
-// github.com/twmb/avro lists the Go types. If the schema is invalid, the application fails to start.
+// github.com/twmb/avro lists the Go types. If the schema is invalid, or if V lacks one of its fields, the application
+// fails to start. That check does not reach the records inside arrays, maps and optional fields.
 //
 // For an inbound topic, the schema is the reader's schema, and needs only the fields that the application uses. The
 // writer's schema is resolved against it as in the Avro specification: other fields are skipped, missing fields get
 // their defaults, and numbers are promoted. If the writer's schema permits any value that cannot be resolved, such as a
 // new symbol of an enum without a default, all its records become dead letters. So do the records of a writer whose
-// field has another logical type, such as timestamp-micros instead of timestamp-millis.
+// field has another logical type, such as timestamp-micros instead of timestamp-millis, or lacks a logical type that
+// the reader's field has, or the reverse. The logical types of strings are ignored.
 //
 // A published value gets the ID of the newest version of the subject that has the same Parsing Canonical Form and the
 // same logical types.
 func Format[V any](schema string) registry.Format[V] {
 	own, err := avro.Parse(schema)
+	if err == nil {
+		err = checkFields(own, new(V))
+	}
+
 	return registry.Format[V](serde.NewFormat(&codec{own: own}, err))
+}
+
+// checkFields returns an error if a Go struct lacks a field of its record, for example because of a mistyped
+// tag. It decodes a sample of zero bytes, which encode the first or empty value of every Avro type.
+func checkFields(schema *avro.Schema, target any) error {
+	const sampleBytes = 4096
+	_, err := schema.Decode(make([]byte, sampleBytes), target)
+	if isMissingField(err) {
+		return withoutValue(err)
+	}
+
+	return nil // Other errors can be due to the sample: for example, an empty string is not a UUID.
+}
+
+// isMissingField reports whether a struct lacks a field of its record. The library has no type for this error.
+func isMissingField(err error) bool {
+	semantic, ok := errors.AsType[*avro.SemanticError](err)
+	return ok && semantic.Err != nil && strings.HasPrefix(semantic.Err.Error(), "missing field ")
 }
 
 // codec implements serde.Codec.
@@ -111,6 +136,10 @@ func parse(schema serde.Schema) (*avro.Schema, error) {
 // withoutValue describes an error of encoding or decoding only by names from the schema and the program. The library's
 // own messages can quote the value.
 func withoutValue(err error) error {
+	if isMissingField(err) { // This message contains only names.
+		return fmt.Errorf("the Go type does not fit the schema; check its avro tags: %w", err)
+	}
+
 	problem := "the value does not fit the schema"
 	if _, isShort := errors.AsType[*avro.ShortBufferError](err); isShort {
 		problem = "the body is too short"
