@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -50,7 +51,7 @@ func doctor(ctx context.Context, process *app.Process) (string, error) {
 		_, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Read)
 		if err == nil && pool != nil {
 			system := app.BackupSystem{Program: process.Program, Settings: process.Settings, Client: client}
-			err = newInspector(system, pool, spec).Check(ctx)
+			err = kafkaclient.AwaitCoordinator(ctx, newInspector(system, pool, spec).Check)
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", spec.Name, err))

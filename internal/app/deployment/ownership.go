@@ -6,42 +6,31 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
-)
-
-// A new broker needs a moment until it has a group coordinator.
-const (
-	coordinatorTimeout       = 30 * time.Second
-	coordinatorRetryInterval = 250 * time.Millisecond
 )
 
 // describeGroup describes a consumer group. It retries until the group has a coordinator.
 func describeGroup(ctx context.Context, admin *kadm.Client, id string) (kadm.DescribedGroup, error) {
-	ctx, cancel := context.WithTimeout(ctx, coordinatorTimeout)
-	defer cancel()
-
-	for {
-		described, err := admin.DescribeGroups(ctx, id)
-		if err == nil {
-			return described[id], nil
-		}
-
-		temporary := errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.CoordinatorLoadInProgress)
-		if !temporary || backoff.Sleep(ctx, coordinatorRetryInterval) != nil {
-			return kadm.DescribedGroup{}, describeGroupError(id, err)
-		}
+	var described kadm.DescribedGroups
+	err := kafkaclient.AwaitCoordinator(ctx, func(ctx context.Context) (err error) {
+		described, err = admin.DescribeGroups(ctx, id)
+		return err
+	})
+	if err != nil {
+		return kadm.DescribedGroup{}, describeGroupError(id, err)
 	}
+
+	return described[id], nil
 }
 
 func describeGroupError(id string, err error) error {
