@@ -123,8 +123,8 @@ func (s *scenario) putBackPostgres(t *testing.T) {
 	s.audit(t)
 }
 
-// destroyRestoredKeys checks that the restored keys of a guest have been erased without an operator. They are recent, so
-// they are retained for consumers until the erasure is repeated.
+// destroyRestoredKeys checks that the restored keys of a guest have been erased without an operator. They are recent,
+// so they are retained for consumers until the erasure is repeated.
 func (s *scenario) destroyRestoredKeys(t *testing.T, g guest) {
 	liveKeys := s.keysInTableWhere(t, "erased_at IS NULL")
 	require.NotEmpty(t, liveKeys)

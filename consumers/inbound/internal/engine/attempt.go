@@ -96,7 +96,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	if outcome.Code == producer.CodeInternal { // Only the log has the cause.
 		decided.reason = fmt.Errorf("%w (for the cause, search the log for the command ID %s)",
 			decided.reason, command.ID)
-	} else if decided.verdict == dead && outcome.Kind == event.Rejected {
+	} else if decided.verdict == dead && outcome.Kind == event.Rejected && outcome.Code != producer.CodeStreamDeleted {
 		decided.reason = fmt.Errorf("%w (if this means that the record came too early, add %q to RetryOn)",
 			decided.reason, outcome.Code)
 	}
