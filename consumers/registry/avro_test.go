@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -69,6 +68,9 @@ func TestAvroComparesLogicalTypes(t *testing.T) {
 		"records with swapped types":       {records(millis, `"long"`), records(`"long"`, millis), false},
 		"records with the same types":      {records(millis, `"long"`), records(millis, `"long"`), true},
 		"a string with a branch for it":    {`"string"`, `[` + decimal + `, "string"]`, true},
+		"an unknown logical type":          {`{"type": "long", "logicalType": "account"}`, `"long"`, true},
+		"the same type on the field":       {`"long", "logicalType": "timestamp-millis"`, millis, true},
+		"another type on the field":        {`"long", "logicalType": "timestamp-micros"`, millis, false},
 		"a UUID as a string":               {uuid, `"string"`, true},
 		"a timestamp as an optional value": {millis, `["null", ` + millis + `]`, true},
 	} {
@@ -89,23 +91,25 @@ func TestAvroFindsAMistypedTag(t *testing.T) {
 		IBAN string `avro:"ibna"`
 	}
 	type outer struct {
-		A mistyped `avro:"a"`
+		A *mistyped `avro:"a"`
 	}
 
 	account := avroRecord("Account", `{"name": "iban", "type": "string"}`)
 	_, err := serde.Format(avro.Format[mistyped](account)).Codec()
 	require.ErrorContains(t, err, "missing field iban")
-	_, err = serde.Format(avro.Format[outer](avroField(account))).Codec()
+
+	optional := avro.Format[outer](avroField(`["null", ` + account + `]`))
+	_, err = codecOf(t, optional).Encode(&outer{A: &mistyped{}})
 	require.ErrorContains(t, err, "missing field iban")
 }
 
-// The check at the start decodes empty values, which such a type does not accept.
-func TestAvroAcceptsATypeWithoutAnEmptyValue(t *testing.T) {
-	type value struct {
-		A time.Time `avro:"a"`
+func TestAvroAcceptsAStructForOneBranchOfAUnion(t *testing.T) {
+	type second struct {
+		B string `avro:"b"`
 	}
 
-	_, err := serde.Format(avro.Format[value](avroField(`"string"`))).Codec()
+	union := "[" + avroField(`"long"`) + "," + avroRecord("Loss", `{"name": "b", "type": "string"}`) + "]"
+	_, err := serde.Format(avro.Format[second](union)).Codec()
 	require.NoError(t, err)
 }
 

@@ -19,14 +19,14 @@ import (
 // Format returns the format for values of type V with an Avro schema, which is JSON without references. V is usually a
 // struct with a field for each field of the schema, with tags such as `avro:"parcel"`. The documentation of
 // github.com/twmb/avro lists the Go types. If the schema is invalid, or if V lacks one of its fields, the application
-// fails to start. That check does not reach the records inside arrays, maps and optional fields.
+// fails to start. A missing field of a nested record may be found only with the first value.
 //
 // For an inbound topic, the schema is the reader's schema, and needs only the fields that the application uses. The
 // writer's schema is resolved against it as in the Avro specification: other fields are skipped, missing fields get
 // their defaults, and numbers are promoted. If the writer's schema permits any value that cannot be resolved, such as a
 // new symbol of an enum without a default, all its records become dead letters. So do the records of a writer whose
 // field has another logical type, such as timestamp-micros instead of timestamp-millis, or lacks a logical type that
-// the reader's field has, or the reverse. The logical types of strings are ignored.
+// the reader's field has, or the reverse. Unknown logical types, and those of strings, are ignored.
 //
 // A published value gets the ID of the newest version of the subject that has the same Parsing Canonical Form and the
 // same logical types.
@@ -39,16 +39,14 @@ func Format[V any](schema string) registry.Format[V] {
 	return registry.Format[V](serde.NewFormat(&codec{own: own}, err))
 }
 
-// checkFields returns an error if a Go struct lacks a field of its record, for example because of a mistyped
-// tag. It decodes a sample of zero bytes, which encode the first or empty value of every Avro type.
+// checkFields returns an error if a Go struct lacks a field of the outermost record, for example because of a mistyped
+// tag. The library maps the fields before it reads a value, so decoding an empty body finds that mistake.
 func checkFields(schema *avro.Schema, target any) error {
-	const sampleBytes = 4096
-	_, err := schema.Decode(make([]byte, sampleBytes), target)
-	if isMissingField(err) {
+	if _, err := schema.Decode(nil, target); isMissingField(err) {
 		return withoutValue(err)
 	}
 
-	return nil // Other errors can be due to the sample: for example, an empty string is not a UUID.
+	return nil
 }
 
 // isMissingField reports whether a struct lacks a field of its record. The library has no type for this error.
