@@ -104,10 +104,9 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 
 // prepare creates or updates the tables of a version.
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel.ReadModel, version int) error {
-	var state rebuild.State
-	var tablesChanged bool
-	err := pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
+	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
+		var state rebuild.State
 		err := lock.QueryRow(ctx,
 			s.SQL(`SELECT state FROM {meta}.versions WHERE consumer = $1 AND version = $2 FOR SHARE`),
 			pgx.QueryExecModeSimpleProtocol, model.Name(), version).Scan(&state)
@@ -118,23 +117,18 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel
 			return err
 		}
 
-		if tablesChanged, err = s.createTables(ctx, conn, cfg, model, version); err != nil {
+		changed, err := s.createTables(ctx, conn, cfg, model, version)
+		if err != nil {
 			return err
 		}
 
-		return s.checkUnchanged(ctx, conn, model, version)
+		if err := s.checkUnchanged(ctx, conn, model, version); err != nil || state != rebuild.Active {
+			return err
+		}
+
+		// A failover can lose a migration of the active version, and with it the new views.
+		return s.publish(ctx, conn, model, version, changed)
 	})
-	if err != nil {
-		return err
-	}
-
-	// The active version lacks a migration only if a failover has lost it. The views of the readers are then as old as
-	// the tables were.
-	if state == rebuild.Active && tablesChanged {
-		return s.migrate(ctx, cfg, model)
-	}
-
-	return nil
 }
 
 // index creates the missing indexes of a version. Meanwhile, the version's writers wait, but its readers do not.
