@@ -203,7 +203,7 @@ func TestUnknownEventType(t *testing.T) {
 func TestMissingKey(t *testing.T) {
 	s := newSystem(t)
 	s.pauseAll()
-	s.feed("locked")
+	s.feedTopics("locked")
 	harness.Exec(t, s.Postgres, `INSERT INTO first_personal_data.wrapping_keys (id, fingerprint) VALUES ('other', 'x');
 		UPDATE first_personal_data.keys SET wrapping_key = 'other' WHERE subject = 'locked'`)
 	s.resumeAll()
@@ -216,8 +216,11 @@ func TestMissingKey(t *testing.T) {
 	})
 
 	harness.Exec(t, s.Postgres, `UPDATE first_personal_data.keys SET wrapping_key = 'k0'`)
-	s.awaitDone(t, "locked")
 	for _, c := range []consumer{projection, list, index} {
 		assert.Contains(t, s.awaitEffects(t, c, "locked", 1)[0], nameOf("locked"))
 	}
+
+	// An earlier run could have used up its timeout while it waited for the read models, and would then be repeated.
+	s.feedSchedule("locked")
+	s.awaitDone(t, "locked")
 }
