@@ -111,7 +111,7 @@ func (s *scenario) eraseFirstGuest(t *testing.T) {
 	t.Run("open live queries lose the name", awaitGone)
 }
 
-// putBackPostgres does not repeat the erasure. The system must destroy the keys again by itself.
+// putBackPostgres returns PostgreSQL to a time before the erasure.
 func (s *scenario) putBackPostgres(t *testing.T) {
 	s.stop(t)
 	s.replaceDatabaseByCopy(t)
