@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // Every operation works only for the users whom the policies permit to use it. The test sends requests through the
@@ -23,6 +24,7 @@ func TestAccess(t *testing.T) {
 		d.Stop(t)
 	})
 	t.Run("servers", func(t *testing.T) {
+		testmode.RequireFull(t)
 		s := harness.OnContainers(t)
 		keys := filepath.Join(t.TempDir(), "keys")
 		s.Must(t, "keys", keys)

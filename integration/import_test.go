@@ -10,11 +10,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // After the import of real purchases, the totals are the same in SQL, in search and in the log, and the best customer's
 // state at each date matches the file. A second import changes nothing.
 func TestImport(t *testing.T) {
+	testmode.RequireFull(t)
 	n := 3000
 	full := os.Getenv(model.CDNOWEnv) == "full"
 	if full {

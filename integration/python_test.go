@@ -14,11 +14,13 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The example in docs/examples/python reads the events with nothing but the AsyncAPI document. It gets each event once,
 // and in the order of its stream.
 func TestPythonConsumer(t *testing.T) {
+	testmode.RequireFull(t)
 	s := harness.OnContainers(t)
 	r := s.Serve(t, "command,api")
 	r.AwaitReady(t)

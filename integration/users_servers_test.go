@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // identitySystem is a system on real servers that enforces policies, with two processes of identity and two processors.
@@ -109,6 +110,7 @@ func (g *identitySystem) sendConcurrently(n int, path string, body harness.Objec
 // TestUsersOnServers tests the role identity on real servers: a user's whole life cycle, concurrent guesses, outages,
 // and that no secret is stored in plain text.
 func TestUsersOnServers(t *testing.T) {
+	testmode.RequireFull(t)
 	g := newIdentitySystem(t)
 	w := &userJourney{
 		t:        t,

@@ -184,7 +184,7 @@ func TestUnknownEventType(t *testing.T) {
 	s.without = []string{"webhooks"}
 	s.serve("--roles", "command", "--ops", harness.FreeAddr(t))
 	s.must(t, "publish", "booking/newer", "link", "{}")
-	s.feed("behind")
+	s.feedTopics("behind")
 
 	forEach(t, readersOfEvents, func(t *testing.T, c consumer) {
 		got := s.awaitStatus(t, c.name, "it names the type", func(got status) bool {
@@ -196,6 +196,7 @@ func TestUnknownEventType(t *testing.T) {
 	})
 
 	s.deploy()
+	s.feedScheduleAfterReadModels(t, "behind")
 	s.awaitDone(t, "behind")
 }
 
@@ -216,11 +217,9 @@ func TestMissingKey(t *testing.T) {
 	})
 
 	harness.Exec(t, s.Postgres, `UPDATE first_personal_data.keys SET wrapping_key = 'k0'`)
+	s.feedScheduleAfterReadModels(t, "locked")
+	s.awaitDone(t, "locked")
 	for _, c := range []consumer{projection, list, index} {
 		assert.Contains(t, s.awaitEffects(t, c, "locked", 1)[0], nameOf("locked"))
 	}
-
-	// An earlier run could have used up its timeout while it waited for the read models, and would then be repeated.
-	s.feedSchedule("locked")
-	s.awaitDone(t, "locked")
 }

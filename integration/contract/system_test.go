@@ -62,7 +62,7 @@ func newSystem(t *testing.T) *system {
 }
 
 func newStoppedSystem(t testing.TB) *system {
-	testmode.RequireServers(t)
+	testmode.RequireFull(t)
 	executable, err := buildProgram()
 	require.NoError(t, err)
 
@@ -190,6 +190,16 @@ func (s *system) feed(input string) {
 func (s *system) feedSchedule(input string) {
 	s.functions.setLatestInput(input)
 	s.must(s.t, "schedule", "run", schedule.name)
+}
+
+// feedScheduleAfterReadModels requests an occurrence when blocked read models have caught up. An earlier run could use
+// up its timeout while it waits for them, and would then be repeated although it has had its effect.
+func (s *system) feedScheduleAfterReadModels(t *testing.T, input string) {
+	for _, c := range []consumer{projection, list, index} {
+		s.awaitEffects(t, c, input, 1)
+	}
+
+	s.feedSchedule(input)
 }
 
 func (s *system) feedTopics(input string) {

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The subscriber "webhooks" calls the endpoint of each booking's guest.
@@ -107,10 +106,7 @@ func (s *webhookSystem) liveHeap() float64 {
 
 func TestOneEndpointHangs(t *testing.T) {
 	t.Parallel()
-	streams := 50
-	if testmode.Full() {
-		streams = 1000
-	}
+	const streams = 1000
 
 	s := newWebhookSystem(t)
 	s.functions.behave(brokenEndpoint, hang)

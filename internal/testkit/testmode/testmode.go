@@ -25,7 +25,7 @@ func Full() bool {
 	return os.Getenv("CQRSFLOW_FULL") != ""
 }
 
-// RequireFull skips the test unless the slow tests are enabled. Make sure that the script .ci/full selects the test.
+// RequireFull skips the test unless the slow tests are enabled. Make sure that .ci/full or .ci/run selects the test.
 func RequireFull(t testing.TB) {
 	t.Helper()
 	RequireServers(t)
