@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -119,8 +120,17 @@ func (s status) checkIdle() error {
 	return nil
 }
 
+// actionTimeout is how long the operator waits for an action. On a busy machine, a seek takes longer than
+// attemptTimeout, and an operator who kept cancelling it would use up the time for the recovery.
+const actionTimeout = 30 * time.Second
+
 func (r *run) askAsOperator(method, url, body string) (harness.Response, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, attemptTimeout)
+	timeout := attemptTimeout
+	if method == http.MethodPost {
+		timeout = actionTimeout
+	}
+
+	ctx, cancel := context.WithTimeout(r.ctx, timeout)
 	defer cancel()
 	return harness.Request(ctx, method, url, body)
 }
