@@ -85,24 +85,45 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 			continue
 		}
 
-		changed, err := s.createTables(ctx, conn, cfg, model, version.Number)
-		if err != nil {
+		if err := s.migrateVersion(ctx, conn, cfg, model, version.Number, version.State); err != nil {
 			return err
-		}
-
-		if err := s.checkUnchanged(ctx, conn, model, version.Number); err != nil {
-			return err
-		}
-
-		if err := s.publish(ctx, conn, model, version.Number, changed); err != nil {
-			return fmt.Errorf("views of %s: %w", model.Name(), err)
 		}
 	}
 
 	return nil
 }
 
-// prepare creates or updates the tables of a version.
+// migrateVersion creates or updates the tables of a version, and the views if the version is active.
+func (s catalog) migrateVersion(
+	ctx context.Context,
+	conn *pgx.Conn,
+	cfg *pgxpool.Config,
+	model pgmodel.ReadModel,
+	version int,
+	state rebuild.State,
+) error {
+	changed, err := s.createTables(ctx, conn, cfg, model, version)
+	if err != nil {
+		return err
+	}
+
+	if err := s.checkUnchanged(ctx, conn, model, version); err != nil {
+		return err
+	}
+
+	if state != rebuild.Active {
+		return nil
+	}
+
+	if err := s.publish(ctx, conn, model, version, changed); err != nil {
+		return fmt.Errorf("views of %s: %w", model.Name(), err)
+	}
+
+	return nil
+}
+
+// prepare migrates a version before it is written. That includes the active version, which Migrate has already
+// migrated, because a failover can lose that migration.
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel.ReadModel, version int) error {
 	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
@@ -117,17 +138,7 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel
 			return err
 		}
 
-		changed, err := s.createTables(ctx, conn, cfg, model, version)
-		if err != nil {
-			return err
-		}
-
-		if err := s.checkUnchanged(ctx, conn, model, version); err != nil || state != rebuild.Active {
-			return err
-		}
-
-		// A failover can lose a migration of the active version, and with it the new views.
-		return s.publish(ctx, conn, model, version, changed)
+		return s.migrateVersion(ctx, conn, cfg, model, version, state)
 	})
 }
 
