@@ -192,6 +192,20 @@ func TestDeadLetterOfRejectionMentionsRetryOn(t *testing.T) {
 	}
 }
 
+// A deleted stream never comes back, so a retry cannot help.
+func TestDeadLetterOfDeletedStreamDoesNotMentionRetryOn(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", producer.CodeStreamDeleted)
+	f.write("a1")
+	f.start()
+
+	got := f.awaitStored(0, 1)[0].Reason
+	if !strings.Contains(got, producer.CodeStreamDeleted) || strings.Contains(got, "RetryOn") {
+		t.Errorf("got the reason %q, want the code without advice about RetryOn", got)
+	}
+}
+
 func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
