@@ -50,7 +50,7 @@ type Spec struct {
 	// If a change of daylight saving time skips a time, its occurrence is later by the length of the change. If a time
 	// is repeated, only the first one is an occurrence, unless Cron matches every hour.
 	Location string
-	// Timeout limits each run. The default is one hour.
+	// Timeout limits each call of Run, without the preceding wait for the read models. The default is one hour.
 	Timeout time.Duration
 	// Run does the work of one occurrence, as the service "app". at is the time of the occurrence in Location, even if
 	// the run is late. Derive the period to work on, and idempotency keys, from at (see producer.WithIdempotencyKey).
@@ -172,7 +172,7 @@ func start(ctx context.Context, p *app.Process) error {
 	}
 
 	for i := range jobs {
-		jobs[i].Run = afterReadModels(p, jobs[i].Run)
+		jobs[i].AwaitInput = readModelWaiter(p, min(jobs[i].Timeout, maxReadModelWait))
 	}
 
 	database := p.Store.Pool()
@@ -231,20 +231,17 @@ func journalOf(program *app.Program, settings *config.Settings, client *kgo.Clie
 	return journal
 }
 
-// readModelTimeout is how long a run waits for the read models. Then it fails, so that operators see the reason.
-const readModelTimeout = time.Minute
+// maxReadModelWait is the longest time that a run waits for the read models. Then it fails, so that operators see the
+// reason.
+const maxReadModelWait = time.Minute
 
-// afterReadModels returns a function that calls run when the read models are up to date. After a restore or an outage,
-// the schedules catch up at the same time as the projections. A run on an incomplete list would silently omit streams.
-func afterReadModels(p *app.Process, run scheduler.RunFunc) scheduler.RunFunc {
-	return func(ctx context.Context, at time.Time) error {
-		waitCtx, cancel := context.WithTimeout(ctx, readModelTimeout)
+// readModelWaiter returns a function that waits until the read models are up to date. After a restore or an outage, the
+// schedules catch up at the same time as the projections. A run on an incomplete list would silently omit streams.
+func readModelWaiter(p *app.Process, limit time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		if err := p.AwaitReadModels(waitCtx); err != nil {
-			return err
-		}
-
-		return run(ctx, at)
+		return p.AwaitReadModels(ctx)
 	}
 }
 

@@ -184,7 +184,7 @@ func TestUnknownEventType(t *testing.T) {
 	s.without = []string{"webhooks"}
 	s.serve("--roles", "command", "--ops", harness.FreeAddr(t))
 	s.must(t, "publish", "booking/newer", "link", "{}")
-	s.feedTopics("behind")
+	s.feed("behind")
 
 	forEach(t, readersOfEvents, func(t *testing.T, c consumer) {
 		got := s.awaitStatus(t, c.name, "it names the type", func(got status) bool {
@@ -196,7 +196,6 @@ func TestUnknownEventType(t *testing.T) {
 	})
 
 	s.deploy()
-	s.feedScheduleAfterReadModels(t, "behind")
 	s.awaitDone(t, "behind")
 }
 
@@ -204,7 +203,7 @@ func TestUnknownEventType(t *testing.T) {
 func TestMissingKey(t *testing.T) {
 	s := newSystem(t)
 	s.pauseAll()
-	s.feedTopics("locked")
+	s.feed("locked")
 	harness.Exec(t, s.Postgres, `INSERT INTO first_personal_data.wrapping_keys (id, fingerprint) VALUES ('other', 'x');
 		UPDATE first_personal_data.keys SET wrapping_key = 'other' WHERE subject = 'locked'`)
 	s.resumeAll()
@@ -217,7 +216,6 @@ func TestMissingKey(t *testing.T) {
 	})
 
 	harness.Exec(t, s.Postgres, `UPDATE first_personal_data.keys SET wrapping_key = 'k0'`)
-	s.feedScheduleAfterReadModels(t, "locked")
 	s.awaitDone(t, "locked")
 	for _, c := range []consumer{projection, list, index} {
 		assert.Contains(t, s.awaitEffects(t, c, "locked", 1)[0], nameOf("locked"))

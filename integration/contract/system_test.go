@@ -192,16 +192,6 @@ func (s *system) feedSchedule(input string) {
 	s.must(s.t, "schedule", "run", schedule.name)
 }
 
-// feedScheduleAfterReadModels requests an occurrence when blocked read models have caught up. An earlier run could use
-// up its timeout while it waits for them, and would then be repeated although it has had its effect.
-func (s *system) feedScheduleAfterReadModels(t *testing.T, input string) {
-	for _, c := range []consumer{projection, list, index} {
-		s.awaitEffects(t, c, input, 1)
-	}
-
-	s.feedSchedule(input)
-}
-
 func (s *system) feedTopics(input string) {
 	booking := fmt.Sprintf(`{"guestId": %q, "contact": {"name": %q}, "anonymizeAt": %q}`,
 		input, nameOf(input), time.Now().Format(time.RFC3339))

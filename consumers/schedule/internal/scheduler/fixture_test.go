@@ -39,9 +39,10 @@ type system struct {
 	now     atomic.Pointer[time.Time]
 	journal memoryJournal
 	// The following fields configure the processes that are started afterwards.
-	cron    string
-	timeout time.Duration
-	timing  timing
+	cron       string
+	awaitInput func(context.Context) error
+	timeout    time.Duration
+	timing     timing
 	// skew is how far the clock of the process is ahead of the clock of the database.
 	skew time.Duration
 
@@ -56,6 +57,7 @@ func newSystem(t *testing.T) *system {
 	t.Helper()
 	t.Parallel()
 	s := &system{t: t, url: pgtest.URL(t), cron: "30 2 * * *", timeout: time.Hour, timing: testTiming}
+	s.awaitInput = succeed
 	s.setTime("2026-03-27T12:00:00Z")
 	if err := Migrate(t.Context(), pgschema.Database{URL: s.url}, pgschema.Names{}); err != nil {
 		t.Fatal(err)
@@ -112,7 +114,7 @@ func (s *system) start(owner string, work func(context.Context) error) *process 
 		s.t.Fatal(err)
 	}
 
-	job := Job{Name: "job", Calendar: occurrences, Timeout: s.timeout}
+	job := Job{Name: "job", Calendar: occurrences, AwaitInput: s.awaitInput, Timeout: s.timeout}
 	job.Run = func(ctx context.Context, at time.Time) error {
 		defer s.begin(at)()
 		return work(ctx)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -54,6 +55,8 @@ type run struct {
 	at       time.Time
 	attempt  int
 	log      *slog.Logger
+	// deadline is the end of the job's timeout. It is nil until the job's function is called.
+	deadline atomic.Pointer[time.Time]
 }
 
 // poll returns the run that this process must execute now, or nil.
@@ -98,8 +101,6 @@ func (s *Scheduler) poll(ctx context.Context, job Job) (*run, error) {
 func (r *run) execute(ctx context.Context) error {
 	runCtx, cancelRun := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancelRun(nil)
-	runCtx, cancelTimeout := context.WithTimeoutCause(runCtx, r.job.Timeout, errTimeout)
-	defer cancelTimeout()
 
 	// The timer is independent of the renewals, so that it also fires while a renewal hangs.
 	expiry := time.AfterFunc(r.safeTimeLeft(r.leasedAt), func() { cancelRun(errLeaseLost) })
@@ -143,12 +144,23 @@ func (r *run) safeTimeLeft(leasedAt time.Time) time.Duration {
 	return r.timing.lease - r.timing.margin - time.Since(leasedAt)
 }
 
-// call calls the job's function. If ctx has ended, the error wraps the cause, even if the function has returned nil,
-// because the function may have left its work unfinished.
+// call waits for the job's input, and then calls the job's function. If its context has ended, the error wraps the
+// cause, even if the function has returned nil, because the function may have left its work unfinished.
 func (r *run) call(ctx context.Context) error {
 	r.log.Info("a scheduled run begins")
 	began := time.Now()
-	err := redact.Error(usercode.Catch(func() error { return r.job.Run(ctx, r.at) }))
+	err := r.job.AwaitInput(ctx)
+	if err == nil {
+		deadline := time.Now().Add(r.job.Timeout)
+		r.deadline.Store(&deadline)
+
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, deadline, errTimeout)
+		defer cancel()
+		err = usercode.Catch(func() error { return r.job.Run(ctx, r.at) })
+	}
+
+	err = redact.Error(err)
 	took := time.Since(began)
 	if ctx.Err() != nil {
 		err = fmt.Errorf("%w, after %v: %w", context.Cause(ctx), took.Round(time.Millisecond), cmp.Or(err, ctx.Err()))
@@ -176,8 +188,8 @@ func (r *run) renew(runCtx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(runCtx), r.timing.statement)
 	defer cancel()
 
-	deadline, _ := runCtx.Deadline()
-	hangs := time.Since(deadline) > r.timing.renew
+	deadline := r.deadline.Load()
+	hangs := deadline != nil && time.Since(*deadline) > r.timing.renew
 	current, err := r.store.update(ctx, r.job.Name, func(st *state, now clocks) error {
 		if hangs {
 			st.lastError = fmt.Sprintf("the run has exceeded its timeout of %v, and ignores its context; restart the "+

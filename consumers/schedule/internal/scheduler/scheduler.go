@@ -20,8 +20,11 @@ type Job struct {
 	// Cron is the expression from which Calendar was parsed.
 	Cron     string
 	Calendar calendar.Calendar
-	Timeout  time.Duration
-	Run      RunFunc
+	// AwaitInput returns when Run may begin. If it returns an error, the attempt fails. It must limit its own wait,
+	// because Timeout applies only to Run.
+	AwaitInput func(context.Context) error
+	Timeout    time.Duration
+	Run        RunFunc
 }
 
 // RunFunc does the work of the occurrence at the given time.

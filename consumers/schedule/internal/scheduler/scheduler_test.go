@@ -196,6 +196,28 @@ func TestRunThatIgnoresItsTimeoutIsReportedAndKeepsItsLease(t *testing.T) {
 	other.await(isFailing)
 }
 
+func TestTimeoutBeginsAfterTheWaitForInput(t *testing.T) {
+	s := newSystem(t)
+	var waitEnded time.Time
+	s.awaitInput = func(context.Context) error {
+		waitEnded = time.Now()
+		return nil
+	}
+
+	granted := make(chan time.Duration, 1)
+	s.start("a", func(ctx context.Context) error {
+		deadline, _ := ctx.Deadline()
+		granted <- deadline.Sub(waitEnded)
+		return nil
+	})
+	s.setTime("2026-03-28T12:00:00Z")
+	s.awaitRuns(1)
+
+	if got := <-granted; got < s.timeout {
+		t.Errorf("the run had %v after the wait, want its whole timeout of %v", got, s.timeout)
+	}
+}
+
 func TestChangedExpressionAppliesFromItsDeployment(t *testing.T) {
 	s := newSystem(t)
 	s.cron = "@yearly"
