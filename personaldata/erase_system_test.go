@@ -185,21 +185,22 @@ func TestEraseWithMissingKey(t *testing.T) {
 	assert.Zero(t, liveKeysOf(t, s.App, "g-1"))
 }
 
+// markedGuests is a later release of an aggregate that has recorded names in the event Contact, without a mark.
+var markedGuests = decider.New[*hotelv1.Guest]("guest", decider.Ignore[*hotelv1.Noted](), decider.Version(2),
+	decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+		return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
+	}),
+	decider.Upcast(func(old *hotelv1.Contact, _ time.Time) (*hotelv1.Registered, error) {
+		return &hotelv1.Registered{Name: old.Name}, nil
+	}),
+	decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Name = e.Name }))
+
 func TestEraseUnencryptedEvents(t *testing.T) {
-	applyNoted := decider.Ignore[*hotelv1.Noted]()
-	unmarked := decider.New[*hotelv1.Contact]("guest", applyNoted,
+	unmarked := decider.New[*hotelv1.Contact]("guest", decider.Ignore[*hotelv1.Noted](),
 		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{&hotelv1.Contact{Name: cmd.Name}}, nil
 		}),
 		decider.Apply(func(s, e *hotelv1.Contact) { s.Name = e.Name }))
-	marked := decider.New[*hotelv1.Guest]("guest", applyNoted, decider.Version(2),
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
-			return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
-		}),
-		decider.Upcast(func(old *hotelv1.Contact, _ time.Time) (*hotelv1.Registered, error) {
-			return &hotelv1.Registered{Name: old.Name}, nil
-		}),
-		decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Name = e.Name }))
 
 	s := newErasureSystem(t)
 	ctx := t.Context()
@@ -207,7 +208,7 @@ func TestEraseUnencryptedEvents(t *testing.T) {
 	mustSend(ctx, t, s.App, unmarked, "g-1", &hotelv1.Register{Name: "Ada"})
 	mustErase(ctx, t, s.App, "g-1", personaldata.StatusNoData)
 
-	s.restart(t, nil, cqrsflow.Aggregate(marked, cqrsflow.List()))
+	s.restart(t, nil, cqrsflow.Aggregate(markedGuests, cqrsflow.List()))
 	data, err := personaldata.Export(ctx, s.App, "g-1")
 	require.NoError(t, err)
 	require.Len(t, data.Streams, 1)
@@ -220,10 +221,37 @@ func TestEraseUnencryptedEvents(t *testing.T) {
 		want := []personaldata.ErasedStream{{Aggregate: "guest", ID: "g-1", UnencryptedEvents: 1}}
 		assert.Equal(t, want, receipt.Streams)
 
-		row := mustList(ctx, t, s.App, marked)[0]
+		row := mustList(ctx, t, s.App, markedGuests)[0]
 		assert.Empty(t, row.State.Name)
 		assert.EqualValues(t, 2, row.Version)
 	}
+}
+
+// A stream that was deleted before its fields were marked still has personal data. An export without that data would
+// claim that there is none.
+func TestExportOfDeletedStreamNeedsItsErasure(t *testing.T) {
+	// No message of the first release has a mark, so the deletion records no erasure.
+	unmarked := decider.New[*hotelv1.Contact]("guest", decider.Deletable(),
+		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Contact) (decider.Events, error) {
+			return decider.Events{cmd, decider.Delete()}, nil
+		}),
+		decider.Apply(func(s, e *hotelv1.Contact) { s.Name = e.Name }))
+	marked := markedGuests.With(decider.Deletable())
+
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, cqrsflow.Aggregate(unmarked))
+	mustSend(ctx, t, s.App, unmarked, "g-1", &hotelv1.Contact{Name: "Ada"})
+
+	s.restart(t, nil, cqrsflow.Aggregate(marked))
+	_, err := personaldata.Export(ctx, s.App, "g-1")
+	require.ErrorContains(t, err, "erase the stream, and export again")
+
+	_, err = personaldata.EraseStream(ctx, s.App, "guest", "g-1")
+	require.NoError(t, err)
+	data, err := personaldata.Export(ctx, s.App, "g-1")
+	require.NoError(t, err)
+	assert.Empty(t, data.Streams)
 }
 
 // The aggregates of TestEraseInApplication. Members are shared, and stays belong to tenants.
