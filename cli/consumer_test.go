@@ -1,0 +1,15 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+)
+
+func TestRemarkOnWaitingEvents(t *testing.T) {
+	assert.Equal(t, "-", remarkOn(api.Consumer{Name: "mail"}))
+	assert.Contains(t, remarkOn(api.Consumer{Name: "mail", Waiting: 2}), "`consumer list mail`")
+	assert.Equal(t, "no route", remarkOn(api.Consumer{Name: "mail", Waiting: 2, Problem: "no route"}))
+}
