@@ -59,6 +59,10 @@ func TestRebuildUnderLoad(t *testing.T) {
 	first := harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
 	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND consumer = 'orders'`
 	harness.Eventually(t, harness.Timeout, "the new version is being filled", func() error {
+		if !first.Running() && metBrokerFault(first.Stderr.String()) {
+			first = harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
+		}
+
 		n := number(`SELECT coalesce(sum(c.next_offset), 0)::bigint FROM checkpoints c JOIN versions v USING (consumer, version)
 			WHERE v.state = 'building' AND consumer = 'orders'`)
 		if n == 0 {
@@ -83,7 +87,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 	}
 
 	b.roles["project"].Start(t)
-	again := b.Must(t, "projection", "rebuild", "--all", "--json")
+	again := b.mustDespiteBrokerFaults("projection", "rebuild", "--all", "--json")
 	var requested []struct {
 		Projection string
 		Version    int

@@ -2,6 +2,8 @@ package robustness_test
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -108,6 +110,30 @@ func (b *loadedSystem) startBrokerFaults() {
 	})
 	b.calm = func() { calmed.Store(true); shaking.Wait() }
 	b.t.Cleanup(b.calm)
+}
+
+// metBrokerFault reports whether the output of a failed subcommand is explained by startBrokerFaults. Until a killed
+// broker's partitions have new leaders, subcommands fail as "unavailable", and an operator repeats them.
+func metBrokerFault(stderr string) bool {
+	return containers.Platform("three") && strings.Contains(stderr, "cqrsflow: unavailable: ")
+}
+
+// mustDespiteBrokerFaults is like Must, but repeats a subcommand that has met a broker fault.
+func (b *loadedSystem) mustDespiteBrokerFaults(args ...string) (result harness.Result) {
+	b.t.Helper()
+	harness.Eventually(b.t, harness.Timeout, "Kafka is available for the subcommand", func() error {
+		result = b.CLI(b.t, args...)
+		if result.Code != 0 && metBrokerFault(result.Stderr) {
+			return errors.New(result.Stderr)
+		}
+
+		return nil
+	})
+	if result.Code != 0 {
+		b.t.Fatalf("cqrsflow %v: %s", args, result)
+	}
+
+	return result
 }
 
 // orderEvents returns the total number of events of orders.
