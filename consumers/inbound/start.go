@@ -47,15 +47,18 @@ func start(process *app.Process) error {
 	return nil
 }
 
-func migrate(ctx context.Context, settings *config.Settings) error {
-	return store.Migrate(ctx, settings.Postgres.Database(), namesOf(settings))
-}
-
 // prepareServers creates the tables and, in the embedded Kafka, the topics.
 func prepareServers(ctx context.Context, process *app.Process) error {
-	if err := migrate(ctx, process.Settings); err != nil {
+	names := namesOf(process.Settings)
+	migrate := func(ctx context.Context) error {
+		return store.Migrate(ctx, process.Settings.Postgres.Database(), names)
+	}
+	if err := migrate(ctx); err != nil {
 		return err
 	}
+
+	// Erasures and the reports about consumers need the tables even while all inbounds are paused.
+	process.RecreateWhenLost(store.Table(names), migrate)
 	if !process.Local {
 		return nil
 	}
@@ -144,7 +147,6 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 		DeduplicationAge:  settings.Processor.DedupAge,
 		CheckPause:        process.PauseCheck(spec.Name),
 		Store:             store.New(process.Store.Pool(), spec.Name),
-		Migrate:           func(ctx context.Context) error { return migrate(ctx, settings) },
 		Client:            process.Client,
 		Kafka:             process.Kafka,
 		Prefix:            settings.General.Prefix,

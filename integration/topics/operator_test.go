@@ -76,14 +76,7 @@ func TestLostProgressOnDev(t *testing.T) {
 	dev.Stop(t) // The consumer group now has the last progress.
 
 	target = dev.Start(t)
-	conn, err := pgx.Connect(t.Context(), target.Postgres)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close(t.Context())
-	if _, err := conn.Exec(t.Context(), "DROP SCHEMA "+target.Prefix+"_inbound CASCADE"); err != nil {
-		t.Fatal(err)
-	}
+	dropSchema(t, target, "inbound")
 
 	const lost = "0 waiting records and 1 dead letters before these offsets are lost"
 	servers := harness.Target{Settings: []string{
@@ -97,6 +90,41 @@ func TestLostProgressOnDev(t *testing.T) {
 	target.Must(t, "consumer", "resume", "credits")
 	awaitOutput(t, target, "credits inbound running 0 0 0", "consumer", "list")
 	dev.Stop(t)
+}
+
+// Erasures and the reports about consumers read the tables of the consumers, whether or not any consumer runs.
+func TestTablesAreLostWhileAllConsumersArePaused(t *testing.T) {
+	dev := harness.NewDev(t)
+	target := dev.Start(t)
+	_, rows, _ := strings.Cut(target.Must(t, "consumer", "list").Stdout, "\n")
+	for row := range strings.Lines(rows) {
+		columns := strings.Fields(row)
+		name, kind := columns[0], columns[1]
+		target.Must(t, "consumer", "pause", name)
+		awaitOutput(t, target, name+" "+kind+" paused", "consumer", "list")
+	}
+
+	for _, suffix := range []string{"inbound", "meta"} {
+		dropSchema(t, target, suffix)
+		awaitOutput(t, target, "no dead letters", "dead-letters", "list")
+		awaitOutput(t, target, "credits inbound paused", "consumer", "list")
+	}
+
+	dev.Stop(t)
+}
+
+// dropSchema deletes the system's schema whose name has the suffix.
+func dropSchema(t *testing.T, target harness.Target, suffix string) {
+	t.Helper()
+	conn, err := pgx.Connect(t.Context(), target.Postgres)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+
+	if _, err := conn.Exec(t.Context(), "DROP SCHEMA "+target.Prefix+"_"+suffix+" CASCADE"); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestMissingTopicStopsNothingElse(t *testing.T) {

@@ -139,6 +139,13 @@ func (p *Process) startProjections(context.Context) error {
 		p.RunConsumer(running)
 	}
 
+	// Each driver creates its own tables again. The reports about consumers need the shared tables even while all
+	// drivers are paused.
+	database := deployment.StoreConfig(p.Settings, p.Log)
+	p.RecreateWhenLost(pgstore.VersionsTable(database), func(ctx context.Context) error {
+		return pgstore.Migrate(ctx, database)
+	})
+
 	p.Group.Task(lifecycle.Intake, "removed read models", p.consumers.WithdrawRemoved)
 	return nil
 }

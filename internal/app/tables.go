@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 )
 
-// tableCheckInterval is the time between two checks of whether a feature's table exists.
+// tableCheckInterval is the time between two checks of whether a table exists.
 const tableCheckInterval = 2 * time.Second
 
 // RecreateWhenLost calls create whenever a table has disappeared, so that the process needs no restart after the

@@ -46,6 +46,11 @@ func Migrate(ctx context.Context, cfg Config, models ...pgmodel.ReadModel) error
 	return catalog{pgschema.Names{Prefix: cfg.Prefix}}.migrate(ctx, poolConfig, models...)
 }
 
+// VersionsTable returns the quoted name of the table that lists the versions of all read models.
+func VersionsTable(cfg Config) string {
+	return pgx.Identifier{pgschema.Names{Prefix: cfg.Prefix}.Meta(), "versions"}.Sanitize()
+}
+
 // migrate does the work of Migrate, while it holds the lock for migrations.
 func (s catalog) migrate(ctx context.Context, cfg *pgxpool.Config, models ...pgmodel.ReadModel) error {
 	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(_ pgx.Tx, conn *pgx.Conn) error {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -40,9 +39,8 @@ type Config struct {
 	// CheckPause returns an error unless it has just confirmed that no operator has paused the inbound.
 	CheckPause func(context.Context) error
 
+	// Store has the inbound's state. If its tables are lost, Run waits until they have been created again.
 	Store *store.Store
-	// Migrate creates the tables of Store again, after the database was lost.
-	Migrate func(context.Context) error
 	// Client is for administrative requests. Kafka contains the options for the client that fetches.
 	Client *kgo.Client
 	Kafka  []kgo.Opt
@@ -160,9 +158,6 @@ func (e *Engine) acquire(ctx context.Context) (*store.Lease, error) {
 	defer cancel()
 
 	lease, err := e.cfg.Store.Acquire(ctx, e.cfg.Owner, e.cfg.LeaseDuration)
-	if lacksTables(err) {
-		return nil, errors.Join(err, e.cfg.Migrate(ctx))
-	}
 	if lease == nil || e.cfg.CheckPause == nil {
 		return lease, err
 	}

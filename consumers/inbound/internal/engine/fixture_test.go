@@ -81,6 +81,7 @@ type fixture struct {
 	*topictest.Topic
 	*processor
 	t   *testing.T
+	url string
 	db  pgschema.DB
 	cfg Config
 	// advanced is how far the application's clock is ahead.
@@ -106,13 +107,11 @@ func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 	url := pgtest.URL(t)
 	f := &fixture{
 		t:         t,
+		url:       url,
 		Topic:     topic,
 		processor: &processor{rejections: map[string]string{}, acceptedID: map[string]bool{}},
 	}
-	migrate := func(ctx context.Context) error {
-		return store.Migrate(ctx, pgschema.Database{URL: url}, pgschema.Names{})
-	}
-	f.must(migrate(t.Context()))
+	f.createTables()
 	pool, err := pgxpool.New(t.Context(), url)
 	f.must(err)
 	t.Cleanup(pool.Close)
@@ -130,7 +129,6 @@ func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 		Store:         store.New(f.db, "scans"),
 		Client:        f.NewClient(),
 		Kafka:         f.Options,
-		Migrate:       migrate,
 		Prefix:        "cqrsflow",
 		Owner:         "test",
 		LeaseDuration: time.Minute,

@@ -10,10 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/topictest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -26,6 +28,12 @@ func (f *fixture) exec(statements string) {
 }
 
 func (f *fixture) loseDatabase() { f.exec(`DROP SCHEMA {s} CASCADE`) }
+
+// createTables does what a process does at its start, and after the database was lost.
+func (f *fixture) createTables() {
+	f.t.Helper()
+	f.must(store.Migrate(f.t.Context(), pgschema.Database{URL: f.url}, pgschema.Names{}))
+}
 
 // dumpDatabase returns a function that brings the current state back, including the lease.
 func (f *fixture) dumpDatabase() (rollBack func()) {
@@ -114,7 +122,7 @@ func TestLostDatabaseIsNotAFirstStart(t *testing.T) {
 			const lost = "its 2 waiting records and 1 dead letters before these offsets are lost"
 			f.expectOperator(lost)
 
-			f.must(f.cfg.Migrate(t.Context()))
+			f.createTables()
 			if got := f.status().Problem; !strings.Contains(got, lost) {
 				t.Errorf("got the problem %q while no process runs, want %q", got, lost)
 			}
@@ -140,8 +148,10 @@ func TestDatabaseIsLostWhileRunning(t *testing.T) {
 	f.awaitCopied()
 
 	f.loseDatabase()
+	f.createTables()
 	logtest.Until(t, "the problem in new tables", func() bool {
-		state, _ := f.cfg.Store.State(t.Context()) // It fails until the tables exist.
+		state, err := f.cfg.Store.State(t.Context())
+		f.must(err)
 		return strings.Contains(state.Problem, "PostgreSQL has lost the progress")
 	})
 }

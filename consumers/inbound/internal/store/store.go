@@ -36,6 +36,11 @@ func Migrate(ctx context.Context, database pgschema.Database, names pgschema.Nam
 	return schema.Up(ctx, database)
 }
 
+// Table returns the quoted name of a system's table of inbounds.
+func Table(names pgschema.Names) string {
+	return pgx.Identifier{names.Of(schemaSuffix), "inbounds"}.Sanitize()
+}
+
 // Exists reports whether Migrate has created the schema. The error wraps event.ErrConfig if another system owns it.
 func Exists(ctx context.Context, conn *pgx.Conn, names pgschema.Names) (bool, error) {
 	_, exists, err := names.Note(ctx, conn, names.Of(schemaSuffix))
