@@ -23,6 +23,7 @@ type remedy struct {
 var remedies = []remedy{
 	{regexp.MustCompile("unknown type"), hasRolledBack, (*run).rollForward},
 	{regexp.MustCompile("projection rebuild (\\w+)` with this release"), hasRolledBack, (*run).rebuildAgain},
+	{regexp.MustCompile(`projection cancel (\w+)`), hasChangedReleases, (*run).cancelRebuild},
 	{regexp.MustCompile(`consumer seek \w+ --to committed`), mayHaveLostDecisions, (*run).resumeInbound},
 	{regexp.MustCompile(`subscriber has handled; .*consumer seek (\w+)`), hasLostTheDatabase, (*run).resumeSubscriber},
 	{regexp.MustCompile(`^(\S+) is paused`), hasPaused, (*run).endPause},
@@ -30,6 +31,8 @@ var remedies = []remedy{
 }
 
 func hasRolledBack(f facts) bool { return f.performedAny("rollback") }
+
+func hasChangedReleases(f facts) bool { return f.performedAny("update", "rollback") }
 
 func hasPaused(f facts) bool { return f.performedAny("pause", "seek") || mayHaveLostDecisions(f) }
 
@@ -44,7 +47,7 @@ func mayHaveLostDecisions(f facts) bool {
 // mayReplayInAnotherRelease reports whether a seek can have made the other release derive a refund again. Only the
 // first release copies the payer's nickname, so the commands differ, and the second counts as a correction.
 func mayReplayInAnotherRelease(f facts) bool {
-	return f.performedAny("seek") && f.performedAny("update", "rollback")
+	return f.performedAny("seek") && hasChangedReleases(f)
 }
 
 // mayHaveLostRestoredKeys reports whether the database is lost after a restore. Kafka has no copies of restored keys.
@@ -88,6 +91,10 @@ func (r *run) operate(current status) {
 func (r *run) rollForward([]string) { r.deploy(2, 0, 0) }
 
 func (r *run) rebuildAgain(match []string) { r.requestRebuild(r.processes[0], match[1]) }
+
+func (r *run) cancelRebuild(match []string) {
+	r.post(r.processes[0].ops+"/projections/cancel", harness.Object{"projection": match[1]})
+}
 
 // resumeInbound also asks the topic's owner for the recent records again, because dead letters may be lost.
 func (r *run) resumeInbound([]string) {

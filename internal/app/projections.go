@@ -98,6 +98,7 @@ func (c Consumer) open(process *Process, shared runner.Config) (*consumeradmin.S
 	}
 
 	stored := process.consumers.NewStored(c.Kind, store, runnerConfig)
+	stored.SchemaVersion = c.Model.SchemaVersion()
 	stored.StoresPersonalData = c.StoresPersonalData
 	if process.Has(config.RoleProject) {
 		stored.Driver, err = rebuild.New(rebuild.Config{

@@ -27,6 +27,8 @@ const EffectVersion = 1
 type Stored struct {
 	// Store contains the consumer's versions. It is nil if the consumer was removed from the program.
 	Store rebuild.Store
+	// SchemaVersion is the schema version that this release builds. It is 0 if the consumer was removed.
+	SchemaVersion int
 	// Runner configures the loops that read the log for the consumer. Its version and its sink are not set, because
 	// they differ for each version.
 	Runner runner.Config
@@ -108,7 +110,7 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, erro
 	return status, nil
 }
 
-// addProgress sets the fields Running, Reads and Rebuild.
+// addProgress sets the fields Running, Reads, Rebuild and Problem.
 func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Consumer) {
 	// A partition's lag is the sum over its sources, events and outcomes.
 	byAggregate := map[string]map[int32]api.FlowPartition{}
@@ -124,6 +126,10 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Co
 		if progress.State == rebuild.Building {
 			if status.Rebuild == nil {
 				status.Rebuild = &api.Rebuild{Version: progress.Version}
+			}
+
+			if !group.hasMembers && s.belongsToAnotherRelease(progress) {
+				status.Problem = describeAbandonedRebuild(progress)
 			}
 
 			status.Rebuild.Done += min(progress.Next, end.Offset)
@@ -154,6 +160,20 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Co
 			status.Reads = append(status.Reads, newInput(log, partitions))
 		}
 	}
+}
+
+// belongsToAnotherRelease reports whether the program has the consumer, but cannot update this version of it.
+func (s *Stored) belongsToAnotherRelease(progress pgstore.Progress) bool {
+	return s.Store != nil && progress.SchemaVersion != s.SchemaVersion
+}
+
+// describeAbandonedRebuild explains a rebuild that another release has requested, and that no process continues. It
+// delays erasures and other rebuilds. Only an operator can cancel it, because a process cannot tell a rollback from a
+// rolling update in which the new processes have yet to start.
+func describeAbandonedRebuild(progress pgstore.Progress) string {
+	return fmt.Sprintf("another release has requested version %d, and no process is building it; "+
+		"unless that release is being deployed, run `cqrsflow projection cancel %s`",
+		progress.Version, progress.Consumer)
 }
 
 // sourceTopic returns the topic of a source, or "" for a version that has no checkpoints yet.

@@ -57,13 +57,14 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 
 	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 ||
 		progress[0] != (pgstore.Progress{
-			Consumer:  "words",
-			Version:   1,
-			State:     "active",
-			Aggregate: "order",
-			Source:    runner.Events,
-			Partition: 3,
-			Next:      50,
+			Consumer:      "words",
+			Version:       1,
+			SchemaVersion: 1,
+			State:         "active",
+			Aggregate:     "order",
+			Source:        runner.Events,
+			Partition:     3,
+			Next:          50,
 		}) {
 		t.Errorf("got the progress %+v, %v, want offset 50 in partition 3 of the active version", progress, err)
 	}

@@ -1,0 +1,52 @@
+package consumeradmin
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+)
+
+func TestAbandonedRebuildIsReported(t *testing.T) {
+	const ownSchemaVersion = 2
+	for name, c := range map[string]struct {
+		schemaVersion int
+		hasMembers    bool
+		isReported    bool
+	}{
+		"a later release was rolled back": {schemaVersion: 3, isReported: true},
+		"an earlier release was replaced": {schemaVersion: 1, isReported: true},
+		"a later release is building":     {schemaVersion: 3, hasMembers: true},
+		"this release has yet to begin":   {schemaVersion: ownSchemaVersion},
+		"this release is building":        {schemaVersion: ownSchemaVersion, hasMembers: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			admin := &Admin{Prefix: "shop"}
+			stored := admin.NewStored(Projection, new(pgstore.Versions), runner.Config{Name: "orders"})
+			stored.SchemaVersion = ownSchemaVersion
+			measured := &Measurement{
+				admin: admin,
+				progress: []pgstore.Progress{
+					{Consumer: "orders", Version: 4, SchemaVersion: ownSchemaVersion, State: rebuild.Active},
+					{Consumer: "orders", Version: 5, SchemaVersion: c.schemaVersion, State: rebuild.Building},
+				},
+				groups: map[string]group{
+					stored.groupID(4): {hasMembers: true},
+					stored.groupID(5): {hasMembers: c.hasMembers},
+				},
+			}
+
+			status, err := stored.Status(t.Context(), measured)
+			require.NoError(t, err)
+			if c.isReported {
+				assert.Contains(t, status.Problem, "cqrsflow projection cancel orders")
+			} else {
+				assert.Empty(t, status.Problem)
+			}
+		})
+	}
+}
