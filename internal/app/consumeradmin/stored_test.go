@@ -16,6 +16,7 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		schemaVersion int
 		hasMembers    bool
+		isRemoved     bool
 		isReported    bool
 	}{
 		"a later release was rolled back": {schemaVersion: 3, isReported: true},
@@ -23,11 +24,16 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 		"a later release is building":     {schemaVersion: 3, hasMembers: true},
 		"this release has yet to begin":   {schemaVersion: ownSchemaVersion},
 		"this release is building":        {schemaVersion: ownSchemaVersion, hasMembers: true},
+		"the consumer was removed":        {schemaVersion: ownSchemaVersion, isRemoved: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			admin := &Admin{Prefix: "shop"}
 			stored := admin.NewStored(Projection, new(pgstore.Versions), runner.Config{Name: "orders"})
 			stored.SchemaVersion = ownSchemaVersion
+			if c.isRemoved {
+				stored = admin.NewStored(Projection, nil, runner.Config{Name: "orders"})
+			}
+
 			measured := &Measurement{
 				admin: admin,
 				progress: []pgstore.Progress{
