@@ -107,7 +107,7 @@ func (s *soak) rollingUpdate(t *testing.T) {
 	for _, p := range s.processes() {
 		p.Terminate(t)
 		p.start(t, secondRelease)
-		p.AwaitReady(t) // the first release is no longer ready once the new roster is active
+		p.awaitReady(t) // the first release is no longer ready once the new roster is active
 		s.load.awaitProgress()
 	}
 

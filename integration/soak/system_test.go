@@ -1,7 +1,9 @@
 package soak_test
 
 import (
+	"context"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -90,7 +93,7 @@ func (s *system) processes() []*process { return []*process{s.survivor, s.victim
 func (s *system) awaitHealthy(t *testing.T) {
 	t.Helper()
 	for _, p := range s.processes() {
-		p.AwaitReady(t)
+		p.awaitReady(t)
 	}
 
 	harness.AwaitBalanced(t, &s.survivor.Role, &s.victim.Role)
@@ -124,11 +127,11 @@ type process struct {
 }
 
 func newProcess(t *testing.T, name string, settings []string) *process {
-	ops := harness.FreeAddr(t)
+	opsAddr := harness.FreeAddr(t)
 	return &process{
-		Role:     harness.Role{API: "http://" + harness.FreeAddr(t), Ops: "http://" + ops},
+		Role:     harness.Role{API: "http://" + harness.FreeAddr(t), Ops: "http://" + opsAddr},
 		name:     name,
-		settings: slices.Concat(settings, []string{"CQRSFLOW_OPS_ADDR=" + ops, "CQRSFLOW_DATA=" + t.TempDir()}),
+		settings: slices.Concat(settings, []string{"CQRSFLOW_OPS_ADDR=" + opsAddr, "CQRSFLOW_DATA=" + t.TempDir()}),
 	}
 }
 
@@ -136,4 +139,34 @@ func (p *process) start(t *testing.T, release string) {
 	t.Helper()
 	environment := slices.Concat(p.settings, []string{release})
 	p.Process = harness.Start(t, p.name, environment, "run", strings.TrimPrefix(p.API, "http://"))
+}
+
+// awaitReady waits until all parts of the process are ready. The schedule of the fees gets more time than the others.
+// After a fault, it counts as failing until a whole run has succeeded, and a run charges all wallets one by one, which
+// takes minutes on a busy machine.
+func (p *process) awaitReady(t *testing.T) {
+	t.Helper()
+	harness.Eventually(t, harness.Timeout, p.name+" becomes ready", func() error {
+		require.True(t, p.Running(), "%s has ended", p.name)
+		return p.checkReady(t.Context(), "schedule/fees")
+	})
+	settle(t, func() error { return p.checkReady(t.Context()) })
+}
+
+// checkReady returns an error unless the process and its parts are ready. The ignored parts may still be waiting.
+func (p *process) checkReady(ctx context.Context, ignored ...string) error {
+	return harness.Target{API: p.Ops}.Get(ctx, "/readyz", func(body []byte) error {
+		var readiness ops.Readiness
+		if err := json.Unmarshal(body, &readiness); err != nil {
+			return err
+		}
+
+		for _, part := range readiness.Parts {
+			if part.Waiting && !slices.Contains(ignored, part.Name) {
+				return fmt.Errorf("%s of %s is not ready: %s", part.Name, p.name, part.Reason)
+			}
+		}
+
+		return nil
+	})
 }
