@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -82,6 +83,8 @@ type Config struct {
 	// Progress reports how far each read model has advanced, by the projection's name. It needs an entry for every
 	// read model that a query reads or that a caller can wait for.
 	Progress map[string]Progress
+	// Guard detects that progress was lost during a query. See queryservice.Config.
+	Guard func() (confirm func(context.Context) error)
 	// WaitFor maps each value of the header Cqrs-Wait-For to read models. The default values are sql, history and, if a
 	// list can be searched, search. A read model without an entry in Progress is reported as behind.
 	WaitFor map[string][]string
@@ -116,6 +119,7 @@ func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter, cipher
 	c.History = history
 	c.DeadLetters = history
 	c.Connections = int(pool.Config().MaxConns)
+	c.Guard = waiter.Guard
 	c.Live.Watch = waiter.Watch
 	c.Live.Runs = c.Connections / 4
 
@@ -236,6 +240,7 @@ func (c *Config) newQueryService() *queryservice.Service {
 		Lists:         c.Lists,
 		CustomQueries: c.CustomQueries,
 		Progress:      c.Progress,
+		Guard:         c.Guard,
 		Connections:   c.Connections,
 		HasLogin:      c.Authenticate != nil,
 		Logger:        c.Logger,

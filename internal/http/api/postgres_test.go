@@ -211,6 +211,54 @@ type orderList struct {
 	Cursor string
 }
 
+// No query with positions may report what it has read if PostgreSQL has restarted since the wait, not even "not found".
+func TestRestartFailsQueriesWithPositions(t *testing.T) {
+	l := newLive(t, func(c *Config) {
+		if c.Guard == nil {
+			t.Fatal("ReadPostgres has not set Guard")
+		}
+
+		c.Guard = func() func(context.Context) error {
+			return func(context.Context) error { return event.ErrUnavailable }
+		}
+		c.Endpoints = []Endpoint{{
+			Path:     "/v1/custom",
+			Reads:    readstore.Model{Name: "orders"},
+			Of:       c.Aggregates[0],
+			Response: struct{}{},
+			Handle: func(context.Context, queryapi.Request) (queryapi.Response, error) {
+				return queryapi.Response{Body: struct{}{}}, nil
+			},
+		}}
+	})
+	placed := l.side.Command("order", "o1", &orderv1.PlaceOrder{
+		Customer: "c1",
+		Lines:    []*orderv1.Line{{Sku: "cd", Quantity: 1, Total: &typev1.Money{Amount: "10.00", Currency: "USD"}}},
+	}, time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC))
+
+	for path, status := range map[string]int{
+		"/v1/orders":             200,
+		"/v1/orders?q=cd":        200,
+		"/v1/orders/o1":          200,
+		"/v1/orders/o2":          404,
+		"/v1/orders/o1/state":    200,
+		"/v1/orders/o1/events":   200,
+		"/v1/orders/o1/commands": 200,
+		"/v1/orders/o1/commands/" + placed.CommandID:    200,
+		"/v1/orders/o1/commands/unknown":                404,
+		"/v1/events?correlation=" + placed.CommandID:    200,
+		"/v1/sales/daily?from=1997-01-01&to=1997-01-02": 200,
+		"/v1/custom": 200,
+	} {
+		if r := l.get(path, "Cqrs-After", placed.Position.String()); r.status != 503 {
+			t.Errorf("%s with a position: %d %s", path, r.status, r.body)
+		}
+		if r := l.get(path); r.status != status {
+			t.Errorf("%s without a position: %d %s", path, r.status, r.body)
+		}
+	}
+}
+
 // TestReading sends every kind of query over HTTP.
 func TestReading(t *testing.T) {
 	l := newLive(t)

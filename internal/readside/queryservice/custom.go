@@ -68,7 +68,9 @@ func (q CustomQuery) SplitArguments(values map[string]string) (Arguments, error)
 }
 
 // RunCustomQuery runs a custom query. Permissions, positions and quotas apply as for every other query.
-func (s *Service) RunCustomQuery(ctx context.Context, req Request, custom CustomQuery, args Arguments) (any, error) {
+func (s *Service) RunCustomQuery(
+	ctx context.Context, req Request, custom CustomQuery, args Arguments,
+) (_ any, err error) {
 	input := &query.Request{
 		Path:      args.Path,
 		Params:    url.Values{},
@@ -88,11 +90,11 @@ func (s *Service) RunCustomQuery(ctx context.Context, req Request, custom Custom
 		return nil, err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, custom.Reads)
+	ctx, read, err := s.BeginRead(ctx, req, custom.Reads)
 	if err != nil {
 		return nil, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	if err := s.checkRowsCurrent(ctx, req, custom.Reads.Name, scope); err != nil {
 		return nil, err

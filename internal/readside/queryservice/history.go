@@ -87,17 +87,17 @@ func (s *Service) FindStream(aggregate string, id event.StreamID) (Stream, error
 }
 
 // CurrentState returns the current state of a stream. It needs the permission Read.
-func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) (aggregates.Snapshot, error) {
+func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) (_ aggregates.Snapshot, err error) {
 	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	snapshot, readErr := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, readstore.At{})
 	if err := s.checkInScope(ctx, stream, scope); err != nil {
@@ -119,16 +119,16 @@ func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) 
 // zero value selects the current state. StateAt always needs the permission ReadHistory.
 func (s *Service) StateAt(
 	ctx context.Context, req Request, stream Stream, at readstore.At,
-) (aggregates.Snapshot, error) {
+) (_ aggregates.Snapshot, err error) {
 	if err := checkPointInTime(at); err != nil {
 		return aggregates.Snapshot{}, err
 	}
 
-	ctx, cancel, scope, err := s.beginHistoryRead(ctx, req, stream)
+	ctx, read, scope, err := s.beginHistoryRead(ctx, req, stream)
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	snapshot, readErr := s.cfg.History.State(ctx, stream.Type.Name, stream.ID, at)
 	if err := s.checkInScope(ctx, stream, scope); err != nil {
@@ -176,16 +176,16 @@ type EventsQuery struct {
 }
 
 // Events returns a page of a stream's events, and whether more follow. It needs the permission ReadHistory.
-func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) ([]readstore.Event, bool, error) {
+func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) (_ []readstore.Event, _ bool, err error) {
 	if err := checkLimit(q.Limit); err != nil {
 		return nil, false, err
 	}
 
-	ctx, cancel, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
+	ctx, read, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
 	if err != nil {
 		return nil, false, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	events, more, readErr := s.readEvents(ctx, q)
 	if err := s.checkInScope(ctx, q.Stream, scope); err != nil {
@@ -247,17 +247,17 @@ type RelatedPage struct {
 
 // RelatedEvents returns a page of the events with a correlation ID. It covers only the aggregate types whose whole
 // history the caller may see.
-func (s *Service) RelatedEvents(ctx context.Context, req Request, q RelatedQuery) (RelatedPage, error) {
+func (s *Service) RelatedEvents(ctx context.Context, req Request, q RelatedQuery) (_ RelatedPage, err error) {
 	visible, err := s.visibleHistories(ctx, req.Origin)
 	if err != nil {
 		return RelatedPage{}, err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(visible...))
+	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(visible...))
 	if err != nil {
 		return RelatedPage{}, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	readPage := s.cfg.History.Related
 	if q.NewestFirst {
@@ -294,14 +294,14 @@ func (s *Service) historyModel(aggregateNames ...string) readstore.Model {
 // The caller must pass the scope to checkInScope after it has read.
 func (s *Service) beginHistoryRead(
 	ctx context.Context, req Request, stream Stream,
-) (context.Context, context.CancelFunc, policy.Scope, error) {
+) (context.Context, *ActiveRead, policy.Scope, error) {
 	scope, err := s.requireScope(ctx, req.Origin, ReadHistory.action(stream.Type))
 	if err != nil {
 		return nil, nil, scope, err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
-	return ctx, cancel, scope, err
+	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	return ctx, read, scope, err
 }
 
 // reportStale notifies the request's Observer if a projection has dead-lettered the stream.

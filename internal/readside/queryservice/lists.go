@@ -57,17 +57,17 @@ func (s *Service) FindList(aggregate string) (List, error) {
 }
 
 // Row returns the row of one stream in a list. It needs the permission Read.
-func (s *Service) Row(ctx context.Context, req Request, list List, id event.StreamID) (readstore.State, error) {
+func (s *Service) Row(ctx context.Context, req Request, list List, id event.StreamID) (_ readstore.State, err error) {
 	scope, err := s.requireScope(ctx, req.Origin, Read.action(list.Type))
 	if err != nil {
 		return readstore.State{}, err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, list.States.Model())
+	ctx, read, err := s.BeginRead(ctx, req, list.States.Model())
 	if err != nil {
 		return readstore.State{}, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	row, err := list.States.Get(ctx, id, scope)
 	if err != nil && scope.IsPartial() {
@@ -124,7 +124,7 @@ type ListQuery struct {
 }
 
 // Rows returns a page of a list. It needs the permission Read, and returns only the rows that the caller may see.
-func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery) (readstore.Found, error) {
+func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery) (_ readstore.Found, err error) {
 	filter, err := list.stateFilter(q)
 	if err != nil {
 		return readstore.Found{}, err
@@ -142,11 +142,11 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		model = list.States.SearchModel()
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, model)
+	ctx, read, err := s.BeginRead(ctx, req, model)
 	if err != nil {
 		return readstore.Found{}, err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	found, err := s.listCurrent(ctx, req, list, filter)
 	if err != nil {

@@ -44,12 +44,12 @@ func (s *Service) ReadOutcomes(
 	req Request,
 	q OutcomesQuery,
 	callback func(ctx context.Context, outcomes []event.Outcome, more bool) error,
-) error {
-	ctx, cancel, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
+) (err error) {
+	ctx, read, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
 	if err != nil {
 		return err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	sender := s.senderFilter(ctx, q.Stream.Type)
 	outcomes, more, err := s.cfg.History.Outcomes(ctx, q.Stream.Type.Name, q.Stream.ID, q.Kinds, q.Before, q.Limit,
@@ -65,6 +65,10 @@ func (s *Service) ReadOutcomes(
 	}
 	if !isVisible {
 		return event.ErrNotFound
+	}
+
+	if err := read.Confirm(); err != nil { // the callback may send a response
+		return err
 	}
 
 	return callback(ctx, outcomes, more)
@@ -87,17 +91,17 @@ func (s *Service) ReadOutcome(
 	stream Stream,
 	commandID string,
 	callback func(ctx context.Context, outcome event.Outcome) error,
-) error {
+) (err error) {
 	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
 	if err != nil {
 		return err
 	}
 
-	ctx, cancel, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
+	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(stream.Type.Name))
 	if err != nil {
 		return err
 	}
-	defer cancel()
+	defer read.End(&err)
 
 	caller := stream.Type.Caller(principal.FromContext(ctx))
 	outcome, err := s.cfg.History.Outcome(ctx, stream.Type.Name, stream.ID, commandID, caller.String())
@@ -114,6 +118,10 @@ func (s *Service) ReadOutcome(
 	}
 	if !isVisible {
 		return ErrNoOutcome
+	}
+
+	if err := read.Confirm(); err != nil { // the callback may send a response
+		return err
 	}
 
 	return callback(ctx, outcome)

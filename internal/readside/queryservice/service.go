@@ -57,6 +57,9 @@ type Config struct {
 	CustomQueries []CustomQuery
 	// Progress contains the progress of every read model that can be queried, by the name of its projection.
 	Progress map[string]readstore.Progress
+	// Guard detects that progress was lost during a query, as readstore.Waiter.Guard does. If it is nil, progress is
+	// assumed to be durable.
+	Guard func() (confirm func(context.Context) error)
 	// Connections is the size of the PostgreSQL pool. A caller may use a quarter of the pool, and a tenant at most
 	// half. Zero means no limits.
 	Connections int

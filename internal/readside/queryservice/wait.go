@@ -3,6 +3,7 @@ package queryservice
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -32,11 +33,69 @@ const (
 	maxTenantWaits = 1000
 )
 
+// ActiveRead is a query between BeginRead and End. It is not safe for concurrent use.
+type ActiveRead struct {
+	// release ends the query's context, and releases its quota.
+	release context.CancelFunc
+	// confirm is nil if the query has no positions, or has already been confirmed.
+	confirm func() error
+}
+
+// Confirm returns event.ErrUnavailable if the data that has been read may lack the request's positions, because
+// PostgreSQL has crashed. End calls it, so call it only if the data is passed on before End. Later calls return nil.
+func (r *ActiveRead) Confirm() error {
+	confirm := r.confirm
+	if confirm == nil {
+		return nil
+	}
+
+	r.confirm = nil
+	return confirm()
+}
+
+// End confirms the query, and releases its quota. err points to the query's result, which End replaces if the
+// confirmation fails. That includes errors, because "not found" can be out of date, too.
+func (r *ActiveRead) End(err *error) {
+	defer r.release()
+
+	hasFailedAnyway := errors.Is(*err, event.ErrUnavailable) || errors.Is(*err, context.Canceled) ||
+		errors.Is(*err, context.DeadlineExceeded)
+	if hasFailedAnyway {
+		return
+	}
+
+	if unconfirmed := r.Confirm(); unconfirmed != nil {
+		*err = unconfirmed
+	}
+}
+
 // BeginRead waits until a read model has reached the request's positions, and until the caller is within the quotas.
-// Read with the returned context, and call the returned function afterwards to release the quota.
+// Read with the returned context, and call ActiveRead.End afterwards.
 //
 // BeginRead checks no permissions. Outside of this package, call CheckAllRows first.
 func (s *Service) BeginRead(
+	ctx context.Context, req Request, model readstore.Model,
+) (context.Context, *ActiveRead, error) {
+	var confirm func(context.Context) error
+	if len(req.After) > 0 && s.cfg.Guard != nil {
+		confirm = s.cfg.Guard()
+	}
+
+	ctx, release, err := s.admit(ctx, req, model)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	read := &ActiveRead{release: release}
+	if confirm != nil {
+		read.confirm = func() error { return confirm(ctx) }
+	}
+
+	return ctx, read, nil
+}
+
+// admit does the waiting of BeginRead. It returns the query's context, and a function that releases the quota.
+func (s *Service) admit(
 	ctx context.Context, req Request, model readstore.Model,
 ) (context.Context, context.CancelFunc, error) {
 	reached, err := s.waitForPositions(ctx, req, model)

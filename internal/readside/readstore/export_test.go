@@ -6,3 +6,6 @@ const (
 	UnsuccessfulFollowUpsSQL = unsuccessfulFollowUpsSQL
 	UnsuccessfulCommandsSQL  = unsuccessfulCommandsSQL
 )
+
+// IsListening reports whether the LISTEN connection works.
+func (w *Waiter) IsListening() bool { return w.listening.Load() }

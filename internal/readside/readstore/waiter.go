@@ -93,10 +93,13 @@ type Waiter struct {
 	listening atomic.Bool
 	// polling is set while the pool works, but there are no notifications.
 	polling atomic.Bool
+	// restarts counts how often the incarnation of the server has changed. See Guard.
+	restarts atomic.Int64
 
 	mu struct {
 		sync.Mutex
 		checkpoints checkpoints   // nil after an error
+		incarnation incarnation   // the last observation of the server
 		err         error         // the error of the last attempt to read the checkpoints
 		changed     chan struct{} // closed and replaced after every attempt
 		watches     []watch       // see Watch
@@ -129,7 +132,7 @@ func (w *Waiter) Run(ctx context.Context) error {
 // Wait waits until the read model has applied the positions. It returns the read model's progress at that time, with
 // one position for each partition in which anything was applied. If the context's deadline passes first, the error is
 // query.ErrBehind, or event.ErrUnavailable if the checkpoints cannot be read. If the context is canceled, Wait returns
-// the context's error.
+// the context's error. A crash of PostgreSQL can undo the progress; use Guard to detect that.
 func (w *Waiter) Wait(ctx context.Context, model Model, after []event.Position) ([]event.Position, error) {
 	w.waiting.Add(1)
 	defer w.waiting.Add(-1)
@@ -252,36 +255,55 @@ ORDER BY c.consumer, c.aggregate, c.partition`
 func (w *Waiter) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	known := checkpoints{}
-	var projection string
-	var position event.Position
-	rows, _ := w.cfg.Pool.Query(ctx, checkpointsSQL) // ForEachRow returns its error
-	_, err := pgx.ForEachRow(rows, []any{&projection, &position.Aggregate, &position.Partition, &position.Offset},
-		func() error {
-			known[projection] = append(known[projection], position)
-			return nil
-		})
+	known, observed, err := w.queryCheckpoints(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			w.cfg.Logger.Warn("checkpoints cannot be read", "error", err)
 		}
 
-		err = fmt.Errorf("read checkpoints: %w: %w", event.ErrUnavailable, err)
-	}
-
-	w.storeCheckpoints(known, err)
-}
-
-// storeCheckpoints stores the checkpoints and wakes the waiting callers. After an error, it discards the checkpoints,
-// because a server that has crashed may have lost the last transactions.
-func (w *Waiter) storeCheckpoints(known checkpoints, err error) {
-	if err != nil {
-		known = nil
-		w.stale.Store(true)
+		w.discardCheckpoints(fmt.Errorf("read checkpoints: %w: %w", event.ErrUnavailable, err))
+		return
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.observeLocked(observed)
+	w.publishLocked(known, nil)
+}
+
+// queryCheckpoints returns the checkpoints, and the incarnation of the server that has them.
+func (w *Waiter) queryCheckpoints(ctx context.Context) (checkpoints, incarnation, error) {
+	known := checkpoints{}
+	observed := incarnation{connections: w.openedConnections()}
+
+	var batch pgx.Batch // one transaction, so that a pooler uses one server
+	batch.Queue(pgschema.IncarnationSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&observed.id) })
+	batch.Queue(w.cfg.Pool.SQL(checkpointsSQL)).Query(func(rows pgx.Rows) error {
+		var projection string
+		var position event.Position
+		targets := []any{&projection, &position.Aggregate, &position.Partition, &position.Offset}
+		_, err := pgx.ForEachRow(rows, targets, func() error {
+			known[projection] = append(known[projection], position)
+			return nil
+		})
+		return err
+	})
+	err := w.cfg.Pool.SendBatch(ctx, &batch).Close()
+	return known, observed, err
+}
+
+// discardCheckpoints forgets the checkpoints after an error, because a server that has crashed may have lost the last
+// transactions.
+func (w *Waiter) discardCheckpoints(err error) {
+	w.stale.Store(true)
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.publishLocked(nil, err)
+}
+
+// publishLocked stores the result of a read, and wakes the waiting callers. The caller must hold w.mu.
+func (w *Waiter) publishLocked(known checkpoints, err error) {
 	w.notify(known)
 	w.mu.checkpoints, w.mu.err = known, err
 	close(w.mu.changed)
@@ -308,7 +330,7 @@ func (w *Waiter) listen(ctx context.Context) {
 
 		if connected {
 			attempt = 0
-			w.storeCheckpoints(nil, fmt.Errorf("follow the checkpoints: %w: %w", event.ErrUnavailable, err))
+			w.discardCheckpoints(fmt.Errorf("follow the checkpoints: %w: %w", event.ErrUnavailable, err))
 		}
 
 		w.cfg.Logger.Warn("notifications of checkpoints are interrupted", "error", err)

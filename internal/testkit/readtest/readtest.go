@@ -66,7 +66,12 @@ func List(t testing.TB, aggregate string) *listing.List {
 // New creates a database with empty read models.
 func New(t testing.TB) *Side {
 	t.Helper()
-	url := pgtest.URL(t)
+	return NewAt(t, pgtest.URL(t))
+}
+
+// NewAt is like New, but uses the empty database at the URL.
+func NewAt(t testing.TB, url string) *Side {
+	t.Helper()
 	side := &Side{
 		t:        t,
 		sessions: map[string]runner.Session{},

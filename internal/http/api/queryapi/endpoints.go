@@ -104,28 +104,7 @@ func (h *Handler) ServeEndpoint(call *apicore.Call, endpoint Endpoint) error {
 		}
 	}
 
-	var req queryservice.Request
-	if endpoint.Reads.Name != "" {
-		var err error
-		req, err = apicore.QueryRequest(call)
-		if err != nil {
-			return err
-		}
-
-		readCtx, cancel, err := h.service.BeginRead(ctx, req, readstore.Model{Name: endpoint.Reads.Name})
-		if err != nil {
-			return err
-		}
-		defer cancel()
-		ctx = readCtx
-	}
-
-	resp, err := endpoint.Handle(ctx, input)
-	if err != nil && endpoint.Reads.Name != "" {
-		stream := queryservice.Stream{Type: endpoint.Of, ID: call.Stream}
-		return h.service.ReportMissing(ctx, req, endpoint.Reads.Name, stream, err)
-	}
-
+	resp, err := h.runEndpoint(call, endpoint, input)
 	if err != nil {
 		return err
 	}
@@ -146,6 +125,33 @@ func (h *Handler) ServeEndpoint(call *apicore.Call, endpoint Endpoint) error {
 	}
 
 	return call.WriteTagged("", resp.Body)
+}
+
+// runEndpoint calls the endpoint's function. If the endpoint reads a read model, positions and quotas apply.
+func (h *Handler) runEndpoint(call *apicore.Call, endpoint Endpoint, input Request) (resp Response, err error) {
+	ctx := call.Request.Context()
+	if endpoint.Reads.Name == "" {
+		return endpoint.Handle(ctx, input)
+	}
+
+	req, err := apicore.QueryRequest(call)
+	if err != nil {
+		return resp, err
+	}
+
+	ctx, read, err := h.service.BeginRead(ctx, req, readstore.Model{Name: endpoint.Reads.Name})
+	if err != nil {
+		return resp, err
+	}
+	defer read.End(&err)
+
+	resp, err = endpoint.Handle(ctx, input)
+	if err != nil {
+		stream := queryservice.Stream{Type: endpoint.Of, ID: call.Stream}
+		return resp, h.service.ReportMissing(ctx, req, endpoint.Reads.Name, stream, err)
+	}
+
+	return resp, nil
 }
 
 // QueryParams returns the query parameters that the endpoint accepts.
