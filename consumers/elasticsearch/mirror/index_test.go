@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -174,6 +175,37 @@ func TestRowsComeFirst(t *testing.T) {
 
 	if got := ids(documents(t, server)); got != "a" {
 		t.Errorf("there are documents of %s", got)
+	}
+}
+
+// A crash of PostgreSQL can lose rows after the index has waited for them. The index must then wait again.
+func TestRowsAreLostDuringABatch(t *testing.T) {
+	s, server := open(t)
+
+	// These rows need two reads, and the first request is sent between them.
+	var events []event.Recorded
+	for i := range 600 {
+		sale := searchtest.Sale("ada", "9.50", "USD", strings.Repeat("blue ", 500), "")
+		events = append(events, s.Event(fmt.Sprint("s", i), 1, sale))
+	}
+
+	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, events...)); err != nil {
+		t.Fatal(err)
+	}
+
+	loseRows := sync.OnceFunc(func() {
+		const sql = `UPDATE cqrsflow_meta.checkpoints SET next_offset = 0 WHERE consumer = 'lab_tests'`
+		if _, err := s.Store.Pool().Exec(t.Context(), sql); err != nil {
+			t.Error(err)
+		}
+	})
+	server.Reject(func(string) int {
+		loseRows()
+		return 0
+	})
+
+	if applied(t, s, events...) {
+		t.Error("the progress was stored")
 	}
 }
 

@@ -171,27 +171,38 @@ func (s session) checkIndexUnchanged(ctx context.Context) error {
 	return nil
 }
 
+// rowsAppliedSQL is true if the active version of the list has applied a batch, and has at least this program's schema
+// version. rowsAppliedArgs returns its arguments.
+const rowsAppliedSQL = `EXISTS (SELECT FROM {meta}.checkpoints c
+	JOIN {meta}.consumers p ON p.consumer = c.consumer AND p.active_version = c.version
+	JOIN {meta}.versions v ON v.consumer = c.consumer AND v.version = c.version
+	WHERE c.consumer = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3
+		AND c.topic_id = $4 AND c.next_offset > $5 AND v.schema_version >= $6)`
+
+// rowsAppliedArgs returns the arguments of rowsAppliedSQL. The batch must have events.
+func (s session) rowsAppliedArgs(batch *runner.Batch) []any {
+	list := lists.Model{List: s.index.List}
+	lastOffset := batch.Events[len(batch.Events)-1].Offset
+	return []any{
+		list.Name(), batch.Partition.Aggregate, batch.Partition.Number, batch.To.TopicID, lastOffset,
+		list.SchemaVersion(),
+	}
+}
+
 // checkRowsReady returns runner.ErrHeld until the rows include the batch's events, and rejects the events that the list
 // has dead-lettered. It also returns runner.ErrHeld while the rows have an earlier schema version than this program, or
 // are being rebuilt. Such rows would leave outdated documents in a new index. inUse reports whether searches use the
 // index.
 func (s session) checkRowsReady(ctx context.Context, batch *runner.Batch) (inUse bool, err error) {
-	list := lists.Model{List: s.index.List}
 	// The statement selects three values: whether the list has applied the batch and is not being rebuilt together with
 	// this index, whether the list has dead letters in the partition, and whether the index is filled.
 	var rowsReady, hasDeadLetters bool
-	err = s.store.Pool().QueryRow(ctx, `SELECT EXISTS (SELECT FROM {meta}.checkpoints c
-			JOIN {meta}.consumers p ON p.consumer = c.consumer AND p.active_version = c.version
-			JOIN {meta}.versions v ON v.consumer = c.consumer AND v.version = c.version
-			WHERE c.consumer = $1 AND c.aggregate = $2 AND c.source = 'events' AND c.partition = $3
-				AND c.topic_id = $4 AND c.next_offset > $5 AND v.schema_version >= $6)
+	err = s.store.Pool().QueryRow(ctx, `SELECT `+rowsAppliedSQL+`
 		AND NOT EXISTS (SELECT FROM {meta}.versions v JOIN {meta}.versions x ON x.state = v.state
 			WHERE v.state = 'building' AND v.consumer = $1 AND x.consumer = $7 AND x.version = $8),
 		EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = $1 AND partition = $3),
 		EXISTS (SELECT FROM `+s.table+` WHERE filled)`,
-		list.Name(), batch.Partition.Aggregate, batch.Partition.Number, batch.To.TopicID,
-		batch.Events[len(batch.Events)-1].Offset,
-		list.SchemaVersion(), s.index.Name(), s.version).Scan(&rowsReady, &hasDeadLetters, &inUse)
+		append(s.rowsAppliedArgs(batch), s.index.Name(), s.version)...).Scan(&rowsReady, &hasDeadLetters, &inUse)
 	switch {
 	case err != nil:
 		return false, s.wrapError(ctx, "look for the rows", err)
@@ -225,7 +236,7 @@ func (s session) mirror(ctx context.Context, batch *runner.Batch, inUse bool) er
 	var document []byte
 	rejected := map[event.StreamKey]error{}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(last)), rowsPerRead) {
-		rows, err := s.readRows(ctx, ids, last)
+		rows, err := s.readRows(ctx, batch, ids, last)
 		if err != nil {
 			return err
 		}
@@ -282,9 +293,12 @@ func rejectEvents(batch *runner.Batch, rejected map[event.StreamKey]error) error
 	return errors.Join(rejections...)
 }
 
-// readRows reads the rows of the streams with these keys. lastEvents contains an event of each stream, by key.
+// readRows reads the rows of the streams with these keys. lastEvents contains an event of each stream, by key. The
+// error is runner.ErrHeld if the rows no longer include the batch. A crash of PostgreSQL can lose rows after
+// checkRowsReady, and their outdated documents would stay in the index until the streams change again.
 func (s session) readRows(
 	ctx context.Context,
+	batch *runner.Batch,
 	keys []string,
 	lastEvents map[string]*event.Recorded,
 ) (map[event.StreamKey]elastic.Row, error) {
@@ -296,14 +310,18 @@ func (s session) readRows(
 	}
 
 	rowsByKey := make(map[event.StreamKey]elastic.Row, len(ids))
-	var batch pgx.Batch // one transaction
+	var statements pgx.Batch // one transaction
+	var isApplied bool
+	statements.Queue(s.store.Pool().SQL(`SELECT `+rowsAppliedSQL), s.rowsAppliedArgs(batch)...).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&isApplied) })
+
 	// Force the use of an index. PostgreSQL would plan a sequential scan while the table is nearly empty, and would
 	// keep that plan for a while after the table has grown.
-	batch.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
+	statements.Queue(`SELECT set_config('enable_seqscan', 'off', true)`)
 	view := pgx.Identifier{s.store.Views(), s.index.List.AllRowsView()}.Sanitize()
 	sql := `SELECT id, tenant, version, state, created_at, updated_at FROM ` + view + `
 		WHERE (id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
-	batch.Queue(sql, ids, tenants).Query(func(rows pgx.Rows) error {
+	statements.Queue(sql, ids, tenants).Query(func(rows pgx.Rows) error {
 		var row elastic.Row
 		targets := []any{
 			(*string)(&row.ID), &row.Tenant, (*int64)(&row.Version), &row.State, &row.Created, &row.Updated,
@@ -314,8 +332,11 @@ func (s session) readRows(
 		})
 		return err
 	})
-	if err := s.store.Pool().SendBatch(ctx, &batch).Close(); err != nil {
+	if err := s.store.Pool().SendBatch(ctx, &statements).Close(); err != nil {
 		return nil, s.wrapError(ctx, "read the rows", err)
+	}
+	if !isApplied {
+		return nil, runner.ErrHeld
 	}
 
 	return rowsByKey, nil
