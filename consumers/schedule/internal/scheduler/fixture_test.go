@@ -56,7 +56,13 @@ type system struct {
 func newSystem(t *testing.T) *system {
 	t.Helper()
 	t.Parallel()
-	s := &system{t: t, url: pgtest.URL(t), cron: "30 2 * * *", timeout: time.Hour, timing: testTiming}
+	return newSystemAt(t, pgtest.URL(t))
+}
+
+// newSystemAt is like newSystem, but uses the empty database at the URL.
+func newSystemAt(t *testing.T, url string) *system {
+	t.Helper()
+	s := &system{t: t, url: url, cron: "30 2 * * *", timeout: time.Hour, timing: testTiming}
 	s.awaitInput = succeed
 	s.setTime("2026-03-27T12:00:00Z")
 	if err := Migrate(t.Context(), pgschema.Database{URL: s.url}, pgschema.Names{}); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // The causes for which the context of a run ends, besides errLeaseLost.
@@ -21,6 +22,10 @@ var (
 	errSkipped  = errors.New("an operator has skipped the occurrence")
 	errTimeout  = errors.New("the run has exceeded its timeout")
 )
+
+// errRestarted fails a run that has returned nil. A crash can lose the most recent rows of the read models, so the run
+// may have missed streams although it had waited for its input.
+var errRestarted = errors.New("PostgreSQL has restarted or failed over during the run")
 
 // Run runs the occurrences of a job until ctx ends. It does not return while the job's function is running.
 func (s *Scheduler) Run(ctx context.Context, job Job) {
@@ -57,6 +62,8 @@ type run struct {
 	log      *slog.Logger
 	// deadline is the end of the job's timeout. It is nil until the job's function is called.
 	deadline atomic.Pointer[time.Time]
+	// incarnation is the result of pgschema.IncarnationSQL from before the run waited for its input.
+	incarnation string
 }
 
 // poll returns the run that this process must execute now, or nil.
@@ -149,7 +156,7 @@ func (r *run) safeTimeLeft(leasedAt time.Time) time.Duration {
 func (r *run) call(ctx context.Context) error {
 	r.log.Info("a scheduled run begins")
 	began := time.Now()
-	err := r.job.AwaitInput(ctx)
+	err := r.awaitInput(ctx)
 	if err == nil {
 		deadline := time.Now().Add(r.job.Timeout)
 		r.deadline.Store(&deadline)
@@ -180,6 +187,24 @@ func (r *run) call(ctx context.Context) error {
 
 	r.metrics.runs.WithLabelValues(r.job.Name, result).Observe(took.Seconds())
 	return err
+}
+
+// awaitInput records the incarnation of PostgreSQL, and then waits for the job's input.
+func (r *run) awaitInput(ctx context.Context) (err error) {
+	r.incarnation, err = r.readIncarnation(ctx)
+	if err != nil {
+		return err
+	}
+
+	return r.job.AwaitInput(ctx)
+}
+
+func (r *run) readIncarnation(ctx context.Context) (incarnation string, err error) {
+	if err := r.cfg.Pool.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&incarnation); err != nil {
+		return "", fmt.Errorf("check for a restart of PostgreSQL: %w", err)
+	}
+
+	return incarnation, nil
 }
 
 // renew extends the lease. It does so even after runCtx has ended, because no other run may begin until the function
@@ -213,12 +238,8 @@ func (r *run) renew(runCtx context.Context) error {
 // finish records the result of the run, and releases the lease. While the database is unavailable, it tries again until
 // ctx ends, because the occurrence would otherwise be repeated.
 func (r *run) finish(ctx context.Context, runErr error) {
-	pause := r.timing.retryPause(r.attempt)
-	transition := func(st *state, now clocks) error { return st.finish(r.token, runErr, now.app.Add(pause)) }
 	for {
-		writeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timing.statement)
-		_, err := r.store.update(writeCtx, r.job.Name, transition)
-		cancel()
+		err := r.record(ctx, runErr)
 		if err == nil {
 			return
 		}
@@ -228,4 +249,28 @@ func (r *run) finish(ctx context.Context, runErr error) {
 			return
 		}
 	}
+}
+
+// record makes one attempt to store the result of the run, even if ctx has ended.
+func (r *run) record(ctx context.Context, runErr error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.timing.statement)
+	defer cancel()
+
+	if runErr == nil {
+		incarnation, err := r.readIncarnation(ctx)
+		if err != nil {
+			return err
+		}
+
+		if incarnation != r.incarnation {
+			runErr = errRestarted
+			r.log.Warn("a scheduled run will be repeated", "error", runErr)
+		}
+	}
+
+	pause := r.timing.retryPause(r.attempt)
+	_, err := r.store.update(ctx, r.job.Name, func(st *state, now clocks) error {
+		return st.finish(r.token, runErr, now.app.Add(pause))
+	})
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/calendar"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
 func TestProcessesRunEachOccurrenceOnceAndInOrder(t *testing.T) {
@@ -216,6 +217,34 @@ func TestTimeoutBeginsAfterTheWaitForInput(t *testing.T) {
 	if got := <-granted; got < s.timeout {
 		t.Errorf("the run had %v after the wait, want its whole timeout of %v", got, s.timeout)
 	}
+}
+
+// A crash may have lost rows that the run has waited for, so the run's success does not count.
+func TestRunIsRepeatedAfterACrashOfTheDatabase(t *testing.T) {
+	t.Parallel()
+	s := newSystemAt(t, pgtest.OwnServer(t))
+	s.timing.minRetry, s.timing.maxRetry = 0, 0 // the clock does not move
+	recovered := make(chan struct{})
+	p := s.start("a", func(ctx context.Context) error {
+		select {
+		case <-recovered:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
+	s.setTime("2026-03-28T12:00:00Z")
+	s.awaitRuns(1)
+
+	if _, err := p.cfg.Pool.Exec(t.Context(), "CHECKPOINT"); err != nil { // the lease must survive
+		t.Fatal(err)
+	}
+
+	pgtest.Crash(t, s.url)
+	p.cfg.Pool.Reset()
+	close(recovered)
+
+	s.expectRuns(p, "03-28 02:30", "03-28 02:30")
 }
 
 func TestChangedExpressionAppliesFromItsDeployment(t *testing.T) {
