@@ -8,8 +8,8 @@ import (
 )
 
 // onOneDatabase calls work, and returns an error that wraps event.ErrUnavailable if the database was replaced
-// meanwhile. An erasure waits until the read model knows all streams, and then lists them. A standby that takes over
-// between these steps can lack streams, which the receipt would omit.
+// meanwhile. Erasures and exports wait until the read model knows all streams, and then list them. After a crash or
+// a failover between these steps, the database can lack streams, which the result would omit.
 func onOneDatabase(ctx context.Context, identify func(context.Context) (string, error), work func() error) error {
 	before, err := identify(ctx)
 	if err != nil {
@@ -22,7 +22,7 @@ func onOneDatabase(ctx context.Context, identify func(context.Context) (string, 
 
 	after, err := identify(ctx)
 	if err == nil && after != before {
-		return fmt.Errorf("%w: PostgreSQL has restarted or failed over during the erasure", event.ErrUnavailable)
+		return fmt.Errorf("%w: PostgreSQL has restarted or failed over meanwhile", event.ErrUnavailable)
 	}
 
 	return err

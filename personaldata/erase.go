@@ -97,12 +97,17 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 
 	waitCtx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	indexed, err := s.awaitIndex(waitCtx)
-	if err != nil {
-		return Receipt{}, err
-	}
 
-	streams, err := s.store().Streams(ctx, target)
+	var indexed bool
+	var streams []erasure.Stream
+	err := onOneDatabase(ctx, s.store().Identify, func() (err error) {
+		if indexed, err = s.awaitIndex(waitCtx); err != nil {
+			return err
+		}
+
+		streams, err = s.store().Streams(ctx, target)
+		return err
+	})
 	if err != nil {
 		return Receipt{}, err
 	}

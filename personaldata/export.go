@@ -95,7 +95,12 @@ func (s service) export(ctx context.Context, target erasure.Target, wait time.Du
 	}
 
 	log := s.auditLog(ctx, target)
-	data, err := s.collect(ctx, target, wait)
+
+	var data SubjectData
+	err := onOneDatabase(ctx, s.store().Identify, func() (err error) {
+		data, err = s.collect(ctx, target, wait)
+		return err
+	})
 	if err != nil {
 		log.Warn("an export of personal data has failed", "error", err)
 		return SubjectData{}, err

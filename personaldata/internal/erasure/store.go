@@ -55,10 +55,11 @@ func (s Stream) NeedsForget() bool { return len(s.Keys) > 0 || s.Unforgotten > 0
 // Store queries the read model and the table of keys. It is safe for concurrent use.
 type Store struct{ DB pgschema.DB }
 
-// Identify returns a text that changes when the server restarts or fails over, or when the database is created again.
+// Identify returns a text that changes when the server restarts, crashes or fails over, or when the database is created
+// again.
 func (s Store) Identify(ctx context.Context) (identity string, err error) {
 	err = s.DB.QueryRow(ctx, `
-		SELECT oid || ' since ' || extract(epoch FROM pg_postmaster_start_time())
+		SELECT oid || ' since ' || (`+pgschema.IncarnationSQL+`)
 		FROM pg_database WHERE datname = current_database()`).Scan(&identity)
 	return identity, readstore.StoreError(ctx, "identify the database", err)
 }

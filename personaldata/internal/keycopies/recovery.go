@@ -2,6 +2,8 @@ package keycopies
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
@@ -80,6 +83,11 @@ func (r Recovery) Run(ctx context.Context) error {
 
 // recoverMissing searches the topic from its end, in growing spans, and returns the number of keys that remain missing.
 func (r Recovery) recoverMissing(ctx context.Context) (remaining int64, err error) {
+	var incarnation string
+	if err := r.Index.DB.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&incarnation); err != nil {
+		return 0, fmt.Errorf("identify the database: %w", err)
+	}
+
 	// The read model must know all erasures first. A recovered key would otherwise reveal erased data for a while.
 	awaitCtx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -106,7 +114,7 @@ func (r Recovery) recoverMissing(ctx context.Context) (remaining int64, err erro
 
 		span.To = span.From
 		span.From = max(span.To-size, starts[r.Topic])
-		if err := r.recoverFrom(ctx, span); err != nil {
+		if err := r.recoverFrom(ctx, span, incarnation); err != nil {
 			return 0, err
 		}
 	}
@@ -114,7 +122,7 @@ func (r Recovery) recoverMissing(ctx context.Context) (remaining int64, err erro
 
 // recoverFrom imports the missing keys in a span of the topic. It ignores the copies that it cannot use, such as those
 // under a wrapping key that has been removed. Their keys remain missing, and are reported.
-func (r Recovery) recoverFrom(ctx context.Context, span partitionlog.Span) error {
+func (r Recovery) recoverFrom(ctx context.Context, span partitionlog.Span, incarnation string) error {
 	rows := map[encryption.KeyID]keystore.Row{}
 	err := partitionlog.Read(ctx, r.Client, span, nil, func(record *kgo.Record) error {
 		if row, err := keyfile.UnmarshalRow(record.Value); err == nil && r.canUnwrap(&row) {
@@ -126,13 +134,13 @@ func (r Recovery) recoverFrom(ctx context.Context, span partitionlog.Span) error
 		}
 
 		defer clear(rows)
-		return r.importMissing(ctx, rows)
+		return r.importMissing(ctx, rows, incarnation)
 	})
 	if err != nil {
 		return err
 	}
 
-	return r.importMissing(ctx, rows)
+	return r.importMissing(ctx, rows, incarnation)
 }
 
 func (r Recovery) canUnwrap(row *keystore.Row) bool {
@@ -145,8 +153,11 @@ func (r Recovery) canUnwrap(row *keystore.Row) bool {
 }
 
 // importMissing imports those of the copies that events need and that PostgreSQL lacks. It applies the recorded
-// erasures to them in the same transaction.
-func (r Recovery) importMissing(ctx context.Context, copies map[encryption.KeyID]keystore.Row) error {
+// erasures to them in the same transaction. incarnation identifies the server on which the read model knew all
+// erasures.
+func (r Recovery) importMissing(
+	ctx context.Context, copies map[encryption.KeyID]keystore.Row, incarnation string,
+) error {
 	ids, err := r.Index.SelectMissing(ctx, slices.Collect(maps.Keys(copies)))
 	if err != nil || len(ids) == 0 {
 		return err
@@ -158,6 +169,14 @@ func (r Recovery) importMissing(ctx context.Context, copies map[encryption.KeyID
 	}
 
 	err = r.Keys.InTransaction(ctx, func(tx pgx.Tx) error {
+		var current string
+		if err := tx.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&current); err != nil {
+			return fmt.Errorf("identify the database: %w", err)
+		}
+		if current != incarnation {
+			return errors.New("PostgreSQL has restarted or failed over, and may have lost erasures")
+		}
+
 		return r.Index.AddWithErasures(ctx, tx, ids, func() error {
 			_, err := r.Keys.Import(ctx, tx, rows)
 			return err
