@@ -58,9 +58,7 @@ type Store struct{ DB pgschema.DB }
 // Identify returns a text that changes when the server restarts, crashes or fails over, or when the database is created
 // again.
 func (s Store) Identify(ctx context.Context) (identity string, err error) {
-	err = s.DB.QueryRow(ctx, `
-		SELECT oid || ' since ' || (`+pgschema.IncarnationSQL+`)
-		FROM pg_database WHERE datname = current_database()`).Scan(&identity)
+	identity, err = pgschema.Incarnation(ctx, s.DB)
 	return identity, readstore.StoreError(ctx, "identify the database", err)
 }
 

@@ -3,7 +3,6 @@ package keycopies
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -83,9 +82,9 @@ func (r Recovery) Run(ctx context.Context) error {
 
 // recoverMissing searches the topic from its end, in growing spans, and returns the number of keys that remain missing.
 func (r Recovery) recoverMissing(ctx context.Context) (remaining int64, err error) {
-	var incarnation string
-	if err := r.Index.DB.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&incarnation); err != nil {
-		return 0, fmt.Errorf("identify the database: %w", err)
+	incarnation, err := pgschema.Incarnation(ctx, r.Index.DB)
+	if err != nil {
+		return 0, err
 	}
 
 	// The read model must know all erasures first. A recovered key would otherwise reveal erased data for a while.
@@ -153,7 +152,7 @@ func (r Recovery) canUnwrap(row *keystore.Row) bool {
 }
 
 // importMissing imports those of the copies that events need and that PostgreSQL lacks. It applies the recorded
-// erasures to them in the same transaction. incarnation identifies the server on which the read model knew all
+// erasures to them in the same transaction. incarnation identifies the database in which the read model knew all
 // erasures.
 func (r Recovery) importMissing(
 	ctx context.Context, copies map[encryption.KeyID]keystore.Row, incarnation string,
@@ -169,9 +168,9 @@ func (r Recovery) importMissing(
 	}
 
 	err = r.Keys.InTransaction(ctx, func(tx pgx.Tx) error {
-		var current string
-		if err := tx.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&current); err != nil {
-			return fmt.Errorf("identify the database: %w", err)
+		current, err := pgschema.Incarnation(ctx, tx)
+		if err != nil {
+			return err
 		}
 		if current != incarnation {
 			return errors.New("PostgreSQL has restarted or failed over, and may have lost erasures")

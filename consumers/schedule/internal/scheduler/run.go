@@ -62,7 +62,7 @@ type run struct {
 	log      *slog.Logger
 	// deadline is the end of the job's timeout. It is nil until the job's function is called.
 	deadline atomic.Pointer[time.Time]
-	// incarnation is the result of pgschema.IncarnationSQL from before the run waited for its input.
+	// incarnation is the result of pgschema.Incarnation from before the run waited for its input.
 	incarnation string
 }
 
@@ -191,20 +191,12 @@ func (r *run) call(ctx context.Context) error {
 
 // awaitInput records the incarnation of PostgreSQL, and then waits for the job's input.
 func (r *run) awaitInput(ctx context.Context) (err error) {
-	r.incarnation, err = r.readIncarnation(ctx)
+	r.incarnation, err = pgschema.Incarnation(ctx, r.cfg.Pool)
 	if err != nil {
 		return err
 	}
 
 	return r.job.AwaitInput(ctx)
-}
-
-func (r *run) readIncarnation(ctx context.Context) (incarnation string, err error) {
-	if err := r.cfg.Pool.QueryRow(ctx, pgschema.IncarnationSQL).Scan(&incarnation); err != nil {
-		return "", fmt.Errorf("check for a restart of PostgreSQL: %w", err)
-	}
-
-	return incarnation, nil
 }
 
 // renew extends the lease. It does so even after runCtx has ended, because no other run may begin until the function
@@ -257,7 +249,7 @@ func (r *run) record(ctx context.Context, runErr error) error {
 	defer cancel()
 
 	if runErr == nil {
-		incarnation, err := r.readIncarnation(ctx)
+		incarnation, err := pgschema.Incarnation(ctx, r.cfg.Pool)
 		if err != nil {
 			return err
 		}
