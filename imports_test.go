@@ -7,16 +7,24 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
+
+// registerSources makes `go test` run these tests again after a change in any package of the module.
+var registerSources = sync.OnceValue(func() error { return testprogram.RegisterSources("./...") })
 
 // list returns the distinct lines that `go list` prints.
 func list(t *testing.T, args ...string) []string {
 	t.Helper()
+	require.NoError(t, registerSources())
+
 	out, err := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...).Output()
 	if err != nil {
 		t.Fatalf("go list %v: %v", args, err)

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
 const module = "github.com/cqrsflow/cqrsflow"
@@ -21,6 +22,10 @@ const module = "github.com/cqrsflow/cqrsflow"
 // the program also contains the sample shop. Otherwise it is exactly the documented program and, in the slow suites,
 // its tests run first.
 func Build(dir string, includeShop bool) (string, error) {
+	if err := testprogram.RegisterSources(module + "/..."); err != nil {
+		return "", err
+	}
+
 	_, file, _, _ := runtime.Caller(0)
 	root := filepath.Join(filepath.Dir(file), "../../..")
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join(root, "docs/examples/ticket"))); err != nil {
