@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
@@ -47,9 +48,14 @@ func TestExperiment(t *testing.T) {
 
 	assigned(t, d)
 	d.client(0, "experiment", "assignment", "shipping", "ada")
-	// they came before
-	cmd := exec.Command("go", "run", "../examples/shop/cmd/shoppers", "-customers", "10", "-seed", "1", "-top-up",
-		"0.4", "-leave", "0.03", "shipping")
+
+	// The program simulates customers who have already visited.
+	simulator := filepath.Join(t.TempDir(), "shoppers")
+	if err := testprogram.Build("../examples/shop/cmd/shoppers", simulator); err != nil {
+		t.Fatal(err)
+	}
+
+	cmd := exec.Command(simulator, "-customers", "10", "-seed", "1", "-top-up", "0.4", "-leave", "0.03", "shipping")
 	cmd.Env = append(os.Environ(), "CQRSFLOW_SERVER="+d.file().Server, "CQRSFLOW_TOKEN="+d.file().Token)
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "10 customers came: ") {
 		t.Errorf("shoppers: %v\n%s", err, out)

@@ -37,9 +37,12 @@ const sourcesTemplate = `{{if and .Module .Module.Main}}{{$dir := .Dir}}
 // pattern. A test that runs the go command needs this, because `go test` reuses a result until the test binary changes,
 // or a file that the test process itself has accessed. It would therefore miss a change in what the go command reads.
 func RegisterSources(pkg string) error {
-	output, err := exec.Command("go", "list", "-deps", "-f", sourcesTemplate, pkg).Output()
+	var stderr strings.Builder
+	list := exec.Command("go", "list", "-deps", "-f", sourcesTemplate, pkg)
+	list.Stderr = &stderr
+	output, err := list.Output()
 	if err != nil {
-		return fmt.Errorf("list the sources of %s: %w", pkg, err)
+		return fmt.Errorf("list the sources of %s: %w\n%s", pkg, err, stderr.String())
 	}
 
 	for line := range strings.Lines(string(output)) {
