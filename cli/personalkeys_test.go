@@ -32,6 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
@@ -178,8 +179,7 @@ func (d *hotelDev) sql(t *testing.T, statements string) {
 	conn, err := pgx.Connect(t.Context(), d.file().Postgres)
 	require.NoError(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()
-	_, err = conn.Exec(t.Context(), "SET search_path = cqrsflow_personal_data; "+statements)
-	require.NoError(t, err)
+	pgtest.Exec(t, conn, "SET search_path = cqrsflow_personal_data; "+statements)
 }
 
 // request returns the status and the body of a GET request.

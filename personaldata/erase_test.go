@@ -25,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -94,8 +95,7 @@ func mustExec(t *testing.T, app *cqrsflow.App, sql string, args ...any) {
 	t.Helper()
 	pool, err := app.Pool(t.Context())
 	require.NoError(t, err)
-	_, err = pool.Exec(t.Context(), sql, args...)
-	require.NoError(t, err)
+	pgtest.Exec(t, pool, sql, args...)
 }
 
 // liveKeysOf counts the keys of a subject that are not erased, in all tenants.

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -38,8 +39,7 @@ func TestLostTableIsCreatedWithoutARestart(t *testing.T) {
 	pool, err := app.Pool(t.Context())
 	require.NoError(t, err)
 
-	_, err = pool.Exec(t.Context(), `DROP SCHEMA cqrsflow_schedules CASCADE`)
-	require.NoError(t, err)
+	pgtest.Exec(t, pool, `DROP SCHEMA cqrsflow_schedules CASCADE`)
 
 	logtest.Until(t, "the schedule is listed again", func() bool {
 		return strings.Contains(request(app, "admin", "GET /v1/pipeline/schedules"), `"name":"report"`)

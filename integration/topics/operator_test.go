@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -122,9 +123,7 @@ func dropSchema(t *testing.T, target harness.Target, suffix string) {
 	}
 	defer conn.Close(t.Context())
 
-	if _, err := conn.Exec(t.Context(), "DROP SCHEMA "+target.Prefix+"_"+suffix+" CASCADE"); err != nil {
-		t.Fatal(err)
-	}
+	pgtest.Exec(t, conn, "DROP SCHEMA "+target.Prefix+"_"+suffix+" CASCADE")
 }
 
 func TestMissingTopicStopsNothingElse(t *testing.T) {

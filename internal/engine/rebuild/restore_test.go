@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
 // Tables, views and checkpoints are dropped while two processes write them. The processes recreate and fill them
@@ -27,9 +28,7 @@ func TestDroppedTablesAreRecreated(t *testing.T) {
 			FOR s IN SELECT nspname FROM pg_namespace WHERE nspname = 'cqrsflow' OR nspname ~ '_v[0-9]+$' LOOP EXECUTE 'DROP SCHEMA ' || s || ' CASCADE'; END LOOP;
 		END $$`},
 	} {
-		if _, err := f.store.Pool().Exec(t.Context(), damage.sql); err != nil {
-			t.Fatal(damage.what, err)
-		}
+		pgtest.Exec(t, f.store.Pool(), damage.sql)
 
 		logtest.Until(t, damage.what+" is there again", func() bool {
 			var n, followed int64
@@ -55,9 +54,7 @@ func TestTablesRecreatedByAnotherProcessAreFilled(t *testing.T) {
 	p := f.startProcess()
 	p.awaitReady(t)
 	f.awaitTotals("before")
-	if _, err := f.store.Pool().Exec(t.Context(), `DROP SCHEMA cqrsflow_orders_v1 CASCADE`); err != nil {
-		t.Fatal(err)
-	}
+	pgtest.Exec(t, f.store.Pool(), `DROP SCHEMA cqrsflow_orders_v1 CASCADE`)
 
 	if err := f.versions("orders").Restore(t.Context()); err != nil {
 		t.Fatal(err)

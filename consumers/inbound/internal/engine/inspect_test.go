@@ -17,14 +17,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // exec executes statements in which {s} stands for the schema.
 func (f *fixture) exec(statements string) {
 	f.t.Helper()
-	_, err := f.db.Pool.Exec(f.t.Context(), strings.ReplaceAll(statements, "{s}", f.db.Of("inbound")))
-	f.must(err)
+	pgtest.Exec(f.t, f.db.Pool, strings.ReplaceAll(statements, "{s}", f.db.Of("inbound")))
 }
 
 func (f *fixture) loseDatabase() { f.exec(`DROP SCHEMA {s} CASCADE`) }
