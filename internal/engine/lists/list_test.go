@@ -8,6 +8,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
@@ -98,17 +100,22 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 		}
 	})
 
-	t.Run("the index fits into the catalog with either compression", func(t *testing.T) {
-		expression := listing.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
-		for _, method := range []string{"pglz", "lz4"} {
+	for _, method := range []string{"pglz", "lz4"} {
+		t.Run("the index fits into the catalog with "+method, func(t *testing.T) {
+			var isSupported bool
+			require.NoError(t, b.Store.Pool().QueryRow(t.Context(), `SELECT $1 = ANY (enumvals) FROM pg_settings
+				WHERE name = 'default_toast_compression'`, method).Scan(&isSupported))
+			if !isSupported {
+				t.Skipf("this PostgreSQL was built without %s, like the one that is downloaded", method)
+			}
+
+			expression := listing.Caseless("coalesce(state->'a'->'b'->'c'->>'d', '')")
 			_, err := b.Store.Pool().Exec(t.Context(), `BEGIN; SET LOCAL default_toast_compression = `+method+`;
 				CREATE TEMPORARY TABLE sample (state jsonb); CREATE INDEX ON sample USING hash ((`+expression+
 				`)); ROLLBACK`)
-			if err != nil {
-				t.Errorf("%s: %v", method, err)
-			}
-		}
-	})
+			require.NoError(t, err)
+		})
+	}
 
 	t.Run("every letter", func(t *testing.T) {
 		var letters, folded []string
