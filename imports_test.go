@@ -80,6 +80,7 @@ func TestFormatsLinkOnlyTheirLibrary(t *testing.T) {
 func TestLinkedModules(t *testing.T) {
 	t.Setenv("GOOS", "linux")
 	t.Setenv("GOARCH", "amd64")
+	t.Setenv("CGO_ENABLED", "1") // the default depends on the machine, and Pebble links another module with cgo
 	known, err := os.ReadFile("testdata/linked-modules.txt")
 	if err != nil {
 		t.Fatal(err)
