@@ -1,7 +1,9 @@
 package dirlock
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,16 +19,28 @@ const holdEnv = "DIRLOCK_TEST_HOLD"
 // TestMain also runs the child process that holds a lock until it is killed.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(holdEnv); dir != "" {
-		if _, err := Acquire(dir, "lock"); err != nil {
+		if err := holdUntilEndOfInput(dir); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}
 
-		fmt.Println("held")
-		select {}
+		return
 	}
 
 	os.Exit(m.Run())
+}
+
+// holdUntilEndOfInput holds the lock until the standard input is closed. It cannot block in an empty select, because
+// the runtime ends a program without cgo when all of its goroutines are blocked.
+func holdUntilEndOfInput(dir string) error {
+	lock, err := Acquire(dir, "lock")
+	if err != nil {
+		return err
+	}
+
+	fmt.Println("held")
+	_, err = io.Copy(io.Discard, os.Stdin)
+	return errors.Join(err, lock.Release())
 }
 
 func TestOneHolder(t *testing.T) {
@@ -49,6 +63,8 @@ func TestKilledHolderLeavesNoLock(t *testing.T) {
 	dir := t.TempDir()
 	child := exec.Command(os.Args[0])
 	child.Env = append(os.Environ(), holdEnv+"="+dir)
+	_, err := child.StdinPipe() // stays open until the child has exited
+	require.NoError(t, err)
 	out, err := child.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, child.Start())
