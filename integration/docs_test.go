@@ -136,6 +136,7 @@ func TestDocumentedCommands(t *testing.T) {
 		return
 	}
 
+	harness.RequirePrograms(t, "bash", "curl", "jq")
 	dev := harness.NewDev(t, "--dev-password-file", written(t, "seven lamps over the quay"))
 	at := dev.Start(t)
 	dir := t.TempDir()

@@ -15,14 +15,7 @@ import (
 // nginx, configured as in docs/examples/nginx, replaces cqrsflow's gateway in front of the role api. Pages of a
 // configured site can use the API. Without nginx, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestBehindNginx(t *testing.T) {
-	program, err := exec.LookPath("nginx")
-	if err != nil {
-		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
-			t.Fatal("CQRSFLOW_INTEGRATION=require, but there is no nginx")
-		}
-
-		t.Skip("there is no nginx")
-	}
+	harness.RequirePrograms(t, "nginx")
 
 	const site = "https://shop.example"
 	s := harness.OnContainers(t)
@@ -50,7 +43,7 @@ func TestBehindNginx(t *testing.T) {
 	}
 
 	var output harness.Output
-	nginx := exec.Command(program, "-p", dir, "-c", "nginx.conf")
+	nginx := exec.Command("nginx", "-p", dir, "-c", "nginx.conf")
 	nginx.Stderr = &output
 	if err := nginx.Start(); err != nil {
 		t.Fatal(err)

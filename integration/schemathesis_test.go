@@ -18,14 +18,7 @@ import (
 // The test needs Python and the package index. Without Python, it is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestSchemathesis(t *testing.T) {
 	testmode.RequireFull(t)
-
-	if _, err := exec.LookPath("python3"); err != nil {
-		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
-			t.Fatal("CQRSFLOW_INTEGRATION=require, but Schemathesis needs python3")
-		}
-
-		t.Skip("Schemathesis needs python3")
-	}
+	harness.RequirePrograms(t, "python3")
 
 	dev := harness.NewDev(t)
 	target := dev.Start(t)

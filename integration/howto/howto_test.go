@@ -15,7 +15,7 @@ import (
 )
 
 func TestPublicRoutesBehindTheGateway(t *testing.T) {
-	requireTools(t, "curl", "openssl")
+	harness.RequirePrograms(t, "curl", "openssl")
 	t.Setenv("WEBHOOK_SECRET", "s3cret")
 	t.Setenv("LINK_SECRET", "links")
 	dev := harness.NewDev(t, "--gateway-routes", "../../examples/depot/routes.yaml")
@@ -53,7 +53,7 @@ func TestPublicRoutesBehindTheGateway(t *testing.T) {
 }
 
 func TestCorrectingEvents(t *testing.T) {
-	requireTools(t, "jq", "zstd")
+	harness.RequirePrograms(t, "jq", "zstd")
 	steps := blocks(t, "correcting-events", "sh", 4)
 	compensate, lookBack := steps[0], steps[1]
 	rebuild, rewrite := steps[2], steps[3]
@@ -81,7 +81,7 @@ func TestCorrectingEvents(t *testing.T) {
 }
 
 func TestMorePartitions(t *testing.T) {
-	requireTools(t, "psql")
+	harness.RequirePrograms(t, "psql")
 	steps := blocks(t, "more-partitions", "sh", 4)
 	prepare, restore := steps[0], steps[1]
 	moveAccounts, check := steps[2], steps[3]
@@ -142,7 +142,7 @@ const oldEvents = `INSERT INTO events (stream_type, stream_id, version, type, da
 	('parcel', 'p-2', 1, 'Weighed', '{"grams": 700}', '2026-04-05Z')`
 
 func TestMigratingFromATable(t *testing.T) {
-	requireTools(t, "psql")
+	harness.RequirePrograms(t, "psql")
 	sql := blocks(t, "migrating-from-a-table", "sql", 2)
 	steps := blocks(t, "migrating-from-a-table", "sh", 3)
 	export, restore := steps[0], steps[1]

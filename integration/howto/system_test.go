@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
@@ -38,23 +37,6 @@ func blocks(t *testing.T, guide, language string, count int) []string {
 
 	require.Len(t, all, count, "the %s blocks of %s", language, guide)
 	return all
-}
-
-// requireTools skips the test if a program is not installed, or fails it if CQRSFLOW_INTEGRATION is "require".
-func requireTools(t *testing.T, names ...string) {
-	t.Helper()
-	testmode.RequireServers(t)
-	for _, name := range names {
-		if _, err := exec.LookPath(name); err == nil {
-			continue
-		}
-
-		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
-			t.Fatalf("CQRSFLOW_INTEGRATION=require, but %s is not installed", name)
-		}
-
-		t.Skipf("%s is not installed", name)
-	}
 }
 
 // system is a deployment with all roles in one process. It borrows the Kafka and the PostgreSQL of a dev.

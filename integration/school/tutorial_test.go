@@ -32,6 +32,7 @@ func blocks(t *testing.T, page string) (all []string) {
 // The service of the tutorial starts, and responds as the tutorial's comments describe.
 func TestTutorial(t *testing.T) {
 	containers.Require(t) // it needs none, but it needs the program, which the other tests would not build
+	harness.RequirePrograms(t, "bash", "curl")
 	script := blocks(t, "tutorial/sample-school.md")[1]
 	harness.Binary(t)
 	t.Chdir(t.TempDir())
@@ -56,6 +57,7 @@ func TestTutorial(t *testing.T) {
 // The drill deletes Kafka and PostgreSQL, and restores one organisation.
 func TestDrill(t *testing.T) {
 	containers.Require(t) // as above
+	harness.RequirePrograms(t, "bash", "curl", "jq")
 	all, dir := blocks(t, "guides/backup.md"), t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "school")); err != nil {
 		t.Fatal(err)

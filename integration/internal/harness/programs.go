@@ -12,7 +12,27 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
+
+// RequirePrograms skips the test under -short, and if one of the programs is not on the PATH. If CQRSFLOW_INTEGRATION
+// is "require", a missing program fails the test instead.
+func RequirePrograms(t testing.TB, names ...string) {
+	t.Helper()
+	testmode.RequireServers(t)
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err == nil {
+			continue
+		}
+
+		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
+			t.Fatalf("CQRSFLOW_INTEGRATION=require, but %s is not installed", name)
+		}
+
+		t.Skipf("%s is not installed", name)
+	}
+}
 
 // CreateRestrictedUser creates a PostgreSQL user for the database at adminURL and returns the user's URL. The user
 // has only CONNECT and the given privileges on that database.
@@ -52,14 +72,8 @@ auth_file = %s/users
 func PgBouncer(t testing.TB, serverURL string) string {
 	t.Helper()
 	onPath, _ := exec.LookPath("pgbouncer")
-	program, err := exec.LookPath(cmp.Or(onPath, "/usr/sbin/pgbouncer"))
-	if err != nil {
-		if os.Getenv("CQRSFLOW_INTEGRATION") == "require" {
-			t.Fatal("CQRSFLOW_INTEGRATION=require, but pgbouncer is not installed")
-		}
-
-		t.Skip("pgbouncer is not installed")
-	}
+	program := cmp.Or(onPath, "/usr/sbin/pgbouncer")
+	RequirePrograms(t, program)
 
 	parsed, err := url.Parse(serverURL)
 	if err != nil {
