@@ -7,9 +7,12 @@ package kafkaclient
 
 import (
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 // maxBatch is the maximum size of a decompressed batch, in bytes. It has room for the largest event that can be
@@ -49,9 +52,21 @@ func notifyReady(client *kgo.Client) {
 func withDefaults(options []kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.MaxDecompressBatchBytes(maxBatch), kgo.WithHooks(new(fetchLimiter)),
-		kgo.MetadataMinAge(metadataMinAge), kgo.RetryBackoffFn(retryBackoff),
+		kgo.MetadataMinAge(metadataMinAge), kgo.RetryBackoffFn(retryBackoff), kgo.MaxVersions(maxVersions()),
 	}, options...)
 }
+
+// maxVersions returns the newest versions of Kafka's requests that the clients use.
+//
+// From version 10, the response to OffsetFetch has only the IDs of topics. The client translates them with its cache of
+// metadata, which a concurrent request can prune at that moment, because metadataMinAge is short. The offsets then lack
+// their topic's name, and the group seems to have no offsets.
+var maxVersions = sync.OnceValue(func() *kversion.Versions {
+	const lastWithTopicNames = 9
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.OffsetFetch.Int16(), lastWithTopicNames)
+	return versions
+})
 
 // metadataMinAge is the minimum time between a client's metadata requests. After most errors, the client waits for new
 // metadata before it writes or reads a partition again. That includes CONCURRENT_TRANSACTIONS, which busy brokers
