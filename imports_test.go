@@ -80,6 +80,7 @@ func TestFormatsLinkOnlyTheirLibrary(t *testing.T) {
 func TestLinkedModules(t *testing.T) {
 	t.Setenv("GOOS", "linux")
 	t.Setenv("GOARCH", "amd64")
+	t.Setenv("GOWORK", "off")    // applications do not use this repository's workspace
 	t.Setenv("CGO_ENABLED", "1") // the default depends on the machine, and Pebble links another module with cgo
 	known, err := os.ReadFile("testdata/linked-modules.txt")
 	if err != nil {
@@ -119,6 +120,12 @@ func TestFirstBuildStaysSmall(t *testing.T) {
 	for _, compiled := range list(t, append([]string{"-deps"}, roots...)...) {
 		assert.NotRegexp(t, expensive, compiled)
 	}
+}
+
+// Pebble imports zstd in C, which takes longer to compile than any other dependency. go.work replaces it.
+func TestZstdIsNotCompiledFromC(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "1")
+	assert.Empty(t, list(t, "-f", `{{join .CFiles " "}}`, "github.com/DataDog/zstd"))
 }
 
 // Each importable package is either supported, or is documented as an engine or as not supported.

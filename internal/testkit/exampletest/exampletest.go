@@ -63,6 +63,7 @@ func Build(dir string, includeShop bool) (string, error) {
 
 	mod = bytes.Replace(mod, []byte("module "+module), []byte("module example.com/shop"), 1)
 	mod = fmt.Appendf(mod, "\nrequire %s v0.0.0\n\nreplace %s => %q\n", module, module, root)
+	mod = fmt.Appendf(mod, "replace github.com/DataDog/zstd => %q\n", filepath.Join(root, "internal/purezstd"))
 	for name, data := range map[string][]byte{"go.mod": mod, "go.sum": sum} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil {
 			return "", err

@@ -68,6 +68,10 @@ type project struct {
 	// Replace is the path of the cqrsflow clone in go.mod syntax, relative to Dir if possible. It is empty for a
 	// release.
 	Replace string
+	// ReplaceZstd is the path of the clone's replacement for zstd in C, in the same form.
+	ReplaceZstd string
+	// IsInClone is true if Dir is below the clone, and therefore below the clone's go.work.
+	IsInClone bool
 }
 
 // maxNameLength is the maximum length of project.Name.
@@ -158,6 +162,8 @@ func (c *initCmd) project() (project, error) {
 		return proj, err
 	}
 
+	proj.IsInClone = findClone(dir) != ""
+
 	// Prefer a relative path, which also works for colleagues with the same directory layout. Keep the absolute path if
 	// the new module is below a symbolic link, because ".." would then lead to another directory.
 	if parent, _ := filepath.EvalSymlinks(filepath.Dir(dir)); parent == filepath.Dir(dir) {
@@ -168,6 +174,7 @@ func (c *initCmd) project() (project, error) {
 
 	proj.Version = "v0.0.0"
 	proj.Replace = modfile.AutoQuote(filepath.ToSlash(source))
+	proj.ReplaceZstd = modfile.AutoQuote(filepath.ToSlash(filepath.Join(source, "internal", "purezstd")))
 	return proj, nil
 }
 
@@ -228,6 +235,13 @@ func prepareDir(dir string) (undo func() error, err error) {
 func (p project) create(env *subcommand.Env) error {
 	if err := p.write(); err != nil {
 		return err
+	}
+
+	if p.IsInClone {
+		// Without a workspace of its own, the go command would use the clone's, which does not include the module.
+		if err := os.WriteFile(filepath.Join(p.Dir, "go.work"), []byte("go 1.26.0\n\nuse .\n"), 0o644); err != nil {
+			return err
+		}
 	}
 
 	return p.runGoTools(env)
