@@ -20,12 +20,13 @@ func (c *clock) now() time.Time { return c.shift(time.Now()) }
 
 func (c *clock) shift(t time.Time) time.Time { return t.Add(time.Duration(c.offset.Load())) }
 
-// part returns a part that makes the system use the clock.
+// part returns a part that makes the system use the clock, and tells it that its data is temporary.
 func (c *clock) part() cqrsflow.Part {
 	return app.FeaturePart[cqrsflow.Part](app.Feature{
 		Name: "cqrsflowtest",
 		Start: func(p *app.Process) error {
 			p.Clock.Shift = c.shift
+			p.IsDisposable = true
 			c.process = p
 			return nil
 		},

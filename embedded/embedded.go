@@ -152,8 +152,9 @@ func (s *servers) startPostgres(ctx context.Context) (*postgres.Server, error) {
 	}
 
 	return postgres.Start(ctx, postgres.Config{
-		DataDir: filepath.Join(s.Settings.General.Data, datadir.Postgres),
-		Logger:  s.Log,
+		DataDir:    filepath.Join(s.Settings.General.Data, datadir.Postgres),
+		Disposable: s.IsDisposable,
+		Logger:     s.Log,
 	})
 }
 

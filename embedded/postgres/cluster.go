@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,32 +49,17 @@ func openCluster(dir string) (*cluster, error) {
 
 func (cl *cluster) exists() bool { return cl.major != 0 }
 
-// init runs initdb. It creates the data directory under a temporary name and renames it, so that the result of an
-// interrupted initdb is never used. initdb syncs its files once, at its end.
-func (cl *cluster) init(ctx context.Context, bin *binaries) error {
+// init creates the data directory under a temporary name and renames it, so that an interrupted attempt is never used.
+func (cl *cluster) init(ctx context.Context, bin *binaries, cfg Config, logger *slog.Logger) error {
 	tempDir := filepath.Join(cl.dir, newName)
-	if err := os.RemoveAll(tempDir); err != nil {
+	if err := cl.fill(ctx, bin, tempDir, cfg.CacheDir, logger); err != nil {
 		return err
 	}
 
-	if err := os.Mkdir(tempDir, 0o700); err != nil {
-		return err
-	}
-
-	if err := cl.account.chown(tempDir); err != nil {
-		return err
-	}
-
-	args := append([]string{
-		"--username=" + userName, "--encoding=UTF8", "--auth-local=trust", "--auth-host=reject", "--no-instructions",
-	}, bin.localeArgs()...)
-	cmd, cleanup, err := cl.command(ctx, bin.path("initdb"), tempDir, args...)
-	if err != nil {
-		return err
-	}
-	defer cleanup()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb as %s: %w\n%s", cl.account, err, lastLines(string(out), 15))
+	if !cfg.Disposable {
+		if err := cl.runInitdb(ctx, bin, tempDir, "--sync-only"); err != nil {
+			return err
+		}
 	}
 
 	if err := os.Rename(tempDir, cl.pgdata); err != nil {
@@ -82,6 +68,78 @@ func (cl *cluster) init(ctx context.Context, bin *binaries) error {
 
 	cl.major = bin.major
 	return nil
+}
+
+// fill writes a new cluster into dir, without syncing it. The template only saves time, so its errors are just logged.
+func (cl *cluster) fill(ctx context.Context, bin *binaries, dir, cacheDir string, logger *slog.Logger) error {
+	if err := recreateDir(dir); err != nil {
+		return err
+	}
+
+	cached, err := findTemplate(cacheDir, cl.account, bin)
+	if err != nil {
+		logger.Debug("there is no cache for the template of a cluster", "error", err)
+		return cl.fillWithInitdb(ctx, bin, dir)
+	}
+
+	err = cached.extract(dir, cl.account)
+	if err == nil {
+		return nil
+	}
+
+	logger.Debug("there is no usable template of a cluster", "error", err)
+	if err := cl.fillWithInitdb(ctx, bin, dir); err != nil {
+		return err
+	}
+
+	if err := cached.save(dir); err != nil {
+		logger.Debug("cannot save the template of a cluster", "error", err)
+	}
+
+	return nil
+}
+
+func (cl *cluster) fillWithInitdb(ctx context.Context, bin *binaries, dir string) error {
+	if err := recreateDir(dir); err != nil {
+		return err
+	}
+
+	if err := cl.account.chown(dir); err != nil {
+		return err
+	}
+
+	return cl.runInitdb(ctx, bin, dir, bin.initArgs()...)
+}
+
+// recreateDir leaves an empty directory that only its owner can access.
+func recreateDir(dir string) error {
+	if err := os.RemoveAll(dir); err != nil {
+		return err
+	}
+
+	return os.Mkdir(dir, 0o700)
+}
+
+func (cl *cluster) runInitdb(ctx context.Context, bin *binaries, dir string, args ...string) error {
+	cmd, cleanup, err := cl.command(ctx, bin.path("initdb"), dir, args...)
+	if err != nil {
+		return err
+	}
+	defer cleanup()
+
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("initdb as %s: %w\n%s", cl.account, err, lastLines(string(out), 15))
+	}
+
+	return nil
+}
+
+// initArgs returns the arguments with which initdb creates a cluster.
+func (b *binaries) initArgs() []string {
+	return append([]string{
+		"--username=" + userName, "--encoding=UTF8", "--auth-local=trust", "--auth-host=reject", "--no-instructions",
+		"--no-sync",
+	}, b.localeArgs()...)
 }
 
 // localeArgs returns the arguments of initdb that select a Unicode locale which sorts by code point. From version 17,

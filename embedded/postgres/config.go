@@ -33,9 +33,12 @@ type Config struct {
 	// Binaries is a directory with initdb and postgres, or its parent. If it is empty, Start searches for a local
 	// installation, and downloads one if there is none.
 	Binaries string
-	// CacheDir is the directory for downloaded binaries. The default is the user's cache directory, or
-	// /var/cache/cqrsflow for root, whose own cache the server's user could not access.
+	// CacheDir is the directory for downloaded binaries, and for the template of new clusters. The default is the
+	// user's cache directory, or /var/cache/cqrsflow for root, whose own cache the server's user could not access.
 	CacheDir string
+	// Disposable makes the server faster, for tests. Its data still survives the crash of any process, but a crash of
+	// the machine can corrupt the data.
+	Disposable bool
 	// Logger receives messages about the server; nil means slog.Default(). The server's own log is the file
 	// postgres.log in DataDir.
 	Logger *slog.Logger

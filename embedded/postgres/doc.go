@@ -38,6 +38,7 @@
 //
 // # First start
 //
-// initdb writes to a temporary name, which is renamed when it is complete, so an interrupted first start is repeated.
-// It takes about a second; later starts take less than a tenth of that.
+// The cluster is written to a temporary name, which is renamed when it is complete, so an interrupted first start is
+// repeated. The first cluster on a machine comes from initdb, which takes about a second. Its archive in
+// Config.CacheDir, of about 4 MB, is the template for all later clusters.
 package postgres

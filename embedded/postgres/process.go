@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -48,6 +49,9 @@ var settings = []string{
 	"cluster_name=cqrsflow",
 }
 
+// disposableSettings override settings for Config.Disposable.
+var disposableSettings = []string{"fsync=off", "full_page_writes=off"}
+
 // stopStep is one attempt to stop a server: a signal, and how long to wait before the next attempt.
 type stopStep struct {
 	signal  syscall.Signal
@@ -63,9 +67,14 @@ type process struct {
 }
 
 // run starts the server, with an empty log file.
-func (cl *cluster) run(bin *binaries, socket string) (*process, error) {
+func (cl *cluster) run(bin *binaries, socket string, isDisposable bool) (*process, error) {
+	all := settings
+	if isDisposable {
+		all = slices.Concat(settings, disposableSettings)
+	}
+
 	args := []string{"-p", socketPort, "-k", socket}
-	for _, s := range settings {
+	for _, s := range all {
 		args = append(args, "-c", s)
 	}
 

@@ -96,7 +96,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 
 	isFirstStart := !cl.exists()
 	if isFirstStart {
-		if err := cl.init(ctx, bin); err != nil {
+		if err := cl.init(ctx, bin, cfg, logger); err != nil {
 			return nil, err
 		}
 	}
@@ -110,7 +110,7 @@ func start(ctx context.Context, cfg Config, logger *slog.Logger) (_ *Server, err
 			cl.removeSocketDir()
 		}
 	}()
-	proc, err := cl.run(bin, socket)
+	proc, err := cl.run(bin, socket, cfg.Disposable)
 	if err != nil {
 		return nil, err
 	}

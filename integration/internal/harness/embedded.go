@@ -23,7 +23,8 @@ func StartEmbedded(t testing.TB) (broker, postgresURL string) {
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, cluster.Close()) })
 
-	database, err := postgres.Start(t.Context(), postgres.Config{DataDir: t.TempDir(), Logger: logger})
+	config := postgres.Config{DataDir: t.TempDir(), Disposable: true, Logger: logger}
+	database, err := postgres.Start(t.Context(), config)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, database.Close()) })
 

@@ -2,7 +2,6 @@ package pgtest
 
 import (
 	"context"
-	"log/slog"
 	"os"
 	"testing"
 	"time"
@@ -22,7 +21,7 @@ func OwnServer(t testing.TB) string {
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 
-	own, err := postgres.Start(ctx, postgres.Config{DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	own, err := postgres.Start(ctx, serverConfig(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}

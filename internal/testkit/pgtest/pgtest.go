@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,13 +58,17 @@ func runWithServer(m *testing.M) (code int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 
-	server, err = postgres.Start(ctx, postgres.Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)})
+	server, err = postgres.Start(ctx, serverConfig(dir))
 	if err != nil {
 		return 1, fmt.Errorf("start the embedded PostgreSQL: %w", err)
 	}
 
 	code, err = runAndFindLeaks(m)
 	return code, errors.Join(err, server.Close())
+}
+
+func serverConfig(dir string) postgres.Config {
+	return postgres.Config{DataDir: dir, Disposable: true, Logger: slog.New(slog.DiscardHandler)}
 }
 
 // runAndFindLeaks runs the tests and returns their exit code. The error reports goroutines that are still running.
@@ -81,10 +86,46 @@ func runAndFindLeaks(m *testing.M) (code int, err error) {
 // URL creates an empty database and returns its URL. Under -short, it skips the test.
 func URL(t testing.TB) string {
 	t.Helper()
+	return urlOf(t, createDatabase(t, "template1"))
+}
+
+// Template is a database that is prepared once and copied for each test, which is faster than migrating each database.
+// The zero value is ready for use, and is safe for concurrent use.
+type Template struct {
+	mu sync.Mutex
+	// name is empty until the template has been prepared.
+	name string
+}
+
+// URL returns the URL of a new copy. The first call passes an empty database to prepare, which must close all its
+// connections. All calls must have an equivalent function. Under -short, URL skips the test.
+func (tp *Template) URL(t testing.TB, prepare func(url string) error) string {
+	t.Helper()
+	tp.mu.Lock()
+	defer tp.mu.Unlock()
+	if tp.name == "" {
+		name := createDatabase(t, "template1")
+		if err := prepare(urlOf(t, name)); err != nil {
+			t.Fatal(err)
+		}
+
+		tp.name = name
+	}
+
+	return urlOf(t, createDatabase(t, tp.name))
+}
+
+// createDatabase copies a database, and returns the name of the copy.
+func createDatabase(t testing.TB, template string) string {
+	t.Helper()
 	testmode.RequireServers(t)
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+
+	// Without fsync, copying the files takes a quarter of the CPU time of the default strategy, which logs each page.
+	name := fmt.Sprintf("test_%d", databases.Add(1))
+	statement := fmt.Sprintf("CREATE DATABASE %s TEMPLATE %s STRATEGY FILE_COPY", name, template)
 
 	conn, err := pgx.Connect(ctx, server.URL())
 	if err != nil {
@@ -92,16 +133,20 @@ func URL(t testing.TB) string {
 	}
 	defer func() { _ = conn.Close(ctx) }()
 
-	name := fmt.Sprintf("test_%d", databases.Add(1))
-	if _, err := conn.Exec(ctx, "CREATE DATABASE "+name); err != nil {
+	if _, err := conn.Exec(ctx, statement); err != nil {
 		t.Fatal(err)
 	}
 
+	return name
+}
+
+func urlOf(t testing.TB, database string) string {
+	t.Helper()
 	databaseURL, err := url.Parse(server.URL())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	databaseURL.Path = "/" + name
+	databaseURL.Path = "/" + database
 	return databaseURL.String()
 }
