@@ -252,11 +252,16 @@ func TestOwnPartsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	document, err := f.api.documents.OpenAPI()
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	for _, want := range []string{
 		`"/v1/trials"`, `"/v1/trials/{id}"`, `"minNumber"`, `"measuredFrom"`, `"createdAt"`,
 		`"/v1/busy/{who}"`, "A comment of theirs.",
 	} {
-		if !strings.Contains(string(f.api.documents.OpenAPI), want) {
+		if !strings.Contains(string(document), want) {
 			t.Errorf("the document lacks %s", want)
 		}
 	}

@@ -4,6 +4,7 @@ package documents
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -37,15 +38,22 @@ type Operation struct {
 
 // Documents contains the finished documents.
 type Documents struct {
-	// OpenAPI and AsyncAPI are JSON.
-	OpenAPI, AsyncAPI []byte
+	// OpenAPI returns JSON. The first call encodes it, because that would take a quarter of a process's start.
+	OpenAPI func() ([]byte, error)
+	// AsyncAPI is JSON.
+	AsyncAPI []byte
 	// Page is the HTML of /docs.
 	Page []byte
 }
 
 // ServeOpenAPI is GET /openapi.json.
 func (d *Documents) ServeOpenAPI(c *apicore.Call) error {
-	return c.WriteStatic("application/json", d.OpenAPI)
+	document, err := d.OpenAPI()
+	if err != nil {
+		return fmt.Errorf("encode the OpenAPI document: %w", err)
+	}
+
+	return c.WriteStatic("application/json", document)
 }
 
 // ServeAsyncAPI is GET /asyncapi.json.

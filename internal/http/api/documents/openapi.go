@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -100,10 +101,7 @@ func Build(cfg Config) (*Documents, error) {
 		}
 	}
 
-	openAPIJSON, err := json.MarshalIndent(builder.openapi, "", "  ")
-	if err != nil {
-		return nil, fmt.Errorf("OpenAPI document: %w", err)
-	}
+	openAPIJSON := sync.OnceValues(func() ([]byte, error) { return json.MarshalIndent(builder.openapi, "", "  ") })
 
 	asyncAPIJSON, err := AsyncAPI(cfg.Topics, cfg.Outbound, cfg.Comments)
 	if err != nil {
