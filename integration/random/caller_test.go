@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"path"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
@@ -13,10 +14,12 @@ import (
 // attemptTimeout is how long a caller waits for a process that may be frozen.
 const attemptTimeout = 6 * time.Second
 
-// request is a request of a tenant's admin.
+// request is a request of a tenant's user.
 type request struct {
 	tenant, method, path, body string
 	headers                    []string
+	// user is empty for the tenant's admin.
+	user string
 	// timeout replaces attemptTimeout, unless it is zero.
 	timeout time.Duration
 }
@@ -25,7 +28,7 @@ type request struct {
 func (r *run) attempt(p *process, req request) (harness.Response, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, cmp.Or(req.timeout, attemptTimeout))
 	defer cancel()
-	headers := append([]string{"Authorization: Bearer " + req.tenant}, req.headers...)
+	headers := append([]string{"Authorization: Bearer " + path.Join(req.tenant, req.user)}, req.headers...)
 	resp, err := harness.Request(ctx, req.method, p.api+req.path, req.body, headers...)
 	if violation := checkIsolation(req, resp); violation != nil {
 		r.abort(violation)

@@ -1,7 +1,12 @@
 package random_test
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"net/http"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
@@ -9,7 +14,7 @@ import (
 )
 
 // movable are the consumers that a seek can move.
-var movable = []string{bank.Reactor, bank.Subscriber, bank.Webhooks, bank.Inbound, bank.Outbound}
+var movable = []string{bank.Reactor, bank.Subscriber, bank.Webhooks, bank.Contacts, bank.Inbound, bank.Outbound}
 
 // pauseConsumer pauses a consumer of any kind. If a fault prevents the end of the pause, the operator ends it later.
 func (r *run) pauseConsumer(s step) {
@@ -20,30 +25,79 @@ func (r *run) pauseConsumer(s step) {
 	r.post(r.processes[(s.process+1)%processCount].ops+"/consumers/resume", request)
 }
 
-// seekBack makes a consumer handle everything since the beginning of the plan again. That must repeat no command.
-func (r *run) seekBack(s step) {
-	// All consumers were idle at that time, so the seek skips nothing.
-	r.move(r.processes[s.process], movable[s.choice%len(movable)], r.began.UTC().Format(time.RFC3339Nano), s.lasts)
+// seekPlan is the response to a seek.
+type seekPlan struct {
+	Repeats, Skips int
+	// asked is when the successful request was sent, or zero if there was none.
+	asked time.Time
 }
 
-// move pauses a consumer, moves it, and resumes it after the duration.
-func (r *run) move(p *process, consumer, to string, remainsPaused time.Duration) {
+// unknownSkips stands for the skips of a seek that got no response, and that may have been executed.
+const unknownSkips = 1_000_000
+
+// seek pauses a consumer for the duration of the step, and moves it backwards or forwards.
+func (r *run) seek(s step) {
+	p := r.processes[s.process]
+	consumer := movable[s.choice%len(movable)]
+	r.post(p.ops+"/consumers/pause", harness.Object{"consumer": consumer})
+	r.pause(s.lasts)
+	r.awaitRestore()
+
+	now := time.Now()
+	var to string
+	var since time.Time
+	switch tenth := s.choice / len(movable); tenth {
+	case 8:
+		to = "start"
+	case 9:
+		to = "end"
+		since = now
+	default:
+		since = r.began.Add(now.Sub(r.began) * time.Duration(tenth) / 7)
+		to = since.UTC().Format(time.RFC3339Nano)
+	}
+
+	got := r.move(p, consumer, to)
+	r.journal.record(func(f *facts) { f.skips[consumer] += got.Skips })
+	if !got.asked.IsZero() {
+		r.abort(r.checkSeek(consumer, since, got))
+	}
+}
+
+// move pauses a consumer, moves it, and resumes it. It tries again while a process is starting or still runs the
+// consumer, or if another step has ended the pause.
+func (r *run) move(p *process, consumer, to string) (got seekPlan) {
 	named := harness.Object{"consumer": consumer}
-	r.post(p.ops+"/consumers/pause", named)
 	defer r.post(p.ops+"/consumers/resume", named)
 
-	// The seek fails until all processes have stopped the consumer.
 	const attempts = 15
+	request := harness.Object{"consumer": consumer, "to": to, "yes": true, "acceptLostCorrections": true}
+	hiddenSkips := 0
 	for range attempts {
+		r.awaitRestore()
+		isPaused := r.post(p.ops+"/consumers/pause", named)
 		if !r.pause(time.Second) {
-			return
+			break
+		}
+		if !isPaused {
+			continue
 		}
 
-		request := harness.Object{"consumer": consumer, "to": to, "yes": true, "acceptLostCorrections": true}
-		if r.post(p.ops+"/consumers/seek", request) {
-			break
+		asked := time.Now()
+		resp, err := r.postForResponse(p.ops+"/consumers/seek", request)
+		switch {
+		case resp.Status == http.StatusOK:
+			r.must(json.Unmarshal(resp.Body, &got))
+			got.Skips += hiddenSkips
+			got.asked = asked
+			return got
+		case errors.Is(err, syscall.ECONNREFUSED):
+		case err != nil || resp.Status >= http.StatusInternalServerError:
+			hiddenSkips = unknownSkips
+		case bytes.Contains(resp.Body, []byte("erasure")): // a subscriber with personal data must not skip one
+			return seekPlan{Skips: hiddenSkips}
 		}
 	}
 
-	r.pause(remainsPaused)
+	return seekPlan{Skips: hiddenSkips}
 }

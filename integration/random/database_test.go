@@ -3,6 +3,7 @@ package random_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/url"
 	"testing"
 
@@ -38,7 +39,7 @@ func newDatabase(t *testing.T, serverURL, name string) *database {
 // newLink returns a link for one client, and the URL that leads through it.
 func (d *database) newLink(t *testing.T) (*link, string) {
 	network, address := pgconn.NetworkAddress(d.server.Host, d.server.Port)
-	l := newLink(t, network, address)
+	l := newLink(t, func(net.Conn) (net.Conn, error) { return net.Dial(network, address) })
 	d.links = append(d.links, l)
 
 	user := url.UserPassword(d.server.User, d.server.Password)

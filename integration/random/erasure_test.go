@@ -41,17 +41,25 @@ func (r *run) pickPerson(s step, n int, suitable func(person) bool) (p person, f
 // receipt is the response to an erasure.
 type receipt struct {
 	Status  string
+	Pending []struct{ Kind string }
 	Remains []struct{ Place string }
 }
 
-// erase repeats the erasure of a recent person until its receipt is no longer pending.
+// erase erases a recent person.
 func (r *run) erase(s step) {
-	p, found := r.pickPerson(s, 12, func(person) bool { return true })
-	if !found {
-		return
+	if p, found := r.pickPerson(s, 12, func(person) bool { return true }); found {
+		r.erasePerson(s, p)
 	}
+}
 
-	r.journal.record(func(f *facts) { f.erasures = append(f.erasures, erasure{person: p}) })
+// erasePerson repeats an erasure until its receipt is no longer pending.
+func (r *run) erasePerson(s step, p person) {
+	r.journal.record(func(f *facts) {
+		f.erasures = append(f.erasures, erasure{person: p})
+		f.openErasures++
+	})
+	defer r.journal.record(func(f *facts) { f.openErasures-- })
+
 	erase := request{
 		tenant: p.tenant, method: http.MethodPost, path: "/v1/personal-data/erase?wait=2s&subject=" + p.id,
 		timeout: erasureTimeout,
@@ -67,9 +75,11 @@ func (r *run) erase(s step) {
 
 		var got receipt
 		if resp.Status != http.StatusOK || json.Unmarshal(resp.Body, &got) != nil {
-			r.abort(lawErasure.violated("the erasure of %s got the response %v", p.name(), resp))
+			r.abort(lawReceipts.violated("the erasure of %s got the response %v", p.name(), resp))
 			return
 		}
+
+		r.abort(checkPending(p, got))
 
 		// An erasure covers only the data that was recorded before it.
 		f := r.journal.read()
@@ -94,7 +104,5 @@ func (r *run) erase(s step) {
 // acceptReceipt records the final receipt for a recorded name, and checks it at once. asked is when it was requested.
 func (r *run) acceptReceipt(p person, got receipt, asked time.Time) {
 	r.journal.record(func(f *facts) { f.erasures = append(f.erasures, erasure{person: p, completed: time.Now()}) })
-	if violation := r.checkReceipt(p, got, asked); violation != nil {
-		r.abort(violation)
-	}
+	r.abort(r.checkReceipt(p, got, asked))
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/proto"
 
@@ -39,15 +41,20 @@ func TestTheLawOfEffectsCanFail(t *testing.T) {
 			facts{calls: []call{{stream: from, event: debit, refused: true}}}, complete, "has no cause",
 		},
 		"half of a transaction": {facts{calls: accepted}, eventLog{from: {debit, bonus}}, "r/in} is missing"},
-		"a repeated effect": {
-			facts{calls: accepted}, eventLog{from: {debit, bonus}, to: {arrival, arrival}}, "twice",
-		},
 		"a wrong amount": {
 			facts{calls: accepted},
 			eventLog{from: {debit, bonus}, to: {&bankv1.Credited{Ref: "r/in", Amount: 6}}},
 			"want",
 		},
 		"a skipped event": {facts{calls: accepted}, eventLog{from: {debit}, to: {arrival}}, "r/bonus} is missing"},
+		"an event that a seek has skipped": {
+			facts{calls: accepted, skips: map[string]int{bank.Subscriber: 1}}, eventLog{from: {debit}, to: {arrival}}, "",
+		},
+		"a seek of another consumer": {
+			facts{calls: accepted, skips: map[string]int{bank.Reactor: 1}},
+			eventLog{from: {debit}, to: {arrival}},
+			"r/bonus} is missing",
+		},
 		"a dropped dead letter": {
 			facts{calls: accepted, drops: map[queue]int{{bank.Subscriber, from.String()}: 1}},
 			eventLog{from: {debit}, to: {arrival}},
@@ -55,12 +62,142 @@ func TestTheLawOfEffectsCanFail(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assertVerdict(t, test.want, checkEffects(test.facts, test.log, period{now, now}, now))
+			assertVerdict(t, test.want, checkEffects(test.facts, test.log, nil, period{now, now}, now))
 		})
 	}
 
 	t.Run("a skipped occurrence", func(t *testing.T) {
-		assertVerdict(t, "interest", checkEffects(facts{}, eventLog{}, period{now.Add(-2 * time.Minute), now}, now))
+		twoMinutes := period{now.Add(-2 * time.Minute), now}
+		assertVerdict(t, "interest", checkEffects(facts{}, eventLog{}, nil, twoMinutes, now))
+	})
+}
+
+func TestTheCheckOfRepetitionsCanFail(t *testing.T) {
+	const late = "after the deduplication window"
+	afterSeek := []string{shortWindowAction, "seek"}
+	afterRestore := []string{shortWindowAction, "restore"}
+	for name, test := range map[string]struct {
+		actions   []string
+		principal string
+		after     time.Duration
+		want      string
+	}{
+		"a long window":               {[]string{"restore"}, inboundPrincipal, time.Minute, "twice"},
+		"within a short window":       {afterRestore, inboundPrincipal, shortWindowAge / 2, "twice"},
+		"a late seek":                 {afterSeek, inboundPrincipal, shortWindowAge, late},
+		"interrupted inbound records": {afterRestore, inboundPrincipal, shortWindowAge, ""},
+		"an interrupted reactor":      {afterRestore, reactorPrincipal, shortWindowAge, late},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := facts{performed: map[string]bool{}}
+			for _, action := range test.actions {
+				f.performed[action] = true
+			}
+
+			now := time.Now()
+			events := []message{creditAt(now, test.principal), creditAt(now.Add(test.after), test.principal)}
+			assertVerdict(t, test.want, checkRepetitions(f, events))
+		})
+	}
+}
+
+func creditAt(recorded time.Time, principal string) message {
+	headers := map[string]string{"ce_recordedtime": recorded.Format(time.RFC3339Nano), "cqrs-auth": principal}
+	return message{account("north", "a0"), &bankv1.Credited{Ref: "r"}, validate.Record{Headers: headers}}
+}
+
+func TestTheCheckOfWaiversCanFail(t *testing.T) {
+	f := facts{waivers: []waiver{{bank.Reactor, "r", time.Now()}}}
+	assertVerdict(t, "", checkWaivers(f, eventLog{}))
+	assertVerdict(t, "settled", checkWaivers(f, eventLog{account("north", "a0"): {&bankv1.Credited{Ref: "r"}}}))
+}
+
+func TestTheLawOfSeeksCanFail(t *testing.T) {
+	now := time.Now()
+	events := []message{creditAt(now.Add(-time.Minute), ""), creditAt(now, "")}
+	assertVerdict(t, "", checkRepeats(bank.Outbound, now, seekPlan{Repeats: 1}, events))
+	assertVerdict(t, "repeats 2", checkRepeats(bank.Outbound, now, seekPlan{Repeats: 2}, events))
+}
+
+func TestTheLawOfOutcomesCanFail(t *testing.T) {
+	mine := stream{"north", "card", "c1"}
+	restored := message{
+		stream: mine, body: &bankv1.Issued{Holder: "ada", Number: "1"},
+		record: validate.Record{Headers: map[string]string{"ce_commandoffset": "0"}},
+	}
+	appended := message{body: &bankv1.Paid{}, record: validate.Record{Headers: map[string]string{"ce_commandoffset": "1"}}}
+	command := func(to stream, body proto.Message) message { return message{to, body, validate.Record{Offset: 1}} }
+	payment := command(mine, &bankv1.Pay{})
+	forged := payment
+	forged.record.Headers = map[string]string{forgedHeader: "1"}
+
+	accepted := &cqrsflowv1.Outcome{Kind: cqrsflowv1.Outcome_KIND_ACCEPTED, Events: make([]*cqrsflowv1.EventRef, 1)}
+	denied := &cqrsflowv1.Outcome{Kind: cqrsflowv1.Outcome_KIND_DENIED, Code: "permission_denied"}
+	uncovered := &cqrsflowv1.Outcome{Kind: cqrsflowv1.Outcome_KIND_REJECTED, Code: "insufficient_funds"}
+	by := func(user string, o *cqrsflowv1.Outcome) []outcome {
+		return []outcome{{Outcome: o, principal: "user:" + user, command: commandPosition{offset: 1}}}
+	}
+
+	for name, test := range map[string]struct {
+		command   message
+		outcomes  []outcome
+		hasEvents bool
+		want      string
+	}{
+		"the holder pays":      {payment, by("ada", accepted), true, ""},
+		"a stranger is denied": {payment, by("bob", denied), false, ""},
+		"a stranger pays":      {payment, by("bob", accepted), true, "permission_denied"},
+		"the holder is denied": {payment, by("ada", denied), false, `want the code ""`},
+		"no outcome":           {payment, nil, false, "no outcome"},
+		"two outcomes":         {payment, slices.Repeat(by("ada", accepted), 2), true, "two outcomes"},
+		"lost events":          {payment, by("ada", accepted), false, "has 0 events"},
+		"a denial with events": {payment, by("bob", denied), true, "has 1 events"},
+		"an accepted forgery":  {forged, by("ada", accepted), true, "forged"},
+		"a groundless rejection": {
+			command(account("north", "a0"), &bankv1.Adjust{Amount: 1}), by("admin", uncovered), false, "want the code",
+		},
+		"a number twice": {
+			command(stream{"north", "card", "c2"}, &bankv1.Issue{Holder: "bob", Number: "1"}),
+			by("bob", accepted), true, "not_unique",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			events := []message{restored}
+			if test.hasEvents {
+				events = append(events, appended)
+			}
+
+			assertVerdict(t, test.want, checkDecisions([]message{test.command}, test.outcomes, events))
+		})
+	}
+
+	t.Run("a denied repetition", func(t *testing.T) {
+		event := &bankv1.Paid{Ref: "r"}
+		f := facts{calls: []call{{stream: mine, event: event, refusal: "permission_denied"}}}
+		assertVerdict(t, "", checkResponses(f, eventLog{}))
+		assertVerdict(t, "its repetition", checkResponses(f, eventLog{mine: {event}}))
+	})
+}
+
+func TestTheLawOfReceiptsCanFail(t *testing.T) {
+	p := person{tenant: "north", id: "p0"}
+	added := bank.ContactChange{At: time.Now(), Account: "a0", Version: 2, PersonID: p.id, Name: p.name()}
+	for name, test := range map[string]struct {
+		removed bank.ContactChange
+		want    string
+	}{
+		"a removed name":     {bank.ContactChange{Account: "a0", Version: 3, PersonID: p.id}, ""},
+		"an earlier removal": {bank.ContactChange{Account: "a0", Version: 1, PersonID: p.id}, "has the name"},
+		"another person":     {bank.ContactChange{Account: "a0", Version: 3, PersonID: "p1"}, "has the name"},
+		"another account":    {bank.ContactChange{Account: "a1", Version: 3, PersonID: p.id}, "has the name"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			assertVerdict(t, test.want, checkContact(facts{}, p, []bank.ContactChange{added, test.removed}))
+		})
+	}
+
+	t.Run("pending without a reason", func(t *testing.T) {
+		assertVerdict(t, "is pending", checkPending(p, receipt{Status: "pending"}))
 	})
 }
 
@@ -83,16 +220,18 @@ func TestTheCheckOfTheOutboundTopicCanFail(t *testing.T) {
 				records = append(records, validate.Record{Key: "north/a0", Value: []byte(ref)})
 			}
 
-			assertVerdict(t, test.want, checkOutbound(log, records, test.mayRepeat))
+			assertVerdict(t, test.want, checkOutbound(log, records, test.mayRepeat, 0))
 		})
 	}
 }
 
 func TestTheCheckOfTheWebhooksCanFail(t *testing.T) {
 	log := eventLog{account("north", "a0"): []proto.Message{&bankv1.Credited{Ref: "1"}, &bankv1.Credited{Ref: "2"}}}
-	assertVerdict(t, "", checkWebhooks(log, "north/a0 1\nnorth/a0 1\nnorth/a0 2\n"))
-	assertVerdict(t, "webhook", checkWebhooks(log, "north/a0 2\nnorth/a0 1\n"))
-	assertVerdict(t, "webhook", checkWebhooks(log, "north/a0 1\nsouth/a0 2\n"))
+	assertVerdict(t, "", checkWebhooks(log, "north/a0 1\nnorth/a0 1\nnorth/a0 2\n", 0))
+	assertVerdict(t, "webhook", checkWebhooks(log, "north/a0 2\nnorth/a0 1\n", 0))
+	assertVerdict(t, "webhook", checkWebhooks(log, "north/a0 1\nsouth/a0 2\n", 0))
+	assertVerdict(t, "", checkWebhooks(log, "north/a0 2\n", 1))
+	assertVerdict(t, "webhook", checkWebhooks(log, "", 1))
 }
 
 func TestTheLawOfRowsCanFail(t *testing.T) {

@@ -1,16 +1,20 @@
 package random_test
 
 import (
+	"errors"
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
 
 // kill kills a process, and sometimes also deletes its local stores.
-func (r *run) kill(s step) {
-	p := r.processes[s.process]
+func (r *run) kill(s step) { r.killProcess(r.processes[s.process], s) }
+
+func (r *run) killProcess(p *process, s step) {
 	p.stop(syscall.SIGKILL)
 	defer p.resume()
 	if s.choice%3 == 0 {
@@ -33,7 +37,7 @@ func (r *run) freeze(s step) {
 	_ = frozen.Thaw()
 }
 
-func (r *run) cutKafka(s step) { r.cutOff(s, func(p *process) *link { return p.kafka }) }
+func (r *run) cutKafka(s step) { r.cutOff(s, func(p *process) *link { return p.kafka.link }) }
 
 func (r *run) cutPostgres(s step) { r.cutOff(s, func(p *process) *link { return p.postgres }) }
 
@@ -46,6 +50,25 @@ func (r *run) cutOff(s step, linkOf func(*process) *link) {
 
 	defer cut(links...)()
 	r.pause(s.lasts)
+}
+
+// failBroker kills, freezes or restarts one of three brokers, under load.
+func (r *run) failBroker(s step) {
+	if r.cluster == nil {
+		r.must(errors.New("the embedded broker cannot fail; run this plan in containers"))
+		return
+	}
+
+	// A restore could not create its topics, and a second fault would leave too few replicas.
+	r.operating.Lock()
+	defer r.operating.Unlock()
+	defer r.startLoad(s)()
+
+	fault := faults.BrokerFaults[s.choice%len(faults.BrokerFaults)]
+	victim := s.account % len(r.brokers)
+	r.logf("the broker %d is %s", victim+1, fault.Name)
+	_, err := fault.Apply(r.t.Context(), r.cluster, victim, func() { r.pause(s.lasts) })
+	r.must(err)
 }
 
 // failOver replaces the database by a standby that lacks the duration of the step.
@@ -86,10 +109,10 @@ func (r *run) defect(s step) {
 	r.keepFile(bank.DefectFile(r.defectsDir, s.tenantName(), s.accountName(0)), "", s.lasts)
 }
 
-// failEndpoint makes the webhook of an account fail or hang.
+// failEndpoint makes the calls of an account to other systems fail or hang.
 func (r *run) failEndpoint(s step) {
-	faults := []string{"fail", bank.Hang}
-	r.keepFile(bank.EndpointFile(r.defectsDir, s.tenantName(), s.accountName(0)), faults[s.choice%len(faults)], s.lasts)
+	kinds := []string{"fail", bank.Hang}
+	r.keepFile(bank.EndpointFile(r.defectsDir, s.tenantName(), s.accountName(0)), kinds[s.choice%len(kinds)], s.lasts)
 }
 
 // keepFile lets a file exist for a duration.

@@ -21,46 +21,71 @@ type action struct {
 	longest time.Duration
 }
 
-// traffic is what callers and other teams do.
+// traffic is what callers, other teams and attackers do.
 var traffic = []action{
 	{name: "order", perform: (*run).order, weight: 4},
 	{name: "transfer", perform: (*run).transfer, weight: 4},
-	{name: "erase", perform: (*run).erase, weight: 3},
+	{name: "erase", perform: (*run).erase, weight: 4},
 	{name: "deposit", perform: (*run).deposit, weight: 3},
+	{name: "card", perform: (*run).useCard, weight: 3},
 	{name: "reward", perform: (*run).reward, weight: 2},
 	{name: "relink", perform: (*run).relink, weight: 2},
+	{name: "forge", perform: (*run).forge, weight: 2},
+	{name: "bill", perform: (*run).bill, weight: 1},
+	{name: "withdraw", perform: (*run).withdraw, weight: 1},
 	{name: "spy", perform: (*run).spy, weight: 1},
 }
 
-// disturbances are the operations and the faults.
-var disturbances = []action{
-	{name: "defect", perform: (*run).defect, weight: 4, longest: 10 * time.Second},
-	{name: "kill", perform: (*run).kill, weight: 2, longest: 10 * time.Second},
-	{name: "update", perform: (*run).update, weight: 3, longest: 10 * time.Second},
-	{name: "failover", perform: (*run).failOver, weight: 3, longest: 15 * time.Second},
-	{name: "cut-postgres", perform: (*run).cutPostgres, weight: 2, longest: 25 * time.Second},
-	{name: "cut-kafka", perform: (*run).cutKafka, weight: 2, longest: 25 * time.Second},
-	{name: "freeze", perform: (*run).freeze, weight: 2, longest: 15 * time.Second},
-	{name: "wrong-clock", perform: (*run).wrongClock, weight: 2, longest: 15 * time.Second},
-	{name: "lose-database", perform: (*run).loseDatabase, weight: 2},
-	{name: "restore", perform: (*run).restore, weight: 2, longest: 5 * time.Second},
+// operations are what an operator does to a running system.
+var operations = []action{
 	{name: "backup", perform: (*run).backUp, weight: 1},
-	{name: "rollback", perform: (*run).rollBack, weight: 1, longest: 5 * time.Second},
+	{name: "restore", perform: (*run).restore, weight: 4, longest: 5 * time.Second},
 	{name: "rebuild", perform: (*run).rebuild, weight: 2},
-	{name: "rotate-key", perform: (*run).rotateKey, weight: 1},
 	{name: "pause", perform: (*run).pauseConsumer, weight: 3, longest: 10 * time.Second},
-	{name: "seek", perform: (*run).seekBack, weight: 4, longest: 3 * time.Second},
-	{name: "endpoint", perform: (*run).failEndpoint, weight: 4, longest: 10 * time.Second},
+	{name: "seek", perform: (*run).seek, weight: 6, longest: 3 * time.Second},
 	{name: "retry", perform: (*run).retryDeadLetters, weight: 1, longest: 10 * time.Second},
 	{name: "drop", perform: (*run).dropDeadLetter, weight: 2, longest: 10 * time.Second},
+	{name: "settle", perform: (*run).settleRejections, weight: 3, longest: 5 * time.Second},
 }
 
-func (a action) disturbs() bool {
-	return slices.ContainsFunc(disturbances, func(other action) bool { return other.name == a.name })
+// interruptions end or delay the work of a process, or undo what it has stored. Work can then be done twice.
+var interruptions = []action{
+	{name: "update", perform: (*run).update, weight: 3, longest: 10 * time.Second},
+	{name: "rollback", perform: (*run).rollBack, weight: 1, longest: 5 * time.Second},
+	{name: "rotate-key", perform: (*run).rotateKey, weight: 1},
+	{name: "kill", perform: (*run).kill, weight: 2, longest: 10 * time.Second},
+	{name: "freeze", perform: (*run).freeze, weight: 2, longest: 15 * time.Second},
+	{name: "kill-in-commit", perform: (*run).killInCommit, weight: 3, longest: 5 * time.Second},
+	{name: "freeze-in-commit", perform: (*run).freezeInCommit, weight: 4, longest: 5 * time.Second},
+	{name: "kill-in-handover", perform: (*run).killInHandover, weight: 2, longest: 5 * time.Second},
+	{name: "freeze-in-handover", perform: (*run).freezeInHandover, weight: 2, longest: 5 * time.Second},
+	{name: "cut-kafka", perform: (*run).cutKafka, weight: 2, longest: 25 * time.Second},
+	{name: "cut-postgres", perform: (*run).cutPostgres, weight: 2, longest: 25 * time.Second},
+	{name: "failover", perform: (*run).failOver, weight: 3, longest: 15 * time.Second},
+	{name: "lose-database", perform: (*run).loseDatabase, weight: 2},
+	{name: "wrong-clock", perform: (*run).wrongClock, weight: 2, longest: 15 * time.Second},
+	{name: "broker", perform: (*run).failBroker, weight: 4, longest: 10 * time.Second},
 }
+
+// defects make the program's own code fail.
+var defects = []action{
+	{name: "defect", perform: (*run).defect, weight: 4, longest: 10 * time.Second},
+	{name: "endpoint", perform: (*run).failEndpoint, weight: 4, longest: 10 * time.Second},
+}
+
+// shortWindowAction marks a plan that runs with a short deduplication window, from its beginning to its end.
+const shortWindowAction = "short-window"
+
+// allActions returns the actions that a plan can have.
+func allActions() []action {
+	marker := action{name: shortWindowAction, perform: func(*run, step) {}}
+	return slices.Concat(traffic, operations, interruptions, defects, []action{marker})
+}
+
+func (a action) disturbs() bool { return !slices.Contains(namesOf(traffic), a.name) }
 
 func findAction(name string) (action, bool) {
-	for _, a := range slices.Concat(traffic, disturbances) {
+	for _, a := range allActions() {
 		if a.name == name {
 			return a, true
 		}
@@ -69,29 +94,64 @@ func findAction(name string) (action, bool) {
 	return action{}, false
 }
 
-// The smallest numbers of disturbances in a plan. A plan has up to twice as many.
-const (
-	shortPlan = 4
-	longPlan  = 15
-)
+func namesOf(actions []action) (names []string) {
+	for _, a := range actions {
+		names = append(names, a.name)
+	}
 
-// plans generates plans that consist of scenes. A scene is one disturbance and about two seconds of traffic. Most
-// disturbances last longer than their scene.
-func plans(scenes int) *rapid.Generator[plan] {
-	burst := rapid.SliceOf(steps(traffic))
-	scene := rapid.Custom(func(t *rapid.T) []step {
-		before := burst.Draw(t, "traffic before")
-		disturbance := steps(disturbances).Draw(t, "disturbance")
-		return slices.Concat(before, []step{disturbance}, burst.Draw(t, "traffic"), burst.Draw(t, "more traffic"))
-	})
+	return names
+}
 
-	return rapid.Custom(func(t *rapid.T) plan {
-		p := plan(slices.Concat(rapid.SliceOfN(scene, scenes, 2*scenes).Draw(t, "scenes")...))
+// focus limits the disturbances of a plan. If all plans drew from all actions, hardly any would have the three or four
+// related steps that a fault needs (Groce et al., "Swarm Testing", ISSTA 2012).
+type focus struct {
+	disturbances []string
+	shortWindow  bool
+}
+
+func focuses() []focus {
+	everything := focus{disturbances: namesOf(slices.Concat(operations, interruptions, defects))}
+	takeovers := focus{disturbances: []string{
+		"kill", "kill-in-commit", "freeze-in-commit", "kill-in-handover", "freeze-in-handover", "broker",
+	}}
+	repairs := focus{disturbances: append(namesOf(operations), "endpoint")}
+	// Without interruptions, few repetitions are legitimate, so the laws stay strict although the window is short.
+	lateRepairs := focus{disturbances: []string{"seek", "restore", "settle", "drop"}, shortWindow: true}
+	return []focus{everything, everything, takeovers, repairs, lateRepairs}
+}
+
+// plans generates the plans of a platform. A plan consists of scenes, and a scene is one disturbance and about two
+// seconds of traffic. Most disturbances last longer than their scene.
+func plans(on platform) *rapid.Generator[plan] {
+	return rapid.Custom(func(t *rapid.T) (p plan) {
+		all := focuses()
+		chosen := all[uniform(len(all)).Draw(t, "focus")]
+		if chosen.shortWindow {
+			p = plan{{action: shortWindowAction}}
+		}
+
+		disturbances := slices.DeleteFunc(allActions(), func(a action) bool {
+			lacksBrokers := a.name == "broker" && on.brokers == 1
+			return lacksBrokers || !slices.Contains(chosen.disturbances, a.name)
+		})
+		for _, scene := range rapid.SliceOfN(scenes(disturbances), on.scenes, 2*on.scenes).Draw(t, "scenes") {
+			p = append(p, scene...)
+		}
+
 		for i := 1; i < len(p); i++ {
 			p[i].at += p[i-1].at
 		}
 
 		return p.withLongerTraffic()
+	})
+}
+
+func scenes(disturbances []action) *rapid.Generator[[]step] {
+	burst := rapid.SliceOf(steps(traffic))
+	return rapid.Custom(func(t *rapid.T) []step {
+		before := burst.Draw(t, "traffic before")
+		disturbance := steps(disturbances).Draw(t, "disturbance")
+		return slices.Concat(before, []step{disturbance}, burst.Draw(t, "traffic"), burst.Draw(t, "more traffic"))
 	})
 }
 
@@ -153,7 +213,7 @@ func uniform(n int) *rapid.Generator[int] {
 }
 
 func TestASeedDeterminesItsPlan(t *testing.T) {
-	first := plans(shortPlan).Example(1)
-	assert.Equal(t, first, plans(shortPlan).Example(1))
-	assert.NotEqual(t, first, plans(shortPlan).Example(2))
+	first := plans(embedded).Example(1)
+	assert.Equal(t, first, plans(embedded).Example(1))
+	assert.NotEqual(t, first, plans(embedded).Example(2))
 }

@@ -25,6 +25,12 @@ type facts struct {
 	calls    []call
 	people   []person
 	erasures []erasure
+	// openErasures is the number of callers who wait for a final receipt.
+	openErasures int
+	// waivers are the rejected commands of consumers that the operator has dropped, or has settled by hand.
+	waivers []waiver
+	// skips counts the events and records that seeks have said they would skip, by consumer.
+	skips map[string]int
 	// drops counts the requests to drop a dead letter. A request without a response may have had its effect, too.
 	drops map[queue]int
 	// undone has the periods from the beginning of a backup to the end of its restore.
@@ -35,10 +41,16 @@ type facts struct {
 	databaseLost bool
 	// performed contains the names of the actions that have begun.
 	performed map[string]bool
+	// wasInterrupted is true once one of the interruptions has begun.
+	wasInterrupted bool
+	// known has the first violation of each known failure, by the name of that failure.
+	known map[string]error
 }
 
 func newJournal() *journal {
-	return &journal{entries: facts{drops: map[queue]int{}, performed: map[string]bool{}}}
+	return &journal{entries: facts{
+		drops: map[queue]int{}, skips: map[string]int{}, performed: map[string]bool{}, known: map[string]error{},
+	}}
 }
 
 func (j *journal) record(change func(*facts)) {
@@ -56,11 +68,13 @@ func (j *journal) read() facts {
 	f.undone = slices.Clone(f.undone)
 	f.replacements = slices.Clone(f.replacements)
 	f.drops = maps.Clone(f.drops)
+	f.skips = maps.Clone(f.skips)
+	f.known = maps.Clone(f.known)
 	f.performed = maps.Clone(f.performed)
 	return f
 }
 
-// call is a command that was sent over HTTP, or a record of the inbound topic.
+// call is a command that was sent over HTTP or with a service key, or a record of the inbound topic.
 type call struct {
 	stream stream
 	// event is the event that the command appends if it is accepted.
@@ -69,6 +83,8 @@ type call struct {
 	accepted time.Time
 	// refused is true if the command was sent only once, and was not accepted.
 	refused bool
+	// refusal is the code of the last response, if that response did not accept the command.
+	refusal string
 	// deposit is nil unless the call is a record of the inbound topic.
 	deposit *bank.Deposit
 }
@@ -100,6 +116,13 @@ type erasure struct {
 	person person
 	// completed is when the receipt arrived. It is zero in a request.
 	completed time.Time
+}
+
+// waiver is an operator's decision that a consumer's rejected command is not to be carried out.
+type waiver struct {
+	consumer, ref string
+	// decided is a time after the rejection, and after the drop of its dead letter if it had one.
+	decided time.Time
 }
 
 // queue identifies dead letters: those of a stream, or that of an inbound record with the given key.

@@ -25,6 +25,17 @@ type effect struct {
 	queues []queue
 }
 
+// cause returns the consumer that brings about the effect, and the ref of the event or record that it handles.
+func (e effect) cause() (consumer, ref string) {
+	if len(e.queues) == 0 {
+		return "", ""
+	}
+
+	// The lines of a payout belong to one event.
+	ref, _, _ = strings.Cut(e.event.GetRef(), "/line")
+	return e.queues[0].consumer, ref
+}
+
 // effectID identifies an effect.
 type effectID struct {
 	stream    stream
@@ -35,9 +46,9 @@ func idOf(s stream, event body) effectID {
 	return effectID{s, string(proto.MessageName(event).Name()), event.GetRef()}
 }
 
-// checkEffects requires that each event has a cause, that no cause has an effect twice, and that no required effect is
-// missing. All occurrences of the schedule within the period of the faults are required.
-func checkEffects(f facts, log eventLog, faults period, now time.Time) error {
+// checkEffects requires that each event has a cause, and that no required effect is missing. All occurrences of the
+// schedule within the period of the faults are required. The credits whose refs are in rejected are not.
+func checkEffects(f facts, log eventLog, rejected map[string]bool, faults period, now time.Time) error {
 	effects := slices.Concat(effectsOfCalls(f), effectsOfEvents(log, now), effectsOfSchedule(faults, now))
 	expected := map[effectID]effect{}
 	for _, e := range effects {
@@ -59,8 +70,6 @@ func checkEffects(f facts, log eventLog, faults period, now time.Time) error {
 			switch {
 			case isDeleted:
 				return lawEffects.violated("%v follows the deletion of its stream", id)
-			case found[id]:
-				return lawEffects.violated("%v is in the log twice", id)
 			case !hasCause:
 				// The cause may be an event that was recorded after its topic was read.
 				return lawEffects.unmet("%v has no cause", id)
@@ -72,24 +81,88 @@ func checkEffects(f facts, log eventLog, faults period, now time.Time) error {
 		}
 	}
 
-	return checkNoneIsMissing(effects, found, maps.Clone(f.drops))
+	missing := slices.DeleteFunc(effects, func(e effect) bool {
+		return !e.required || found[idOf(e.stream, e.event)] || rejected[e.event.GetRef()]
+	})
+	return checkAllWereGivenUp(missing, maps.Clone(f.drops), f.skips)
 }
 
-// checkNoneIsMissing uses up one drop for each missing effect.
-func checkNoneIsMissing(effects []effect, found map[effectID]bool, drops map[queue]int) error {
+// checkAllWereGivenUp uses up one drop, or one event that a seek has skipped, for each missing effect.
+func checkAllWereGivenUp(missing []effect, drops map[queue]int, skips map[string]int) error {
 	var errs []error
-	for _, e := range effects {
-		id := idOf(e.stream, e.event)
-		if !e.required || found[id] {
+	skipped := map[string][]string{}
+	for _, e := range missing {
+		consumer, cause := e.cause()
+		dropped := slices.IndexFunc(e.queues, func(q queue) bool { return drops[q] > 0 })
+		switch {
+		case slices.Contains(skipped[consumer], cause):
+		case dropped >= 0:
+			if dropped == len(e.queues)-1 { // an earlier queue has a whole event, which causes several effects
+				drops[e.queues[dropped]]--
+			}
+		case len(skipped[consumer]) < skips[consumer]:
+			skipped[consumer] = append(skipped[consumer], cause)
+		default:
+			errs = append(errs, lawEffects.unmet("%v is missing", idOf(e.stream, e.event)))
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+// checkRepetitions requires that no cause has an effect twice.
+func checkRepetitions(f facts, events []message) error {
+	var errs []error
+	previous := map[effectID]message{}
+	for _, e := range events {
+		event, isBankEvent := e.body.(body)
+		if !isBankEvent {
 			continue
 		}
 
-		dropped := slices.IndexFunc(e.queues, func(q queue) bool { return drops[q] > 0 })
+		id := idOf(e.stream, event)
+		first, isRepeated := previous[id]
+		previous[id] = e
 		switch {
-		case dropped < 0:
-			errs = append(errs, lawEffects.unmet("%v is missing", id))
-		case dropped == len(e.queues)-1: // an earlier queue has a whole event, which causes several effects
-			drops[e.queues[dropped]]--
+		case !isRepeated:
+		case !f.hasLeftTheWindow(id.ref, e.recorded().Sub(first.recorded())):
+			errs = append(errs, lawEffects.violated("%v is in the log twice", id))
+		case !f.mayRepeatLate(e.record.Headers["cqrs-auth"]):
+			errs = append(errs, lawEffects.violated("%v was carried out again after the deduplication window", id))
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+// hasLeftTheWindow reports whether the processor may have forgotten a command after a time.
+func (f facts) hasLeftTheWindow(ref string, age time.Duration) bool {
+	deposit := f.findCall(ref).deposit
+	if deposit != nil && deposit.Old {
+		return true
+	}
+
+	return f.performedAny(shortWindowAction) && age >= shortWindowAge
+}
+
+// mayRepeatLate reports whether a sender may have sent a command again after the end of a short window. Inbound topics,
+// subscribers and schedules repeat the work that was interrupted. A reactor never does, and a seek is no excuse.
+func (f facts) mayRepeatLate(principal string) bool {
+	repeatsWork := principal == inboundPrincipal || principal == applicationPrincipal
+	wasStopped := f.wasInterrupted || f.performedAny("restore", "pause")
+	return repeatsWork && wasStopped && f.performedAny(shortWindowAction)
+}
+
+// checkWaivers requires that a rejected command stays without effect once the operator has dealt with it.
+func checkWaivers(f facts, log eventLog) error {
+	// A second attempt can be on its way while the operator drops the dead letter of the first one.
+	mayOverlap := f.wasInterrupted || f.performedAny("retry")
+
+	var errs []error
+	for _, w := range f.waivers {
+		isBinding := f.stands(w.decided) && (w.consumer == bank.Reactor || !mayOverlap)
+		if isBinding && log.countCredits(w.ref) > 0 {
+			errs = append(errs, lawEffects.violated("%s was carried out after its rejection was settled", w.ref))
 		}
 	}
 
@@ -126,6 +199,10 @@ func effectsOfEvents(log eventLog, now time.Time) (effects []effect) {
 				effects = append(effects, credit(account(source.tenant, e.To), e.Ref+"/in", e.Amount), bonus(e.Ref))
 			case *bankv1.Rewarded:
 				effects = append(effects, bonus(e.Ref))
+			case *bankv1.Paid:
+				to := account(source.tenant, e.Account)
+				fee := credit(to, e.Ref+"/fee", -e.Amount, queue{bank.Subscriber, source.String()})
+				effects = append(effects, payment(e.Account, e.Ref+"/charge", -e.Amount), fee)
 			case *bankv1.Closed:
 				effects = append(effects, payment(e.Account, e.Ref+"/refund", 1))
 			case *bankv1.Ordered:
@@ -181,29 +258,29 @@ func withoutPeople(event body) proto.Message {
 }
 
 // checkOutbound requires that the outbound topic has the credits of each account once, in order. After a restore or a
-// seek, it can also have repetitions, and credits that a restore has undone.
-func checkOutbound(log eventLog, records []validate.Record, mayRepeat bool) error {
+// seek, it can also have repetitions, and credits that a restore has undone. It can lack as many as seeks have skipped.
+func checkOutbound(log eventLog, records []validate.Record, mayRepeat bool, skips int) error {
 	published := map[string][]string{}
 	for _, record := range records {
 		published[record.Key] = append(published[record.Key], string(record.Value))
 	}
 
-	return checkCredits("the outbound topic", log, published, mayRepeat)
+	return checkCredits("the outbound topic", log, published, mayRepeat, skips)
 }
 
 // checkWebhooks requires that the webhook of each account has got its credits at least once, in order.
-func checkWebhooks(log eventLog, deliveries string) error {
+func checkWebhooks(log eventLog, deliveries string, skips int) error {
 	delivered := map[string][]string{}
 	for line := range strings.Lines(deliveries) {
 		account, ref, _ := strings.Cut(strings.TrimSpace(line), " ")
 		delivered[account] = append(delivered[account], ref)
 	}
 
-	return checkCredits("the webhook", log, delivered, true)
+	return checkCredits("the webhook", log, delivered, true, skips)
 }
 
 // checkCredits compares the refs that a receiver has got for each account with the credits in the log.
-func checkCredits(receiver string, log eventLog, received map[string][]string, mayRepeat bool) error {
+func checkCredits(receiver string, log eventLog, received map[string][]string, mayRepeat bool, skips int) error {
 	for s, events := range log {
 		var want []string
 		for _, event := range events {
@@ -213,7 +290,8 @@ func checkCredits(receiver string, log eventLog, received map[string][]string, m
 		}
 
 		got := received[s.tenant+"/"+s.id]
-		if !slices.Equal(got, want) && (!mayRepeat || !isSubsequence(want, got)) {
+		skips -= countMissing(want, got)
+		if skips < 0 || (!mayRepeat && !slices.Equal(got, want)) {
 			return lawEffects.unmet("%s has %v for %v, want %v", receiver, got, s, want)
 		}
 	}
@@ -221,12 +299,19 @@ func checkCredits(receiver string, log eventLog, received map[string][]string, m
 	return nil
 }
 
-func isSubsequence(part, whole []string) bool {
-	for _, element := range whole {
-		if len(part) > 0 && part[0] == element {
-			part = part[1:]
+// countMissing returns how many elements must be removed from want, so that got has the others in the same order.
+func countMissing(want, got []string) int {
+	// common[i] is the length of the longest common subsequence of want[:i] and the part of got that has been read.
+	common := make([]int, len(want)+1)
+	for _, element := range got {
+		before := slices.Clone(common)
+		for i := range want {
+			common[i+1] = max(common[i], before[i+1])
+			if want[i] == element {
+				common[i+1] = before[i] + 1
+			}
 		}
 	}
 
-	return len(part) == 0
+	return len(want) - common[len(want)]
 }

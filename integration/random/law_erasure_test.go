@@ -1,11 +1,11 @@
 package random_test
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -19,32 +19,8 @@ const (
 	inactiveVersions = "projection-version"
 )
 
-// checkReceipt checks a receipt at once. asked is when its request was sent.
-func (r *run) checkReceipt(p person, got receipt, asked time.Time) error {
-	if got.Status != "complete" {
-		return lawErasure.violated("the receipt of the recorded name %s is %s", p.name(), got.Status)
-	}
-
-	var remains []string
-	for _, remainder := range got.Remains {
-		remains = append(remains, remainder.Place)
-	}
-
-	// A standby has the name until it has caught up. checkNames repeats the search at the end.
-	tables, err := r.readTables(remains...)
-	if err != nil || anyEndsAfter(r.journal.read().replacements, asked) {
-		return nil
-	}
-
-	if table, found := findName(tables, p.name()); found {
-		return lawErasure.violated("the receipt of %s is complete, but the name is in %s", p.name(), table)
-	}
-
-	return nil
-}
-
 // checkNames requires that no table has an erased name, and that logs and most topics have no names at all.
-func (r *run) checkNames(f facts) error {
+func (r *run) checkNames(f facts, log eventLog) error {
 	tables, err := r.readTables(inboundRecords, inactiveVersions)
 	if err != nil {
 		return err
@@ -61,16 +37,23 @@ func (r *run) checkNames(f facts) error {
 		}
 	}
 
+	var errs []error
 	for _, p := range f.people {
 		if place, found := findName(texts, p.name()); found {
 			return lawErasure.violated("the name %s is clear text in %s", p.name(), place)
 		}
-		if table, found := findName(tables, p.name()); found && f.isErased(p) {
-			return lawErasure.unmet("the erased name %s is in %s", p.name(), table)
+
+		table, found := findName(tables, p.name())
+		switch {
+		case !found || !f.isErased(p):
+		case log.countCredits(p.credit) <= 1:
+			errs = append(errs, lawErasure.unmet("the erased name %s is in %s", p.name(), table))
+		case !f.mayRepeatLate(inboundPrincipal):
+			errs = append(errs, lawErasure.violated("a repeated command has brought back the erased name %s", p.name()))
 		}
 	}
 
-	return nil
+	return errors.Join(errs...)
 }
 
 // findName searches texts, which are given by the names of their places.

@@ -17,12 +17,18 @@ type law string
 const (
 	// Every acknowledged command has each of its effects once, and nothing has an effect without a cause.
 	lawEffects law = "effects"
+	// Each command has one outcome, which agrees with its events, with the state, and with what its caller was told.
+	lawOutcomes law = "outcomes"
+	// A seek repeats nothing that is older than its target.
+	lawSeeks law = "seeks"
 	// Rows and the results of queries equal the model's.
 	lawRows law = "rows"
 	// No caller sees another tenant's data.
 	lawIsolation law = "isolation"
-	// A name is only where its receipt says.
+	// An erased name does not return, and no name is clear text in an event or a log message.
 	lawErasure law = "erasure"
+	// A receipt tells the truth, and only genuine work delays it.
+	lawReceipts law = "receipts"
 	// After the faults have ended, everything catches up, or names what an operator must do.
 	lawRecovery law = "recovery"
 )
@@ -57,24 +63,54 @@ func checkRecovery(current status, answered <-chan struct{}) error {
 // fault has ended.
 func (r *run) checkResults(ended time.Time) error {
 	target := r.target()
-	accountEvents, accountsErr := validate.ReadTopic(r.ctx, target, target.Topic("bank.events"))
-	payoutEvents, payoutsErr := validate.ReadTopic(r.ctx, target, target.Topic("payout.events"))
+	events, eventsErr := r.readEvents()
+	rejected, rejectionsErr := r.readOverdrafts()
 	published, outboundErr := validate.ReadTopic(r.ctx, target, r.outboundTopic)
 	deliveries, deliveriesErr := os.ReadFile(bank.DeliveriesFile(r.defectsDir))
-	if err := errors.Join(accountsErr, payoutsErr, outboundErr, deliveriesErr); err != nil {
+	if err := errors.Join(eventsErr, rejectionsErr, outboundErr, deliveriesErr); err != nil {
 		return err
 	}
 
-	log, err := parseLog(slices.Concat(accountEvents, payoutEvents))
+	log, err := newEventLog(events)
 	if err != nil {
 		return err
 	}
 
 	f := r.journal.read()
 	return errors.Join(
-		checkEffects(f, log, period{r.began, ended}, time.Now()),
-		checkOutbound(log, published, f.performedAny("restore", "seek")),
-		checkWebhooks(log, string(deliveries)),
+		checkEffects(f, log, rejected, period{r.began, ended}, time.Now()),
+		checkRepetitions(f, events),
+		checkWaivers(f, log),
+		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),
+		checkWebhooks(log, string(deliveries), f.skips[bank.Webhooks]),
+		checkResponses(f, log),
+		r.checkOutcomes(),
 		r.checkRows(f, log),
-		r.checkNames(f))
+		r.checkNames(f, log),
+		r.checkContacts(f, log))
+}
+
+// readOverdrafts returns the refs of the credits that an account has ever rejected, also before a restore.
+func (r *run) readOverdrafts() (map[string]bool, error) {
+	refs := map[string]bool{}
+	d := r.deployed()
+	for _, prefix := range append(slices.Clone(d.formerPrefixes), d.prefix) {
+		records, err := validate.ReadTopic(r.ctx, r.target(), prefix+".bank.outcomes")
+		if err != nil {
+			return nil, err
+		}
+
+		outcomes, err := parseOutcomes(records)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, outcome := range outcomes {
+			if o, found := findOverdraft(outcome.Message); found {
+				refs[o.ref] = true
+			}
+		}
+	}
+
+	return refs, nil
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// link is a proxy between one client and one server. While it is cut, it behaves like a network that drops packets:
+// link is a proxy between one client and its servers. While it is cut, it behaves like a network that drops packets:
 // neither side gets data or an error. Afterwards, the data arrives late, as TCP would retransmit it.
 type link struct {
 	listener net.Listener
-	dial     func() (net.Conn, error)
+	// connect returns the server's end of a new connection.
+	connect func(client net.Conn) (net.Conn, error)
 
 	mu sync.Mutex
 	// cuts is the number of overlapping cuts. repaired is closed while that number is zero.
@@ -23,15 +24,11 @@ type link struct {
 }
 
 // newLink serves until the test ends.
-func newLink(t *testing.T, network, server string) *link {
+func newLink(t *testing.T, connect func(client net.Conn) (net.Conn, error)) *link {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 
-	l := &link{
-		listener: listener,
-		dial:     func() (net.Conn, error) { return net.Dial(network, server) },
-		repaired: make(chan struct{}),
-	}
+	l := &link{listener: listener, connect: connect, repaired: make(chan struct{})}
 	close(l.repaired)
 
 	var serving sync.WaitGroup
@@ -95,7 +92,7 @@ func (l *link) awaitRepair(ctx context.Context) {
 func (l *link) serve(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	l.awaitRepair(ctx)
-	server, err := l.dial()
+	server, err := l.connect(client)
 	if err != nil {
 		return
 	}

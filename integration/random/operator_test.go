@@ -1,10 +1,13 @@
 package random_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -53,6 +56,12 @@ func mayReplayInAnotherRelease(f facts) bool {
 // mayHaveLostRestoredKeys reports whether the database is lost after a restore. Kafka has no copies of restored keys.
 func mayHaveLostRestoredKeys(f facts) bool { return f.databaseLost && len(f.undone) > 0 }
 
+// mayRetry reports whether the steps explain a dead letter. A restore replaces the reason, which a retry shows again.
+func mayRetry(f facts, letter deadLetter) bool {
+	isRestored := strings.Contains(letter.Reason, "at the time of the backup")
+	return isRestored || f.performedAny("defect", "update", "rollback")
+}
+
 // operate applies each remedy that the status asks for, and handles the dead letters.
 func (r *run) operate(current status) {
 	f := r.journal.read()
@@ -66,9 +75,14 @@ func (r *run) operate(current status) {
 		}
 	}
 
+	r.dropForgeries(f, current)
 	retried := map[string]bool{}
 	for _, letter := range current.deadLetters {
+		_, isOverdraft := findOverdraft(letter.Reason)
 		switch {
+		case letter.isForged(f):
+		case isOverdraft:
+			r.requestDrop(r.processes[0], letter)
 		case strings.Contains(letter.Reason, "personal fields of the event have been erased"):
 			// A key file lacks the keys that are retained for effects, and a seek returns to events whose keys are
 			// gone.
@@ -80,10 +94,36 @@ func (r *run) operate(current status) {
 			// The first command has had its effect, so this drop does not excuse a missing one.
 			r.postDrop(r.processes[0], letter)
 			return
-		case f.performedAny("defect", "update", "rollback") && !retried[letter.Consumer]:
+		case mayRetry(f, letter) && !retried[letter.Consumer]:
 			retried[letter.Consumer] = true
 			r.requestRetry(r.processes[0], letter.Consumer)
 		}
+	}
+}
+
+// dropForgeries drops the dead letters that attackers have caused, once nothing else is left. A drop names only a
+// stream, so it could otherwise remove a genuine dead letter. No erasure may have to wait for these drops.
+func (r *run) dropForgeries(f facts, current status) {
+	isGenuine := func(letter deadLetter) bool { return !letter.isForged(f) }
+	hasOtherWork := len(current.problems) > 0 || slices.ContainsFunc(current.deadLetters, isGenuine)
+	if hasOtherWork || len(current.deadLetters) == 0 {
+		r.forgeriesLeftAt = time.Time{}
+		return
+	}
+
+	r.forgeriesLeftAt = cmp.Or(r.forgeriesLeftAt, time.Now())
+	if f.openErasures > 0 {
+		// A caller repeats a pending erasure after 7 s at most.
+		const patience = 15 * time.Second
+		if time.Since(r.forgeriesLeftAt) < patience {
+			return
+		}
+
+		r.abort(lawReceipts.violated("%d erasures wait for the dead letters of forged records", f.openErasures))
+	}
+
+	for _, letter := range current.deadLetters {
+		r.postDrop(r.processes[0], letter)
 	}
 }
 
@@ -98,7 +138,7 @@ func (r *run) cancelRebuild(match []string) {
 
 // resumeInbound also asks the topic's owner for the recent records again, because dead letters may be lost.
 func (r *run) resumeInbound([]string) {
-	r.move(r.processes[0], bank.Inbound, "committed", 0)
+	r.move(r.processes[0], bank.Inbound, "committed")
 	for _, c := range r.journal.read().calls {
 		if c.deposit != nil && !c.deposit.Old {
 			r.produce(*c.deposit)
@@ -106,7 +146,7 @@ func (r *run) resumeInbound([]string) {
 	}
 }
 
-func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start", 0) }
+func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start") }
 
 func (r *run) endPause(match []string) {
 	r.post(r.processes[0].ops+"/consumers/resume", harness.Object{"consumer": match[1]})
@@ -122,16 +162,26 @@ func (r *run) requestRebuild(p *process, projection string) {
 }
 
 func (r *run) requestRetry(p *process, consumer string) {
+	r.journal.record(func(f *facts) { f.performed["retry"] = true })
 	r.post(p.ops+"/dead-letters/retry", harness.Object{"consumer": consumer})
 }
 
-func (r *run) requestDrop(p *process, letter deadLetter) {
+// requestDrop gives up the effects of a dead letter, and reports whether the request has succeeded.
+func (r *run) requestDrop(p *process, letter deadLetter) bool {
 	r.journal.record(func(f *facts) { f.drops[letter.queue()]++ })
-	r.postDrop(p, letter)
+	if !r.postDrop(p, letter) {
+		return false
+	}
+
+	if o, found := findOverdraft(letter.Reason); found {
+		r.waive(waiver{letter.Consumer, o.ref, time.Now()})
+	}
+
+	return true
 }
 
-func (r *run) postDrop(p *process, letter deadLetter) {
-	r.post(p.ops+"/dead-letters/drop", harness.Object{
+func (r *run) postDrop(p *process, letter deadLetter) bool {
+	return r.post(p.ops+"/dead-letters/drop", harness.Object{
 		"consumer": letter.Consumer, "aggregate": letter.Aggregate, "stream": letter.Stream,
 		"record": letter.Record,
 	})
@@ -139,15 +189,21 @@ func (r *run) postDrop(p *process, letter deadLetter) {
 
 // post sends a request to an operations port, logs its result, and reports whether it has succeeded.
 func (r *run) post(url string, request harness.Object) bool {
+	resp, _ := r.postForResponse(url, request) // the error has been logged
+	return resp.Status == http.StatusOK
+}
+
+// postForResponse is like post, but returns the response.
+func (r *run) postForResponse(url string, request harness.Object) (harness.Response, error) {
 	body, err := json.Marshal(request)
 	r.must(err)
 
 	resp, err := r.askAsOperator(http.MethodPost, url, string(body))
 	if err != nil {
 		r.logFailure(url, err)
-		return false
+		return harness.Response{}, err
 	}
 
 	r.logf("%s %s: %d %s", url, body, resp.Status, strings.TrimSpace(string(resp.Body)))
-	return resp.Status == http.StatusOK
+	return resp, nil
 }

@@ -43,8 +43,27 @@ func (s step) tenantName() string { return bank.Tenants[s.tenant] }
 // accountName returns the account that is n places after the step's account.
 func (s step) accountName(n int) string { return accounts[(s.account+n)%len(accounts)] }
 
+// charge returns an amount to take from an account. Half of the amounts exceed a usual balance.
+func (s step) charge() int32 {
+	if s.choice < 30 {
+		return 5
+	}
+
+	return 400
+}
+
 // ref returns a name that is unique within the plan, and that reveals the tenant.
 func (s step) ref() string { return fmt.Sprintf("%s-%d", s.tenantName(), s.at.Milliseconds()) }
+
+// has reports whether the plan has steps with the actions, in that order.
+func (p plan) has(actions ...string) bool {
+	var performed []string
+	for _, s := range p {
+		performed = append(performed, s.action)
+	}
+
+	return countMissing(actions, performed) == 0
+}
 
 // String returns one line for each step, which parsePlan reads.
 func (p plan) String() string {
@@ -93,7 +112,7 @@ func parseStep(line string) (s step, err error) {
 }
 
 func TestAPrintedPlanCanBeRead(t *testing.T) {
-	printed := plans(longPlan).Example(1)
+	printed := plans(threeBrokers).Example(1)
 	require.NotEmpty(t, printed)
 
 	read, err := parsePlan(printed.String())

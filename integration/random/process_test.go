@@ -26,7 +26,8 @@ type process struct {
 	name   string
 	// api and ops are base URLs.
 	api, ops           string
-	kafka, postgres    *link
+	kafka              *kafkaLink
+	postgres           *link
 	dataDir, clockFile string
 	settings           []string
 
@@ -46,7 +47,7 @@ func newProcess(t *testing.T, s *system, name string) *process {
 	p := &process{
 		t: t, system: s, name: name, stops: 1,
 		api: "http://" + harness.FreeAddr(t), ops: "http://" + opsAddr,
-		kafka: newLink(t, "tcp", s.broker), postgres: postgres,
+		kafka: newKafkaLink(t), postgres: postgres,
 		dataDir: filepath.Join(dir, "data"), clockFile: filepath.Join(dir, "clock"),
 	}
 	p.settings = []string{
@@ -97,15 +98,20 @@ func (p *process) start() {
 	name := fmt.Sprintf("%s.%d", p.name, len(p.all)+1)
 	d := p.system.deployed()
 	settings := append(p.system.settings(d), p.settings...)
-	p.current = harness.StartProgram(p.t, executable(d.release), name, settings,
+	p.current = harness.StartProgram(p.t, p.system.executable(d), name, settings,
 		"run", strings.TrimPrefix(p.api, "http://"))
 	p.all = append(p.all, p.current)
 }
 
-// restart replaces the process as a rolling update does. It waits only briefly for the start, which a fault may block.
+// restart replaces the process as a rolling update does.
 func (p *process) restart() {
 	p.stop(syscall.SIGTERM)
 	p.resume()
+	p.awaitStart()
+}
+
+// awaitStart waits only briefly, because a fault may block the start.
+func (p *process) awaitStart() {
 	_ = harness.Until(gracePeriod, func() error {
 		if current := p.running(); current != nil && !hasStarted(current) {
 			return fmt.Errorf("%s is starting", current.Name)

@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
@@ -27,7 +30,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	containers.Main(m, containers.WithKafka(), containers.WithPostgres())
+	containers.Main(m, containers.WithPostgres())
 	removeReleases()
 }
 
@@ -68,7 +71,7 @@ func TestPlan(t *testing.T) {
 
 	p, err := parsePlan(string(text))
 	require.NoError(t, err)
-	onEachPlatform(t, func(t *testing.T, on platform) { execute(t, on, p) })
+	onEachPlatform(t, func(t *testing.T, on platform) { requireLaws(t, on, p) })
 }
 
 // TestShrink looks for a smaller plan that fails, too. The last failure that it prints has the smallest plan.
@@ -83,8 +86,8 @@ func TestShrink(t *testing.T) {
 
 	onEachPlatform(t, func(t *testing.T, on platform) {
 		rapid.Check(t, func(attempt *rapid.T) {
-			p := plans(on.scenes).Draw(attempt, "plan")
-			if !t.Run(fmt.Sprint(len(p), " steps"), func(t *testing.T) { execute(t, on, p) }) {
+			p := plans(on).Draw(attempt, "plan")
+			if !t.Run(fmt.Sprint(len(p), " steps"), func(t *testing.T) { requireLaws(t, on, p) }) {
 				attempt.Fatal("the plan fails")
 			}
 		})
@@ -93,11 +96,21 @@ func TestShrink(t *testing.T) {
 
 func executeSeed(t *testing.T, on platform, seed int) {
 	t.Logf("To repeat this plan, run TestSeeds/%s with %s=%d", on.name, faults.SeedEnv, seed)
-	execute(t, on, plans(on.scenes).Example(seed))
+	requireLaws(t, on, plans(on).Example(seed))
+}
+
+// requireLaws performs a plan, and fails the test if a law is violated. Known failures are only logged.
+func requireLaws(t *testing.T, on platform, p plan) {
+	got := execute(t, on, p, "")
+	for _, name := range slices.Sorted(maps.Keys(got.known)) {
+		t.Logf("KNOWN FAILURE %q: %v", name, got.known[name])
+	}
+
+	assert.NoError(t, got.violation)
 }
 
 func onEachPlatform(t *testing.T, test func(*testing.T, platform)) {
-	for _, on := range platforms {
+	for _, on := range []platform{embedded, threeBrokers} {
 		t.Run(on.name, func(t *testing.T) { test(t, on) })
 	}
 }

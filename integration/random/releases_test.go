@@ -1,7 +1,6 @@
 package random_test
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -19,47 +18,93 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
-// releasesDir contains the executables, once buildReleases has been called.
-var releasesDir string
-
-func executable(release int) string {
-	return filepath.Join(releasesDir, fmt.Sprint("release", release))
+// build is an executable of the program. There are two releases, because one executable cannot have two versions of a
+// message.
+type build struct {
+	release int
+	// hasMutants is true if mutantEnv can switch on a planted fault.
+	hasMutants bool
 }
 
-// buildReleases builds the program twice, because one executable cannot have two versions of a message. For the second
-// release, an overlay replaces the generated code.
-var buildReleases = sync.OnceValue(func() (err error) {
-	if releasesDir, err = os.MkdirTemp("", "cqrsflow-test-"); err != nil {
-		return err
+// builds contains the executables that exist.
+var builds struct {
+	sync.Mutex
+	dir  string
+	done []build
+}
+
+func (b build) path() string {
+	return filepath.Join(builds.dir, fmt.Sprintf("release%d-mutants-%t", b.release, b.hasMutants))
+}
+
+// buildReleases builds the executables that a plan needs, unless they exist.
+func buildReleases(p plan, hasMutants bool) (err error) {
+	builds.Lock()
+	defer builds.Unlock()
+	if builds.dir == "" {
+		if builds.dir, err = os.MkdirTemp("", "cqrsflow-test-"); err != nil {
+			return err
+		}
 	}
 
-	overlay, err := writeOverlay()
-	if err != nil {
-		return err
+	needed := []build{{release: 1, hasMutants: hasMutants}}
+	if p.has("update") || p.has("rollback") {
+		needed = append(needed, build{release: 2, hasMutants: hasMutants})
 	}
 
+	for _, b := range needed {
+		if slices.Contains(builds.done, b) {
+			continue
+		}
+
+		if err := b.compile(); err != nil {
+			return err
+		}
+
+		builds.done = append(builds.done, b)
+	}
+
+	return nil
+}
+
+func removeReleases() { _ = os.RemoveAll(builds.dir) }
+
+// allowShortWindow makes the only change between the program under test and a release. The window normally lasts at
+// least as long as a signature, which is longer than a run. With the default window, the change has no effect.
+func allowShortWindow(sources overlay) error {
+	const file = "producer/processor/config.go"
 	return errors.Join(
-		testprogram.Build("./program", executable(1)),
-		testprogram.Build("./program", executable(2), "-overlay", overlay))
-})
+		sources.apply(edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}),
+		sources.apply(edit{file, "minAge = principal.DefaultValid", "minAge = min(principal.DefaultValid, c.WindowAge)"}))
+}
 
-func removeReleases() { _ = os.RemoveAll(releasesDir) }
-
-// writeOverlay returns the path of a file for `go build -overlay`.
-func writeOverlay() (string, error) {
-	code, err := generateSecondSchema()
-	if err != nil {
-		return "", err
+func (b build) compile() error {
+	sources := overlay{}
+	if err := allowShortWindow(sources); err != nil {
+		return err
 	}
 
-	codeFile := filepath.Join(releasesDir, "bank.pb.go")
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{"internal/bank/v1/bank.pb.go": codeFile}})
-	if err != nil {
-		return "", err
+	if b.hasMutants {
+		if err := plantMutants(sources); err != nil {
+			return err
+		}
 	}
 
-	overlayFile := filepath.Join(releasesDir, "overlay.json")
-	return overlayFile, errors.Join(os.WriteFile(codeFile, code, 0o600), os.WriteFile(overlayFile, overlay, 0o600))
+	if b.release == 2 {
+		code, err := generateSecondSchema()
+		if err != nil {
+			return err
+		}
+
+		sources["integration/random/internal/bank/v1/bank.pb.go"] = string(code)
+	}
+
+	overlayFile, err := sources.write(builds.dir)
+	if err != nil {
+		return err
+	}
+
+	return testprogram.Build("./program", b.path(), "-overlay", overlayFile)
 }
 
 // generateSecondSchema returns the Go code of bank.proto, with a person's nickname reserved.

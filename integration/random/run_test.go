@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -21,11 +22,13 @@ import (
 type run struct {
 	*system
 	journal *journal
-	// ctx ends with the first violation of a law, which is its cause.
-	ctx   context.Context
-	abort context.CancelCauseFunc
+	// ctx ends with the first violation of a law, which is its cause. Known failures do not end it.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 	// began is when the first step could begin.
 	began time.Time
+	// callers has the goroutines that wait for a response. They can outlast the faults.
+	callers sync.WaitGroup
 
 	// operating is held by the operations that an operator would not overlap. It guards the backups.
 	operating sync.Mutex
@@ -33,38 +36,59 @@ type run struct {
 	backup, restored backup
 	// replacing is held by the steps that replace the database.
 	replacing sync.Mutex
+	// restoring is locked from the loss of the servers to the end of the restore.
+	restoring sync.RWMutex
+	// aiming is held by the faults that intercept requests.
+	aiming sync.Mutex
 	// erasing has an element for each request to erase that is in progress.
 	erasing chan struct{}
+	// forgeriesLeftAt is when the operator first found nothing but forged dead letters, or zero.
+	forgeriesLeftAt time.Time
 }
 
-// execute performs a plan, and fails the test if a law is violated.
-func execute(t *testing.T, on platform, p plan) {
-	testmode.RequireServers(t)
-	require.NoError(t, buildReleases())
+// result is what a run has found.
+type result struct {
+	// violation is nil if all laws hold, apart from the known failures.
+	violation error
+	// known has the first violation of each known failure, by the name of that failure.
+	known map[string]error
+}
 
+// execute performs a plan. mutant names a planted fault, or is empty.
+func execute(t *testing.T, on platform, p plan, mutant string) result {
+	testmode.RequireServers(t)
+	require.NoError(t, buildReleases(p, mutant != ""))
+
+	v := variant{hasShortWindow: p.has(shortWindowAction), mutant: mutant}
 	r := &run{
-		system: newSystem(t, on.start(t)), journal: newJournal(), backup: newBackup(t), began: time.Now(),
+		system: newSystem(t, on.start(t), v), journal: newJournal(), backup: newBackup(t), began: time.Now(),
 		erasing: make(chan struct{}, concurrentErasures),
 	}
-	r.ctx, r.abort = context.WithCancelCause(t.Context())
-
-	var background sync.WaitGroup
-	defer func() {
-		r.abort(nil)
-		background.Wait()
+	r.ctx, r.cancel = context.WithCancelCause(t.Context())
+	t.Cleanup(func() {
 		if t.Failed() {
 			r.report(p)
 		}
-	}()
+	})
+
+	violation := r.performAll(p)
+	return result{violation: violation, known: r.journal.read().known}
+}
+
+// performAll starts the system, performs the steps, and returns the violations.
+func (r *run) performAll(p plan) error {
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer r.cancel(nil)
 
 	background.Go(r.supervise)
 	r.open()
 	r.began = time.Now()
 
-	var callers, disturbers sync.WaitGroup
+	var disturbers sync.WaitGroup
 	for _, s := range p {
 		a, _ := findAction(s.action)
-		group := &callers
+		group := &r.callers
 		if a.disturbs() {
 			group = &disturbers
 		}
@@ -77,14 +101,12 @@ func execute(t *testing.T, on platform, p plan) {
 	r.logf("all faults have ended")
 	answered := make(chan struct{})
 	background.Go(func() {
-		callers.Wait()
+		r.callers.Wait()
 		close(answered)
 	})
 
 	// The pauses between retries double, so a consumer can wait for about as long as its fault has lasted.
-	if err := r.settle(harness.Timeout+time.Since(r.began), answered); err != nil {
-		t.Error(err)
-	}
+	return r.awaitLaws(harness.Timeout+time.Since(r.began), answered)
 }
 
 func (r *run) perform(a action, s step) {
@@ -92,7 +114,10 @@ func (r *run) perform(a action, s step) {
 		return
 	}
 
-	r.journal.record(func(f *facts) { f.performed[a.name] = true })
+	r.journal.record(func(f *facts) {
+		f.performed[a.name] = true
+		f.wasInterrupted = f.wasInterrupted || slices.Contains(namesOf(interruptions), a.name)
+	})
 	if a.disturbs() {
 		r.logf("begin %v", s)
 		defer r.logf("end   %v", s)
@@ -101,8 +126,8 @@ func (r *run) perform(a action, s step) {
 	a.perform(r, s)
 }
 
-// settle lets the operator act until all callers have their responses and all laws hold.
-func (r *run) settle(timeout time.Duration, answered <-chan struct{}) error {
+// awaitLaws lets the operator act until all callers have their responses and all laws hold.
+func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 	deadline := time.Now().Add(timeout)
 	ended := time.Now()
 	for {
@@ -111,7 +136,7 @@ func (r *run) settle(timeout time.Duration, answered <-chan struct{}) error {
 
 		err := checkRecovery(current, answered)
 		if err == nil {
-			err = r.checkResults(ended)
+			err = r.withoutKnownFailures(r.checkResults(ended))
 		}
 
 		switch {
@@ -145,6 +170,13 @@ func (r *run) supervise() {
 
 // pause reports whether the run continues after the duration.
 func (r *run) pause(d time.Duration) bool { return backoff.Sleep(r.ctx, d) == nil }
+
+// abort ends the run, unless the violation is nil or a known failure.
+func (r *run) abort(violation error) {
+	if unknown := r.withoutKnownFailures(violation); unknown != nil {
+		r.cancel(unknown)
+	}
+}
 
 // must aborts the run if the test itself cannot perform a step.
 func (r *run) must(err error) {

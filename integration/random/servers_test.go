@@ -1,6 +1,7 @@
 package random_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
@@ -8,31 +9,38 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// servers are one broker, and a PostgreSQL whose URL is that of a superuser.
+// servers are the addresses of the brokers, and a PostgreSQL whose URL is that of a superuser.
 type servers struct {
-	broker, postgresURL string
+	brokers     []string
+	postgresURL string
+	// cluster can make the brokers fail. It is nil for the embedded broker.
+	cluster *containers.KafkaServer
 }
 
 // platform is a kind of servers.
 type platform struct {
-	name  string
-	start func(*testing.T) servers
-	// scenes determines the length of the plans.
+	name    string
+	start   func(*testing.T) servers
+	brokers int
+	// scenes is the smallest number of disturbances in a plan. A plan has up to twice as many.
 	scenes int
 }
 
-var platforms = []platform{
-	{name: "embedded", start: startEmbedded, scenes: shortPlan},
-	{name: "containers", start: startContainers, scenes: longPlan},
-}
+var (
+	embedded     = platform{name: "embedded", start: startEmbedded, brokers: 1, scenes: 4}
+	threeBrokers = platform{name: "containers", start: startContainers, brokers: 3, scenes: 15}
+)
 
 func startEmbedded(t *testing.T) servers {
 	broker, postgresURL := harness.StartEmbedded(t)
-	return servers{broker: broker, postgresURL: postgresURL}
+	return servers{brokers: []string{broker}, postgresURL: postgresURL}
 }
 
-// startContainers returns servers that all runs share.
+// startContainers returns brokers that belong to the run, because it makes them fail. All runs share PostgreSQL.
 func startContainers(t *testing.T) servers {
 	testmode.RequireFull(t)
-	return servers{broker: containers.Kafka(t).Brokers[0], postgresURL: containers.Postgres(t).URL}
+	cluster := containers.Kafka(t, containers.ThreeBrokers())
+	return servers{brokers: cluster.Brokers, postgresURL: containers.Postgres(t).URL, cluster: cluster}
 }
+
+func (s servers) brokerList() string { return strings.Join(s.brokers, ",") }

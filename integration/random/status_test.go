@@ -29,6 +29,12 @@ type deadLetter struct {
 	Reason string
 }
 
+// isForged reports whether an attacker has caused the dead letter. A retry replaces the first reason.
+func (l deadLetter) isForged(f facts) bool {
+	hasUnknownID := strings.Contains(l.Reason, "does not cause the same commands") && f.performedAny("forge")
+	return hasUnknownID || strings.Contains(l.Reason, "may be forged")
+}
+
 func (l deadLetter) queue() queue {
 	if l.Consumer == bank.Inbound {
 		return queue{l.Consumer, l.Key}

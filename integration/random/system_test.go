@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -22,15 +23,27 @@ import (
 // partitions is the number of partitions of each topic, except for those of the payouts.
 const partitions = 2
 
+// shortWindowAge is the age at which a command may leave the deduplication window, in the plans with a short window.
+const shortWindowAge = 2 * time.Second
+
+// sessionTimeout is how long a process can be frozen before it loses its partitions. Brokers accept no shorter timeout.
+const sessionTimeout = 6 * time.Second
+
+// variant is what distinguishes the program of a run from that of other runs.
+type variant struct {
+	hasShortWindow bool
+	// mutant names a planted fault, or is empty.
+	mutant string
+}
+
 // deployment contains the settings that operators change.
 type deployment struct {
-	// prefix changes with each restore.
-	prefix  string
-	release int
+	// prefix changes with each restore. formerPrefixes are those of the lost systems, whose topics still exist.
+	prefix         string
+	formerPrefixes []string
+	release        int
 	// oldest and newest are the releases that have run under this prefix.
 	oldest, newest int
-	// restores counts the restores so far.
-	restores int
 	// wrappingKeys has the current key first.
 	wrappingKeys []string
 }
@@ -39,13 +52,14 @@ type deployment struct {
 // restore changes it.
 func (d deployment) payoutPartitions() int {
 	counts := []int{partitions + 1, partitions - 1}
-	return counts[d.restores%len(counts)]
+	return counts[len(d.formerPrefixes)%len(counts)]
 }
 
 // system is the program in two processes, with its own topics and its own database.
 type system struct {
 	t *testing.T
 	servers
+	variant
 	database  *database
 	processes []*process
 	// kafka and databaseURL serve the operator and the laws. No fault cuts them off.
@@ -54,28 +68,34 @@ type system struct {
 
 	inboundTopic, outboundTopic string
 	defectsDir, principalKey    string
+	// serviceKeys has the key of each tenant's billing service.
+	serviceKeys map[string]string
 
 	mu         sync.Mutex
 	deployment deployment
 }
 
 // newSystem returns a system whose processes are stopped.
-func newSystem(t *testing.T, on servers) *system {
+func newSystem(t *testing.T, on servers, v variant) *system {
 	prefix := newPrefix()
 	s := &system{
-		t: t, servers: on, database: newDatabase(t, on.postgresURL, prefix),
-		kafka:        harness.Target{Brokers: on.broker}.Kafka(t),
+		t: t, servers: on, variant: v, database: newDatabase(t, on.postgresURL, prefix),
+		kafka:        harness.Target{Brokers: on.brokerList()}.Kafka(t),
 		inboundTopic: "deposits-" + prefix, outboundTopic: "credits-" + prefix,
-		defectsDir: t.TempDir(), principalKey: newKey("a"),
+		defectsDir: t.TempDir(), principalKey: newKey("a"), serviceKeys: map[string]string{},
 		deployment: deployment{prefix: prefix, release: 1, oldest: 1, newest: 1, wrappingKeys: []string{newKey("k0")}},
 	}
+	for _, tenant := range bank.Tenants {
+		s.serviceKeys[tenant] = newKey("billing-" + tenant)
+	}
+
 	_, s.databaseURL = s.database.newLink(t)
 	for i := range processCount {
 		s.processes = append(s.processes, newProcess(t, s, fmt.Sprint("process", i)))
 	}
 
 	for _, topic := range []string{s.inboundTopic, s.outboundTopic} {
-		_, err := kadm.NewClient(s.kafka).CreateTopic(t.Context(), partitions, 1, nil, topic)
+		_, err := kadm.NewClient(s.kafka).CreateTopic(t.Context(), partitions, int16(len(on.brokers)), nil, topic)
 		require.NoError(t, err)
 	}
 
@@ -106,21 +126,33 @@ func (s *system) configure(change func(*deployment)) {
 
 // settings returns the environment that processes and subcommands have in common.
 func (s *system) settings(d deployment) []string {
+	var services []string
+	for tenant, key := range s.serviceKeys {
+		services = append(services, key+";service=billing;tenant="+tenant)
+	}
+
+	window := ""
+	if s.hasShortWindow {
+		window = shortWindowAge.String()
+	}
+
 	return []string{
+		mutantEnv + "=" + s.mutant,
+		bank.WindowEnv + "=" + window,
 		bank.InboundTopicEnv + "=" + s.inboundTopic,
 		bank.OutboundTopicEnv + "=" + s.outboundTopic,
 		bank.DefectsEnv + "=" + s.defectsDir,
 		"CQRSFLOW_PREFIX=" + d.prefix,
 		"CQRSFLOW_PERSONAL_DATA_KEYS=" + strings.Join(d.wrappingKeys, ","),
-		"CQRSFLOW_KAFKA_BROKERS=" + s.broker,
+		"CQRSFLOW_KAFKA_BROKERS=" + s.brokerList(),
 		fmt.Sprint("CQRSFLOW_PARTITIONS=", partitions),
 		fmt.Sprint("CQRSFLOW_LOG_PARTITIONS=payout=", d.payoutPartitions()),
-		"CQRSFLOW_REPLICATION=1",
+		fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.brokers)),
 		"CQRSFLOW_TOKEN=" + harness.Token,
 		"CQRSFLOW_PRINCIPAL_KEYS=" + s.principalKey,
+		"CQRSFLOW_PRINCIPAL_SERVICE_KEYS=" + strings.Join(services, " "),
 		"CQRSFLOW_START_WAIT=10m",
-		// The brokers accept no shorter timeout.
-		"CQRSFLOW_PROCESSOR_SESSION_TIMEOUT=6s",
+		"CQRSFLOW_PROCESSOR_SESSION_TIMEOUT=" + sessionTimeout.String(),
 		// With the default, no takeover would use a snapshot.
 		"CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=20",
 	}
@@ -132,8 +164,7 @@ func (s *system) command(d deployment, args ...string) error {
 		return err
 	}
 
-	settings := append(s.settings(d), "CQRSFLOW_POSTGRES_URL="+s.databaseURL)
-	result := harness.RunProgram(s.t, executable(d.release), settings, "", args...)
+	result := harness.RunProgram(s.t, s.executable(d), s.commandSettings(d), "", args...)
 	if result.Code != 0 {
 		return errors.New(result.String())
 	}
@@ -141,9 +172,17 @@ func (s *system) command(d deployment, args ...string) error {
 	return nil
 }
 
+func (s *system) commandSettings(d deployment) []string {
+	return append(s.settings(d), "CQRSFLOW_POSTGRES_URL="+s.databaseURL)
+}
+
+func (s *system) executable(d deployment) string {
+	return build{release: d.release, hasMutants: s.mutant != ""}.path()
+}
+
 // target returns the addresses for reading topics and tables.
 func (s *system) target() harness.Target {
-	return harness.Target{Brokers: s.broker, Prefix: s.deployed().prefix, Postgres: s.databaseURL}
+	return harness.Target{Brokers: s.brokerList(), Prefix: s.deployed().prefix, Postgres: s.databaseURL}
 }
 
 func TestEachTenantHasItsOwnPartition(t *testing.T) {

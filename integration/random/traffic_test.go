@@ -4,13 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
@@ -51,7 +50,7 @@ func (r *run) transfer(s step) {
 	event := &bankv1.Debited{Ref: command.Ref, To: command.To, Amount: command.Amount}
 
 	sent := time.Now()
-	if position := r.send(s, from, "transfer", command, event); position != "" {
+	if position := r.send(s, submission{to: from, verb: "transfer", command: command, event: event}); position != "" {
 		r.readOwnWrite(s, position, sent)
 	}
 }
@@ -78,7 +77,34 @@ func (r *run) readOwnWrite(s step, position string, sent time.Time) {
 // reward is an unknown command in the first release.
 func (r *run) reward(s step) {
 	to := account(s.tenantName(), s.accountName(0))
-	r.send(s, to, "reward", &bankv1.Reward{Ref: s.ref()}, &bankv1.Rewarded{Ref: s.ref()})
+	command := &bankv1.Reward{Ref: s.ref()}
+	r.send(s, submission{to: to, verb: "reward", command: command, event: &bankv1.Rewarded{Ref: command.Ref}})
+}
+
+// adjust changes the balance of an account as the tenant's admin, and reports whether that was accepted.
+func (r *run) adjust(s step, to stream, ref string, amount int32) bool {
+	command := &bankv1.Adjust{Ref: ref, Amount: amount}
+	event := &bankv1.Credited{Ref: ref, Amount: amount}
+	return r.send(s, submission{to: to, verb: "adjust", command: command, event: event}) != ""
+}
+
+// startLoad keeps the processor and the reactor of each tenant busy until stop is called.
+func (r *run) startLoad(s step) (stop func()) {
+	const interval = 100 * time.Millisecond
+	var isStopped atomic.Bool
+	for tenant := range bank.Tenants {
+		r.callers.Go(func() {
+			s := step{at: s.at, tenant: tenant, process: s.process, choice: 1}
+			card := stream{s.tenantName(), "card", s.ref() + "-load"}
+			r.issueCard(s, card, card.id+"/issue", card.id)
+			for i := 0; !isStopped.Load() && r.pause(interval); i++ {
+				// With a negative amount, the payment is a refund, which no account rejects.
+				r.pay(s, cardHolder, card, fmt.Sprint(card.id, "/", i), -1)
+			}
+		})
+	}
+
+	return func() { isStopped.Store(true) }
 }
 
 // distantClosing is the lifetime of the payouts that stay open. Only a wrong clock reaches it.
@@ -112,7 +138,8 @@ func (r *run) order(s step) {
 		Ref: command.Ref, Account: command.Account, Payer: command.Payer, ClosesAt: command.ClosesAt,
 		Lines: command.Lines,
 	}
-	r.send(s, stream{s.tenantName(), "payout", s.ref()}, "order", command, event)
+	payout := stream{s.tenantName(), "payout", s.ref()}
+	r.send(s, submission{to: payout, verb: "order", command: command, event: event})
 }
 
 // relink tries to give a recent payer another ID.
@@ -124,7 +151,8 @@ func (r *run) relink(s step) {
 
 	command := &bankv1.Relink{Ref: s.ref(), PayerId: "linked-" + payer.id}
 	event := &bankv1.Relinked{Ref: command.Ref, PayerId: command.PayerId}
-	r.send(s, stream{payer.tenant, "payout", payer.cause}, "relink", command, event)
+	payout := stream{payer.tenant, "payout", payer.cause}
+	r.send(s, submission{to: payout, verb: "relink", command: command, event: event})
 }
 
 // deposit writes a record to the inbound topic, and sometimes a duplicate of it.
@@ -135,16 +163,20 @@ func (r *run) deposit(s step) {
 		PersonID: depositor.Id, Name: depositor.Name,
 	}
 	r.sendDeposit(deposit)
-	if s.choice%5 == 0 {
+	if s.choice%5 == 0 && !r.hasShortWindow {
 		r.produce(deposit)
 	}
+}
+
+// withdraw writes a record to the inbound topic that the account may reject.
+func (r *run) withdraw(s step) {
+	r.sendDeposit(bank.Deposit{Ref: s.ref(), Tenant: s.tenantName(), Account: s.accountName(0), Amount: -s.charge()})
 }
 
 // sendDeposit records a deposit in the journal, and produces it.
 func (r *run) sendDeposit(deposit bank.Deposit) {
 	event := &bankv1.Credited{Ref: deposit.Ref, Amount: deposit.Amount}
-	c := call{stream: account(deposit.Tenant, deposit.Account), event: event, deposit: &deposit}
-	r.journal.record(func(f *facts) { f.calls = append(f.calls, c) })
+	r.addCall(call{stream: account(deposit.Tenant, deposit.Account), event: event, deposit: &deposit})
 	r.produce(deposit)
 }
 
@@ -171,54 +203,4 @@ func (r *run) spy(s step) {
 
 	query.headers = []string{"Cqrs-Tenant: " + other}
 	_, _ = r.attempt(r.processes[s.process], query)
-}
-
-// send sends a command until it has a definite response. If the command is accepted, send returns its position.
-func (r *run) send(s step, to stream, verb string, command proto.Message, event body) (position string) {
-	text, err := protojson.Marshal(command)
-	r.must(err)
-
-	var index int
-	r.journal.record(func(f *facts) {
-		index = len(f.calls)
-		f.calls = append(f.calls, call{stream: to, event: event})
-	})
-
-	resp, attempts := r.insist(s.process, request{
-		tenant: to.tenant, method: http.MethodPost, path: to.path() + "/" + verb, body: string(text),
-		headers: []string{"Idempotency-Key: " + s.ref(), "Prefer: wait=5"},
-	})
-	switch {
-	case attempts == 0:
-		return ""
-	case resp.Status == http.StatusOK:
-		r.journal.record(func(f *facts) { f.calls[index].accepted = time.Now() })
-		return resp.Header.Get("Cqrs-Position")
-	case !isExpectedRefusal(r.journal.read(), verb, resp):
-		r.abort(lawEffects.violated("the step %v got the response %v", s, resp))
-	}
-
-	// An earlier attempt can still be accepted.
-	r.journal.record(func(f *facts) { f.calls[index].refused = attempts == 1 })
-	return ""
-}
-
-// isExpectedRefusal reports whether the program's rules or the plan explain why a command was not accepted.
-func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
-	switch resp.Code() {
-	case "insufficient_funds", "payout_unknown":
-		return true
-	case "invalid_data_subject", "stream_deleted":
-		return verb == "relink"
-	case "not_found", "unknown_command":
-		return verb == "reward"
-	case "malformed_request": // the second release has no nicknames
-		return verb == "order" && f.performedAny("update", "rollback")
-	case "internal":
-		return verb == "transfer" && f.performedAny("defect")
-	case "stream_undecodable":
-		return f.performedAny("update", "rollback")
-	default:
-		return false
-	}
 }

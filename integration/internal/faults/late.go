@@ -265,6 +265,19 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
+// Request is a decoded request to a broker.
+type Request struct {
+	kmsg.Request
+	// TransactionalID is empty if the request is not transactional.
+	TransactionalID string
+}
+
+// ParseRequest decodes a request, including its length prefix.
+func ParseRequest(frame []byte) Request {
+	_, req, id := parse(frame)
+	return Request{Request: req, TransactionalID: id}
+}
+
 // parse returns a copy of the bytes before the request's body, the decoded request, and its transactional ID. The ID is
 // empty if the request is not transactional.
 func parse(frame []byte) (header []byte, req kmsg.Request, id string) {

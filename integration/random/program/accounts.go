@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 )
 
@@ -17,6 +18,7 @@ func accountOptions() []decider.Option {
 		decider.Boundary("bank"),
 		decider.Handle(debit, decider.Step),
 		decider.Handle(credit, decider.Internal),
+		decider.Handle(adjust),
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Debited) { s.Balance -= e.Amount }),
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Credited) { s.Balance += e.Amount }),
 	}
@@ -47,9 +49,21 @@ func debit(_ decider.Command, s *bankv1.Account, cmd *bankv1.Debit) (decider.Eve
 	return decider.Events{&bankv1.Debited{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}}, nil
 }
 
-func credit(c decider.Command, _ *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
+func credit(c decider.Command, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
 	if hasDefect(c.Tenant, c.Stream) {
 		panic("the test has switched on a defect")
+	}
+
+	return creditIfCovered(c, s, cmd)
+}
+
+func adjust(c decider.Command, s *bankv1.Account, cmd *bankv1.Adjust) (decider.Events, error) {
+	return creditIfCovered(c, s, &bankv1.Credit{Ref: cmd.Ref, Amount: cmd.Amount})
+}
+
+func creditIfCovered(c decider.Command, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
+	if s.Balance+cmd.Amount < 0 {
+		return nil, event.Reject("insufficient_funds", bank.OverdraftFormat, cmd.Ref, -cmd.Amount, c.Stream)
 	}
 
 	return decider.Events{&bankv1.Credited{Ref: cmd.Ref, Amount: cmd.Amount, Person: cmd.Person}}, nil

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"os"
 	"time"
@@ -36,8 +38,31 @@ func readClock() time.Time {
 	return time.Now().Add(offset)
 }
 
-// dialKafkaProxy connects to the proxy with which the test cuts this process off from Kafka.
-func dialKafkaProxy(ctx context.Context, network, _ string) (net.Conn, error) {
+// shortWindow lets the test choose a deduplication window that is shorter than the settings allow.
+func shortWindow() cqrsflow.Part {
+	return app.FeaturePart[cqrsflow.Part](app.Feature{
+		Name: "window",
+		Start: func(p *app.Process) (err error) {
+			if age := os.Getenv(bank.WindowEnv); age != "" {
+				p.Settings.Processor.DedupAge, err = time.ParseDuration(age)
+			}
+
+			return err
+		},
+	})
+}
+
+// dialKafkaProxy connects to a broker through the proxy with which the test watches and delays this process's requests.
+func dialKafkaProxy(ctx context.Context, network, broker string) (net.Conn, error) {
 	var dialer net.Dialer
-	return dialer.DialContext(ctx, network, os.Getenv(bank.KafkaProxyEnv))
+	conn, err := dialer.DialContext(ctx, network, os.Getenv(bank.KafkaProxyEnv))
+	if err != nil {
+		return nil, err
+	}
+
+	if _, err := fmt.Fprintln(conn, broker); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+
+	return conn, nil
 }

@@ -43,9 +43,10 @@ func main() {
 		personaldata.Part(),
 		cqrsflow.Aggregate(accounts, cqrsflow.List("balance")),
 		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), cqrsflow.Deadline("closes_at", &bankv1.Close{})),
+		cqrsflow.Aggregate(cards), cqrsflow.Policies(policies),
 		cqrsflow.Projection(statements()), cqrsflow.Query(statement),
-		payments(), bonuses(), webhooks(), interest(), deposits(), credits(),
-		wrongClock(),
+		payments(), bonuses(), webhooks(), contacts(), interest(), deposits(), credits(),
+		wrongClock(), shortWindow(),
 	}
 	if len(os.Args) != 3 || os.Args[1] != "run" {
 		cli.Main(parts...)
@@ -85,11 +86,16 @@ func run(addr string, parts []cqrsflow.Part) error {
 	return app.Run(ctx)
 }
 
-// login accepts the operator's token. Any other token is the name of a tenant, and belongs to that tenant's admin.
+// login accepts the operator's token. Any other token is "TENANT" for a tenant's admin, or "TENANT/USER" for a user
+// without roles.
 func login(r *http.Request) (principal.Principal, error) {
 	token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if token == os.Getenv("CQRSFLOW_TOKEN") {
 		return principal.Principal{Kind: principal.Service, ID: "cli"}, nil
+	}
+
+	if tenant, user, isOrdinary := strings.Cut(token, "/"); isOrdinary {
+		return principal.Principal{Kind: principal.User, ID: user, Tenant: tenant}, nil
 	}
 
 	return principal.Principal{Kind: principal.User, ID: "admin", Tenant: token, Roles: []string{"admin"}}, nil

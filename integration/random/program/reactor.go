@@ -11,10 +11,11 @@ import (
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 )
 
-// payments copies the money and the names of payouts into accounts.
+// payments copies the money and the names of payouts into accounts, and charges the payments of cards.
 func payments() cqrsflow.Part {
 	return cqrsflow.Reactor(reactor.Spec{
-		Name: bank.Reactor, First: consumers.Start, On: []reactor.Handler{reactor.OnEach(payLines), reactor.On(refund)},
+		Name: bank.Reactor, First: consumers.Start,
+		On: []reactor.Handler{reactor.OnEach(payLines), reactor.On(refund), reactor.On(charge)},
 	})
 }
 
@@ -36,4 +37,8 @@ func payLines(_ *event.Recorded, payout *bankv1.Ordered) iter.Seq2[event.StreamI
 
 func refund(_ *event.Recorded, payout *bankv1.Closed) (event.StreamID, *bankv1.Credit) {
 	return event.StreamID(payout.Account), &bankv1.Credit{Ref: payout.Ref + "/refund", Amount: 1, Person: payout.Payer}
+}
+
+func charge(_ *event.Recorded, payment *bankv1.Paid) (event.StreamID, *bankv1.Credit) {
+	return event.StreamID(payment.Account), &bankv1.Credit{Ref: payment.Ref + "/charge", Amount: -payment.Amount}
 }

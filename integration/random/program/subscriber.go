@@ -13,11 +13,15 @@ import (
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 )
 
-// bonuses pays a bonus for each debit and each reward.
+// bonuses pays a bonus for each debit and each reward, and takes a fee for each payment of a card.
 func bonuses() cqrsflow.Part {
 	spec := subscribe.Spec{Name: bank.Subscriber, First: consumers.Start, On: []subscribe.Handler{
 		subscribe.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Debited) error {
 			return payBonus(ctx, e.Stream, body.Ref)
+		}),
+		subscribe.On(func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
+			fee := &bankv1.Credit{Ref: body.Ref + "/fee", Amount: -body.Amount}
+			return sendCredit(ctx, event.StreamID(body.Account), fee)
 		}),
 	}}
 	if release() == 2 {
@@ -31,14 +35,18 @@ func bonuses() cqrsflow.Part {
 	return cqrsflow.Subscriber(spec)
 }
 
-// payBonus relies on the ID that a subscriber's command gets from its event.
 func payBonus(ctx context.Context, account event.StreamID, ref string) error {
+	return sendCredit(ctx, account, &bankv1.Credit{Ref: ref + "/bonus", Amount: 1})
+}
+
+// sendCredit relies on the ID that a subscriber's command gets from its event.
+func sendCredit(ctx context.Context, account event.StreamID, command *bankv1.Credit) error {
 	client, err := cqrsflow.Client(cqrsflow.FromContext(ctx), accounts)
 	if err != nil {
 		return err
 	}
 
-	_, err = client.Do(ctx, account, &bankv1.Credit{Ref: ref + "/bonus", Amount: 1})
+	_, err = client.Do(ctx, account, command)
 	if _, rejected := errors.AsType[*event.Rejection](err); rejected {
 		return consumers.DeadLetter(err)
 	}

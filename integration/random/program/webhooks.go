@@ -32,6 +32,13 @@ func webhooks() cqrsflow.Part {
 }
 
 func callWebhook(ctx context.Context, e *event.Recorded, body *bankv1.Credited) error {
+	line := fmt.Sprintf("%s/%s %s", e.Tenant, e.Stream, body.Ref)
+	return callOtherSystem(ctx, e, bank.DeliveriesFile(os.Getenv(bank.DefectsEnv)), line)
+}
+
+// callOtherSystem appends a line to the file that stands for another system, unless the test makes the calls of the
+// event's account fail.
+func callOtherSystem(ctx context.Context, e *event.Recorded, path, line string) error {
 	dir := os.Getenv(bank.DefectsEnv)
 	if fault, err := os.ReadFile(bank.EndpointFile(dir, e.Tenant, string(e.Stream))); err == nil {
 		if string(fault) == bank.Hang {
@@ -41,11 +48,11 @@ func callWebhook(ctx context.Context, e *event.Recorded, body *bankv1.Credited) 
 		return errors.New("the endpoint is down")
 	}
 
-	deliveries, err := os.OpenFile(bank.DeliveriesFile(dir), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
 
-	_, err = fmt.Fprintf(deliveries, "%s/%s %s\n", e.Tenant, e.Stream, body.Ref)
-	return errors.Join(err, deliveries.Close())
+	_, err = fmt.Fprintln(file, line)
+	return errors.Join(err, file.Close())
 }

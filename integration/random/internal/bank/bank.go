@@ -1,7 +1,10 @@
 // Package bank contains what the randomized test and its program agree on: names, settings and foreign records.
 package bank
 
-import "path/filepath"
+import (
+	"path/filepath"
+	"time"
+)
 
 // Tenants are on different partitions.
 var Tenants = []string{"north", "south"}
@@ -16,6 +19,7 @@ const (
 	Inbound    = "deposits"
 	Outbound   = "credits"
 	Webhooks   = "webhooks"
+	Contacts   = "contacts"
 )
 
 // The environment variables of the program.
@@ -23,21 +27,29 @@ const (
 	// InboundTopicEnv and OutboundTopicEnv name the foreign topics.
 	InboundTopicEnv  = "BANK_INBOUND_TOPIC"
 	OutboundTopicEnv = "BANK_OUTBOUND_TOPIC"
-	// KafkaProxyEnv is the address that the process dials instead of the only broker.
+	// KafkaProxyEnv is the address that the process dials instead of a broker. The process then sends a line with the
+	// broker's address.
 	KafkaProxyEnv = "BANK_KAFKA_PROXY"
-	// DefectsEnv names the directory of the files that [DefectFile], [EndpointFile] and [DeliveriesFile] return.
+	// DefectsEnv names the directory of the files through which the test and the program communicate, such as
+	// [DefectFile].
 	DefectsEnv = "BANK_DEFECTS"
 	// ClockEnv names a file. While the file exists, the clock is wrong by the duration in it, such as "-1h".
 	ClockEnv = "BANK_CLOCK"
+	// WindowEnv is the age limit of the deduplication window, such as "4s". It is empty for the default.
+	WindowEnv = "BANK_WINDOW"
 )
+
+// OverdraftFormat is the message with which an account rejects a negative credit. It has the ref, the amount that is
+// taken, and the account.
+const OverdraftFormat = "%s cannot take %d from %s"
 
 // DefectFile returns the path of a file. While the file exists, the handler of the account's credits panics.
 func DefectFile(dir, tenant, account string) string {
 	return filepath.Join(dir, tenant+"."+account)
 }
 
-// EndpointFile returns the path of a file. While the file exists, the account's webhook fails. If the file contains
-// Hang, the webhook does not respond instead.
+// EndpointFile returns the path of a file. While the file exists, the account's calls to other systems fail. If the
+// file contains Hang, they get no response instead.
 func EndpointFile(dir, tenant, account string) string {
 	return DefectFile(dir, tenant, account) + ".endpoint"
 }
@@ -48,7 +60,22 @@ const Hang = "hang"
 // DeliveriesFile returns the path of a file with a line "TENANT/ACCOUNT REF" for each successful call of a webhook.
 func DeliveriesFile(dir string) string { return filepath.Join(dir, "deliveries") }
 
-// Deposit is a record of the inbound topic.
+// ContactsFile returns the path of a file with a [ContactChange] in each line, as JSON.
+func ContactsFile(dir string) string { return filepath.Join(dir, "contacts") }
+
+// ContactChange is a request to another system, which stores the names of each account.
+type ContactChange struct {
+	At              time.Time
+	Tenant, Account string
+	// Version is the version of the account's event.
+	Version int64
+	// PersonID is empty in a request that removes all names of the account.
+	PersonID string
+	// Name is empty in a request that removes the name.
+	Name string
+}
+
+// Deposit is a record of the inbound topic. With a negative amount, it is a withdrawal.
 type Deposit struct {
 	Ref      string `json:"ref"`
 	Tenant   string `json:"tenant"`
@@ -56,8 +83,8 @@ type Deposit struct {
 	Amount   int32  `json:"amount"`
 	PersonID string `json:"personId"`
 	Name     string `json:"name"`
-	// Old marks a record that stands for those from before the deduplication window, which no setting makes short
-	// enough for a test. An old record takes effect each time that it is read.
+	// Old marks a record that stands for those from before the deduplication window, also in the runs whose window is
+	// long. An old record takes effect each time that it is read.
 	Old bool `json:"old"`
 }
 

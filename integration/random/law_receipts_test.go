@@ -1,0 +1,118 @@
+package random_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+)
+
+// checkPending requires that a receipt is pending exactly if it names remaining work.
+func checkPending(p person, got receipt) error {
+	if isPending := got.Status == "pending"; isPending != (len(got.Pending) > 0) {
+		return lawReceipts.violated("the receipt of %s is %s, and lists %v", p.name(), got.Status, got.Pending)
+	}
+
+	return nil
+}
+
+// checkReceipt checks a receipt at once. asked is when its request was sent.
+func (r *run) checkReceipt(p person, got receipt, asked time.Time) error {
+	if got.Status != "complete" {
+		return lawReceipts.violated("the receipt of the recorded name %s is %s", p.name(), got.Status)
+	}
+
+	// A late repetition of a deposit can bring the name back at any moment. checkNames reports that.
+	f := r.journal.read()
+	if r.hasShortWindow && f.findCall(p.cause).deposit != nil {
+		return nil
+	}
+
+	var remains []string
+	for _, remainder := range got.Remains {
+		remains = append(remains, remainder.Place)
+	}
+
+	// A standby has the name until it has caught up. checkNames repeats the search at the end.
+	tables, err := r.readTables(remains...)
+	if err != nil || anyEndsAfter(r.journal.read().replacements, asked) {
+		return nil
+	}
+
+	contacts, err := r.readContacts()
+	if err != nil {
+		return err
+	}
+
+	if err := checkContact(r.journal.read(), p, contacts); err != nil {
+		return err
+	}
+
+	if table, found := findName(tables, p.name()); found {
+		return lawReceipts.violated("the receipt of %s is complete, but the name is in %s", p.name(), table)
+	}
+
+	return nil
+}
+
+// checkContacts requires that the other system has no name with a complete receipt.
+func (r *run) checkContacts(f facts, log eventLog) error {
+	changes, err := r.readContacts()
+	errs := []error{err}
+	for _, p := range f.people {
+		// checkNames reports the names that a repeated command has brought back.
+		if f.isErased(p) && log.countCredits(p.credit) <= 1 {
+			errs = append(errs, checkContact(f, p, changes))
+		}
+	}
+
+	return errors.Join(errs...)
+}
+
+// checkContact requires that each request to store a person's name has a request to remove it, from a later event.
+func checkContact(f facts, p person, changes []bank.ContactChange) error {
+	for _, added := range changes {
+		// A restore cannot undo the effects of the events that it has lost.
+		if added.Name != p.name() || !f.stands(added.At) {
+			continue
+		}
+
+		removes := func(c bank.ContactChange) bool {
+			isSameAccount := c.Tenant == added.Tenant && c.Account == added.Account
+			coversPerson := c.PersonID == "" || c.PersonID == added.PersonID
+			return c.Name == "" && isSameAccount && coversPerson && c.Version > added.Version
+		}
+		if !slices.ContainsFunc(changes, removes) {
+			return lawReceipts.violated("the receipt of %s is complete, but the other system has the name", p.name())
+		}
+	}
+
+	return nil
+}
+
+// readContacts returns the requests that the subscriber with StoresPersonalData has sent.
+func (r *run) readContacts() (changes []bank.ContactChange, err error) {
+	text, err := os.ReadFile(bank.ContactsFile(r.defectsDir))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+
+	for line := range bytes.Lines(text) {
+		if !bytes.HasSuffix(line, []byte("\n")) {
+			break // the line is being written
+		}
+
+		var change bank.ContactChange
+		if err := json.Unmarshal(line, &change); err != nil {
+			return nil, err
+		}
+
+		changes = append(changes, change)
+	}
+
+	return changes, nil
+}

@@ -1,0 +1,207 @@
+package random_test
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+)
+
+// mutantEnv names the planted fault that a process has. One executable contains all of them, because a build for each
+// would take longer than its runs.
+const mutantEnv = "BANK_MUTANT"
+
+// mutant is a small planted fault, which the randomized test must find.
+type mutant struct {
+	name string
+	// edit plants the fault. In its new text, MUTANT is a condition that is true while the fault is switched on.
+	edit edit
+	// needs selects the plans that can reveal the fault, which saves time. If it is nil, all plans can.
+	needs func(plan) bool
+}
+
+var mutants = []mutant{
+	{
+		name: "a commit is not fenced by the group",
+		edit: edit{
+			file: "internal/kafka/txn/offsets.go",
+			old:  "req := kmsg.NewPtrTxnOffsetCommitRequest()",
+			new:  "req := kmsg.NewPtrTxnOffsetCommitRequest(); if MUTANT { member = membership{generation: -1} }",
+		},
+		needs: aimsAt("freeze-in-commit", "before the registration of the partitions (.processor)"),
+	},
+	{
+		name: "a new owner does not wait for the former owner's transaction",
+		edit: edit{
+			file: "internal/kafka/partitionlog/offsets.go",
+			old:  "resp, err := admin.FetchOffsets(kadm.RequireStable(ctx), group)",
+			new: "resp, err := admin.FetchOffsets(kadm.RequireStable(ctx), group); " +
+				"if MUTANT { resp, err = admin.FetchOffsets(ctx, group) }",
+		},
+		needs: aimsAt("freeze-in-commit", "before the end of the transaction (.processor)"),
+	},
+	{
+		name: "readers see aborted transactions",
+		edit: edit{
+			file: "internal/kafka/kafkaclient/reader.go",
+			old:  "opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))",
+			new:  "if !MUTANT { opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted())) }",
+		},
+		needs: aimsAt("kill-in-commit", "before the write of the offsets (.processor)"),
+	},
+	{
+		name: "the application's signature is not checked",
+		edit: edit{
+			file: "event/principal/sign.go",
+			old:  "case !hmac.Equal(h.mac, mac(key, m, &h)):",
+			new:  "case !MUTANT && !hmac.Equal(h.mac, mac(key, m, &h)):",
+		},
+		needs: forges(forgedID),
+	},
+	{
+		name: "a service's signature is not checked",
+		edit: edit{
+			file: "event/principal/services.go",
+			old:  "case !hmac.Equal([]byte(c.Auth), []byte(expected)):",
+			new:  "case !MUTANT && !hmac.Equal([]byte(c.Auth), []byte(expected)):",
+		},
+		needs: forges(forgedBody),
+	},
+	{
+		name: "a policy's denial is ignored",
+		edit: edit{
+			file: "producer/processor/permission.go",
+			old:  "; !decision.Allowed {",
+			new:  "; !decision.Allowed && !MUTANT {",
+		},
+	},
+	{
+		name: "a command is not looked up in the window",
+		edit: edit{
+			file: "producer/processor/decide.go",
+			old:  "// 3. Check permission.",
+			new:  "if MUTANT { previous = nil } //",
+		},
+	},
+	{
+		name: "a new owner does not index the unique values",
+		edit: edit{
+			file: "producer/processor/restore.go",
+			old:  "if err := part.reindex(ctx, rs.log); err != nil {",
+			new:  "if MUTANT {} else if err := part.reindex(ctx, rs.log); err != nil {",
+		},
+		needs: func(p plan) bool { return p.has("card", "card", "restore", "card", "card", "card") },
+	},
+	{
+		name: "a query does not wait for its position",
+		edit: edit{
+			file: "internal/readside/queryservice/wait.go",
+			old:  "reached, err := s.waitForPositions(ctx, req, model)",
+			new:  "if MUTANT { req.After = nil }; reached, err := s.waitForPositions(ctx, req, model)",
+		},
+	},
+	{
+		name: "a receipt does not wait for a subscriber with personal data",
+		edit: edit{
+			file: "personaldata/pending.go",
+			old:  "if slices.ContainsFunc(a.streams, isUnhandled) {",
+			new:  "if !MUTANT && slices.ContainsFunc(a.streams, isUnhandled) {",
+		},
+		needs: func(p plan) bool { return p.has("erase", "erase", "endpoint", "erase", "erase", "erase") },
+	},
+	{
+		name: "a restore skips the events that consumers had not read",
+		edit: edit{
+			file: "internal/cli/backup/backlog.go",
+			old:  "if !unread && !deadLettered {",
+			new:  "if (!unread || MUTANT) && !deadLettered {",
+		},
+		needs: func(p plan) bool { return p.has("endpoint", "restore") || p.has("pause", "restore") },
+	},
+}
+
+// aimsAt selects the plans with a fault at a step of a commit.
+func aimsAt(action, moment string) func(plan) bool {
+	return func(p plan) bool {
+		return slices.ContainsFunc(p, func(s step) bool {
+			return s.action == action && aimOf(s, commitPoints).String() == moment
+		})
+	}
+}
+
+// forges selects the plans with a kind of forgery.
+func forges(kind forgery) func(plan) bool {
+	return func(p plan) bool {
+		return slices.ContainsFunc(p, func(s step) bool { return s.action == "forge" && forgeryOf(s) == kind })
+	}
+}
+
+// plantMutants adds all mutants to the sources.
+func plantMutants(sources overlay) error {
+	for _, m := range mutants {
+		planted := m.edit
+		planted.new = strings.ReplaceAll(planted.new, "MUTANT", fmt.Sprintf("(activeMutant == %q)", m.name))
+		if err := sources.apply(planted); err != nil {
+			return fmt.Errorf("the mutant %q: %w", m.name, err)
+		}
+
+		// Each of these packages is named after its directory.
+		dir := path.Dir(planted.file)
+		sources[dir+"/mutant.go"] = fmt.Sprintf("package %s; import \"os\"; var activeMutant = os.Getenv(%q)",
+			path.Base(dir), mutantEnv)
+	}
+
+	return nil
+}
+
+// seeds returns the first n seeds whose plans can reveal the mutant.
+func (m mutant) seeds(n int) (seeds []int) {
+	const lastSeed = 2000
+	for seed := 1; len(seeds) < n && seed <= lastSeed; seed++ {
+		if m.needs == nil || m.needs(plans(embedded).Example(seed)) {
+			seeds = append(seeds, seed)
+		}
+	}
+
+	return seeds
+}
+
+// TestMutants reports for each mutant whether one of a few plans finds it. Known failures do not count.
+func TestMutants(t *testing.T) {
+	testmode.RequireFull(t)
+	for _, m := range mutants {
+		t.Run(m.name, func(t *testing.T) {
+			t.Parallel()
+
+			const attempts = 5
+			seeds := m.seeds(attempts)
+			for _, seed := range seeds {
+				var found error
+				t.Run(fmt.Sprint(seed), func(t *testing.T) {
+					found = execute(t, embedded, plans(embedded).Example(seed), m.name).violation
+				})
+				if found != nil {
+					firstLine, _, _ := strings.Cut(found.Error(), "\n")
+					assert.Contains(t, firstLine, "the law", "the run has failed for another reason")
+					t.Logf("RESULT seed %d finds that %s: %s", seed, m.name, firstLine)
+					return
+				}
+			}
+
+			t.Errorf("RESULT the seeds %v do not find that %s", seeds, m.name)
+		})
+	}
+}
+
+// A change of the code that a mutant edits fails this test, and not only the slow one.
+func TestEachMutantCanBePlanted(t *testing.T) {
+	sources := overlay{}
+	require.NoError(t, allowShortWindow(sources))
+	require.NoError(t, plantMutants(sources))
+}
