@@ -1,3 +1,5 @@
+//go:build full
+
 // Package backup_test takes backups on a real Kafka while a saga is transferring money, and restores each backup.
 package backup_test
 

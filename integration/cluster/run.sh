@@ -8,4 +8,4 @@ CQRSFLOW_CLUSTER=$(cd "$CQRSFLOW_CLUSTER" && pwd)
 export CQRSFLOW_CLUSTER CQRSFLOW_CLUSTER_REQUIRED=yes
 # KEEP=yes keeps the cluster running for the next test.
 [ -n "${KEEP:-}" ] || trap '"$CQRSFLOW_CLUSTER/down.sh"' EXIT
-go test -count=1 -timeout=40m -v ./integration/cluster "$@"
+go test -tags full -count=1 -timeout=40m -v ./integration/cluster "$@"

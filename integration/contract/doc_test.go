@@ -1,3 +1,5 @@
+//go:build full
+
 // Package contract_test checks that all kinds of consumers follow the same rules (docs/concepts/consumers.md).
 //
 // The contract is a table. Its columns are the consumers in kinds_test.go, and each test is a row. A cell is either a

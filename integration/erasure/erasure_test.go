@@ -1,3 +1,5 @@
+//go:build full
+
 // Package erasure_test audits erasures on real servers. It plants names, erases them, and searches for them wherever
 // the system keeps data. It then tries all surviving keys on their ciphertexts. The audit is repeated after each fault.
 //

@@ -1,3 +1,5 @@
+//go:build full
+
 // Package outbound_test publishes to another team's topic on a real Kafka with ACLs, while the topic rejects records,
 // processes are killed and frozen, and a backup is restored.
 package outbound_test

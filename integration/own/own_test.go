@@ -1,3 +1,5 @@
+//go:build full
+
 // Package own_test runs the program of docs/examples/ticket on real servers, with one process per role. It tests that
 // aggregates, read models and reactors of other modules work across processes.
 package own_test

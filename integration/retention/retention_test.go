@@ -1,3 +1,5 @@
+//go:build full
+
 // Package retention_test checks on real brokers that erased personal data leaves the topics of an idle partition.
 package retention_test
 

@@ -1,3 +1,5 @@
+//go:build full
+
 // Package robustness tests what happens when processes and servers fail under load. It kills `dev` and each role with
 // kill -9, and restarts and pauses real servers. Afterwards, nothing may be lost, missing or duplicated.
 //

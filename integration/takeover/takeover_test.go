@@ -1,6 +1,8 @@
+//go:build full
+
 // Package takeover_test measures how long callers wait while one of two command processors dies, freezes or restarts:
 //
-//	CQRSFLOW_FULL=1 go test ./integration/takeover -v
+//	CQRSFLOW_FULL=1 go test -tags full ./integration/takeover -v
 //
 // CQRSFLOW_EVENTS sets how many events the log has before that. Then the test waits until the processors have written
 // snapshots, as they would have while the log grew.

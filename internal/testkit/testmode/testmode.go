@@ -3,6 +3,8 @@
 //   - `go test -short ./...` runs the tests that need no server process.
 //   - `go test ./...` adds the tests with embedded servers and, if Docker is available, with containers.
 //   - CQRSFLOW_FULL=1, which .ci/full sets, adds the slow fault suites and enlarges some workloads.
+//
+// A package that has only slow tests also needs the build tag "full", so that the other levels do not link it in vain.
 package testmode
 
 import (
