@@ -635,12 +635,13 @@ func TestDevRecovers(t *testing.T) {
 // until waits until ok returns true.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
+	began := time.Now()
 	deadline := time.After(time.Minute)
 	for !ok() {
+		// Many conditions run a subcommand. Frequent checks would take CPU time from the work that is awaited.
+		const minPause, maxPause = 20 * time.Millisecond, 500 * time.Millisecond
 		select {
-		case <-tick.C:
+		case <-time.After(min(max(time.Since(began)/2, minPause), maxPause)):
 		case <-deadline:
 			t.Fatalf("%s: not within a minute", what)
 		}

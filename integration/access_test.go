@@ -18,6 +18,7 @@ import (
 // gateway, both on dev and on real servers (with all roles in one process). After a user's access is revoked, the
 // user's next request is rejected.
 func TestAccess(t *testing.T) {
+	t.Parallel()
 	t.Run("dev", func(t *testing.T) {
 		d := harness.NewDev(t)
 		access(t, d.Start(t))

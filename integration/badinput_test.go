@@ -14,6 +14,7 @@ import (
 // A command that fails reports the cause and how to fix it. The exit code is 2 for wrong usage, and 1 for any other
 // cause.
 func TestErrorsNameCauseAndFix(t *testing.T) {
+	t.Parallel()
 	dev := harness.NewDev(t)
 	running := dev.Start(t)
 	taken := takenAddr(t)

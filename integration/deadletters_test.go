@@ -20,6 +20,7 @@ import (
 // The log contains an event that cannot be decoded. The projections that need the event dead-letter its stream, and all
 // other projections continue. An operator lists, retries and drops the dead letter.
 func TestUndecodableEvent(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		f := &flow{t: t, Target: g}
 		f.post(200, "/v1/orders/bad-1/place", placeByAda)
@@ -111,6 +112,7 @@ func TestUndecodableEvent(t *testing.T) {
 // Like a projection, a reactor dead-letters an event that it cannot decode, and continues with other orders. An
 // operator's requests to retry and to drop reach the process that owns the partition.
 func TestUndecodableEventOfAReactor(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		f := &flow{t: t, Target: g}
 		f.post(200, "/v1/orders/bad-2/place", placeByAda, "Cqrs-Wait-For: sql, search, history")
@@ -164,6 +166,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 // A reactor that is killed at any moment neither loses a dead letter nor sends a command twice, because it writes its
 // pointers to dead letters, its commands and its offset in one transaction.
 func TestReactorKilled(t *testing.T) {
+	t.Parallel()
 	const rounds = 4
 	d := harness.NewDev(t)
 	f := &flow{t: t, Target: d.Start(t)}

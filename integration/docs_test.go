@@ -130,6 +130,7 @@ func testNames(t *testing.T) map[string]bool {
 // The commands in the documentation work when a reader copies them. The blocks of each page run in order in one shell,
 // next to a running `dev`.
 func TestDocumentedCommands(t *testing.T) {
+	t.Parallel()
 	blocks := documentedCommands(t)
 	how := howTested(t, blocks)
 	if t.Failed() {

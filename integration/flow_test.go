@@ -21,6 +21,7 @@ import (
 // TestFlow tests the whole flow: commands over HTTP, the command line and Kafka, all read models, queries about the
 // past, and the reactor.
 func TestFlow(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, g harness.Target) {
 		f := &flow{t: t, Target: g, today: time.Now().UTC().Format(time.DateOnly)}
 		f.byHTTP()

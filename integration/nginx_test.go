@@ -15,6 +15,7 @@ import (
 // nginx, configured as in docs/examples/nginx, replaces cqrsflow's gateway in front of the role api. Pages of a
 // configured site can use the API. Without nginx, the test is skipped, or fails if CQRSFLOW_INTEGRATION=require.
 func TestBehindNginx(t *testing.T) {
+	t.Parallel()
 	harness.RequirePrograms(t, "nginx")
 
 	const site = "https://shop.example"

@@ -11,6 +11,7 @@ import (
 
 // As soon as dev is ready, the sample users can log in. The customer is created last.
 func TestSampleUsersExistWhenDevIsReady(t *testing.T) {
+	t.Parallel()
 	const password = "seven lamps over the quay"
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {

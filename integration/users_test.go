@@ -22,6 +22,7 @@ const (
 
 // TestUserOnDev tests a user's whole life cycle on dev, from the registration to the erasure.
 func TestUserOnDev(t *testing.T) {
+	t.Parallel()
 	d := harness.NewDev(t)
 	g := d.Start(t)
 	w := userJourney{

@@ -113,6 +113,7 @@ func pendingOf(receipt personaldata.Receipt) (steps []string) {
 }
 
 func TestEraseAcrossRestarts(t *testing.T) {
+	t.Parallel()
 	s := newErasureSystem(t)
 	ctx := t.Context()
 	s.restart(t, nil, hotel.Parts()...)
@@ -156,6 +157,7 @@ func TestEraseAcrossRestarts(t *testing.T) {
 }
 
 func TestEraseWithMissingKey(t *testing.T) {
+	t.Parallel()
 	bookings := cqrsflow.Aggregate(hotel.Bookings) // a list would wait for the key
 	s := newErasureSystem(t)
 	ctx := t.Context()
@@ -196,6 +198,7 @@ var markedGuests = decider.New[*hotelv1.Guest]("guest", decider.Ignore[*hotelv1.
 	decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Name = e.Name }))
 
 func TestEraseUnencryptedEvents(t *testing.T) {
+	t.Parallel()
 	unmarked := decider.New[*hotelv1.Contact]("guest", decider.Ignore[*hotelv1.Noted](),
 		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{&hotelv1.Contact{Name: cmd.Name}}, nil
@@ -230,6 +233,7 @@ func TestEraseUnencryptedEvents(t *testing.T) {
 // A stream that was deleted before its fields were marked still has personal data. An export without that data would
 // claim that there is none.
 func TestExportOfDeletedStreamNeedsItsErasure(t *testing.T) {
+	t.Parallel()
 	// No message of the first release has a mark, so the deletion records no erasure.
 	unmarked := decider.New[*hotelv1.Contact]("guest", decider.Deletable(),
 		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Contact) (decider.Events, error) {
@@ -307,6 +311,7 @@ var namesProjection = postgres.Spec{
 }
 
 func TestEraseInApplication(t *testing.T) {
+	t.Parallel()
 	ignore := func(context.Context, *event.Recorded, *hotelv1.Booked) error { return nil }
 	parts := []cqrsflow.Part{
 		cqrsflow.Tenants(),
@@ -612,6 +617,7 @@ func runPersonalData(ctx context.Context, t *testing.T, parts []cqrsflow.Part, a
 }
 
 func TestExportHasAllEventsOfTheOwnStream(t *testing.T) {
+	t.Parallel()
 	guests := hotel.Guests.With(decider.Ignore[*hotelv1.Anonymized](),
 		decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
 			return decider.Events{&hotelv1.Anonymized{}}, nil

@@ -6,9 +6,11 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 func TestMain(m *testing.M) {
+	testmode.SetParallelism(4)
 	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: headerLogin}, hotel.Parts(personaldata.Part())...)
 }

@@ -19,6 +19,7 @@ import (
 )
 
 func TestEraseStreamClearsDataWithoutKeys(t *testing.T) {
+	t.Parallel()
 	// The check at the start cannot see that this handler fills a personal field from an unmarked number.
 	bookings := hotel.Bookings.With(decider.Apply(func(s *hotelv1.Booking, e *hotelv1.Booked) {
 		s.GuestId = e.GuestId
@@ -62,6 +63,7 @@ func TestEraseStreamClearsDataWithoutKeys(t *testing.T) {
 }
 
 func TestRetentionDoesNotDependOnTheView(t *testing.T) {
+	t.Parallel()
 	bookings := hotel.Bookings.With(decider.View(func(s *hotelv1.Booking) *hotelv1.Booking {
 		if s.GuestId == "hidden" {
 			return nil

@@ -53,6 +53,7 @@ func TestPublicRoutesBehindTheGateway(t *testing.T) {
 }
 
 func TestCorrectingEvents(t *testing.T) {
+	t.Parallel()
 	harness.RequirePrograms(t, "jq", "zstd")
 	steps := blocks(t, "correcting-events", "sh", 4)
 	compensate, lookBack := steps[0], steps[1]
@@ -81,6 +82,7 @@ func TestCorrectingEvents(t *testing.T) {
 }
 
 func TestMorePartitions(t *testing.T) {
+	t.Parallel()
 	harness.RequirePrograms(t, "psql")
 	steps := blocks(t, "more-partitions", "sh", 4)
 	prepare, restore := steps[0], steps[1]
@@ -142,6 +144,7 @@ const oldEvents = `INSERT INTO events (stream_type, stream_id, version, type, da
 	('parcel', 'p-2', 1, 'Weighed', '{"grams": 700}', '2026-04-05Z')`
 
 func TestMigratingFromATable(t *testing.T) {
+	t.Parallel()
 	harness.RequirePrograms(t, "psql")
 	sql := blocks(t, "migrating-from-a-table", "sql", 2)
 	steps := blocks(t, "migrating-from-a-table", "sh", 3)

@@ -16,9 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
+	testmode.SetParallelism(3)
 	harness.Program = "github.com/cqrsflow/cqrsflow/examples/depot/cmd/depot"
 	m.Run() // m keeps the exit code
 	harness.Clean()

@@ -25,6 +25,7 @@ import (
 // A teacher leaves a course while Elasticsearch accepts no documents. No search reveals the course to her, although the
 // index still has its old document.
 func TestLeavingWhileTheIndexIsPaused(t *testing.T) {
+	t.Parallel()
 	containers.Require(t)
 	prefix := fmt.Sprint("relations", time.Now().UnixNano())
 	url := startSchool(t, prefix)

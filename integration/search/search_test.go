@@ -35,6 +35,7 @@ func client(t testing.TB) *mirror.Client {
 }
 
 func TestElasticsearch(t *testing.T) {
+	t.Parallel()
 	containers.Require(t)
 	searchtest.Run(t, database, client)
 }
@@ -49,7 +50,7 @@ func database(t testing.TB) string {
 	}
 	defer conn.Close(t.Context())
 	name := fmt.Sprint("search_", made.Add(1))
-	if _, err := conn.Exec(t.Context(), "CREATE DATABASE "+name); err != nil {
+	if _, err := conn.Exec(t.Context(), "CREATE DATABASE "+name+" STRATEGY FILE_COPY"); err != nil {
 		t.Fatal(err)
 	}
 

@@ -20,9 +20,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
+	testmode.SetParallelism(3)
 	harness.Program = "github.com/cqrsflow/cqrsflow/integration/topics/purses"
 	containers.Main(m, containers.WithKafka(), containers.WithPostgres())
 	harness.Clean()

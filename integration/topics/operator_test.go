@@ -28,6 +28,7 @@ func awaitOutput(t *testing.T, target harness.Target, text string, args ...strin
 
 // A user who has installed nothing else writes records, and handles their dead letters. The policies are enforced.
 func TestSubcommandsOnDev(t *testing.T) {
+	t.Parallel()
 	dev := harness.NewDev(t)
 	awaitOutput(t, harness.Target{Settings: []string{"CQRSFLOW_DATA=" + dev.Dir}}, "no dev is running",
 		"inbound", "produce", "credits", "{}")
@@ -70,6 +71,7 @@ func TestSubcommandsOnDev(t *testing.T) {
 }
 
 func TestLostProgressOnDev(t *testing.T) {
+	t.Parallel()
 	dev := harness.NewDev(t)
 	target := dev.Start(t)
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", "garbage")
@@ -95,6 +97,7 @@ func TestLostProgressOnDev(t *testing.T) {
 
 // Erasures and the reports about consumers read the tables of the consumers, whether or not any consumer runs.
 func TestTablesAreLostWhileAllConsumersArePaused(t *testing.T) {
+	t.Parallel()
 	dev := harness.NewDev(t)
 	target := dev.Start(t)
 	_, rows, _ := strings.Cut(target.Must(t, "consumer", "list").Stdout, "\n")

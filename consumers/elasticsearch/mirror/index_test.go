@@ -54,6 +54,7 @@ func ids(documents map[string]string) string {
 
 // A document has the row's fields and words. A stream that is no longer shown has none.
 func TestDocumentsMirrorRows(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	s.Apply(s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea")), s.Event("a", 2, blue("cleo")))
 	got := documents(t, server)
@@ -72,6 +73,7 @@ func TestDocumentsMirrorRows(t *testing.T) {
 
 // Requests are as large as proxies allow, however many rows are read at once.
 func TestRequestsAreFilled(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ rows, words, requests int }{{1200, 1, 1}, {30, 9000, 2}} {
 		s, server := open(t)
 		var events []event.Recorded
@@ -91,6 +93,7 @@ func TestRequestsAreFilled(t *testing.T) {
 // An event whose document is rejected is poison, so that the runner dead-letters its stream. If Elasticsearch has no
 // room at the moment, the batch fails as a whole, to be sent again.
 func TestRefusedDocuments(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	events := []event.Recorded{s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea"))}
 	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, events...)); err != nil {
@@ -145,6 +148,7 @@ func applied(t *testing.T, s *searchtest.Side, events ...event.Recorded) bool {
 
 // The index waits until the rows include an event, and until they have this program's schema version.
 func TestRowsComeFirst(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	if applied(t, s, e) {
@@ -180,6 +184,7 @@ func TestRowsComeFirst(t *testing.T) {
 
 // A crash of PostgreSQL can lose rows after the index has waited for them. The index must then wait again.
 func TestRowsAreLostDuringABatch(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 
 	// These rows need two reads, and the first request is sent between them.
@@ -212,6 +217,7 @@ func TestRowsAreLostDuringABatch(t *testing.T) {
 // A new index leaves out old events of streams that have later ones. One that is searched must show what its checkpoint
 // says, however long it was away.
 func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
+	t.Parallel()
 	for filled, want := range map[bool]string{false: "", true: "a"} {
 		s, server := open(t)
 		old := s.Event("a", 1, blue("ada"))
@@ -233,6 +239,7 @@ func TestOldEventsOfStreamsThatHaveChanged(t *testing.T) {
 
 // An event that the rows have dead-lettered is dead-lettered here, too, and retried once the row includes it.
 func TestDeadLetteredRows(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	first := s.Event("a", 1, blue("ada"))
 	second := s.Event("a", 2, blue("bea"))
@@ -292,6 +299,7 @@ func TestDeadLetteredRows(t *testing.T) {
 
 // When other rows become active, a new index is requested, unless one has waited for them.
 func TestNewRowsRenewTheIndex(t *testing.T) {
+	t.Parallel()
 	s, _ := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	s.Apply(e)
@@ -369,6 +377,7 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 // After the loss of the database, a session of the former index stores no progress for the new one, which would lack
 // documents.
 func TestNoProgressForAnotherIndex(t *testing.T) {
+	t.Parallel()
 	s, _ := open(t)
 	e := s.Event("a", 1, blue("ada"))
 	if err := s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)); err != nil {
@@ -387,6 +396,7 @@ func TestNoProgressForAnotherIndex(t *testing.T) {
 
 // Once the checkpoint has passed a Forgotten event, no search may find the erased data. Other events need no refresh.
 func TestErasureRefreshesIndex(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	s.Put("a", blue("ada"))
 	s.Refresh()

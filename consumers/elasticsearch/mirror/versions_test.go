@@ -27,6 +27,7 @@ func active(t *testing.T, v *mirror.Versions) rebuild.Version {
 
 // An index that was deleted, or replaced by another one, is filled again from the start of the log.
 func TestLostIndex(t *testing.T) {
+	t.Parallel()
 	for _, replaced := range []bool{false, true} {
 		s, server := open(t)
 		v := s.Versions
@@ -83,6 +84,7 @@ func TestLostIndex(t *testing.T) {
 
 // Searches use an index only once it has had everything.
 func TestFilled(t *testing.T) {
+	t.Parallel()
 	s, _ := open(t)
 	first := s.Event("a", 1, blue("ada"))
 	second := s.Event("b", 1, blue("bea"))
@@ -124,6 +126,7 @@ func TestFilled(t *testing.T) {
 
 // While Elasticsearch does not respond, an index does not count as lost.
 func TestElasticsearchIsAway(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	s.Put("a", blue("ada"))
 	v := s.Versions
@@ -136,6 +139,7 @@ func TestElasticsearchIsAway(t *testing.T) {
 
 // The index of a version that was dropped is deleted, and no other one.
 func TestUnusedIndexes(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	s.Put("a", blue("ada"))
 	used := server.Names()
@@ -156,6 +160,7 @@ func TestUnusedIndexes(t *testing.T) {
 
 // The index of a dropped version may contain erased personal data, so its deletion does not wait for the next interval.
 func TestIndexIsDeletedWithItsVersion(t *testing.T) {
+	t.Parallel()
 	s, server := open(t)
 	want := server.Names()
 	next, _, err := s.Versions.Begin(t.Context())

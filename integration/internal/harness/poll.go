@@ -9,8 +9,9 @@ import (
 // Timeout is how long a test waits for something that must happen. It is long enough for a busy machine.
 const Timeout = 2 * time.Minute
 
-// minPollInterval and maxPollInterval limit the interval between two checks of Eventually. Within these limits, the
-// interval is a hundredth of the time waited so far, so that frequent checks do not take CPU time from a long task.
+// minPollInterval and maxPollInterval limit the pause between two checks of Eventually. Within these limits, the
+// pause is a hundredth of the time waited so far, and at least as long as the last check. Otherwise, the checks would
+// take CPU time from the work that they wait for.
 const (
 	minPollInterval = 50 * time.Millisecond
 	maxPollInterval = time.Second
@@ -30,17 +31,17 @@ func Until(timeout time.Duration, check func() error) error {
 	began := time.Now()
 	deadline := time.After(timeout)
 	for {
-		interval := min(max(time.Since(began)/100, minPollInterval), maxPollInterval)
-		next := time.After(interval)
+		checkBegan := time.Now()
 		err := check()
 		if err == nil {
 			return nil
 		}
 
+		pause := min(max(time.Since(began)/100, time.Since(checkBegan), minPollInterval), maxPollInterval)
 		select {
 		case <-deadline:
 			return err
-		case <-next:
+		case <-time.After(pause):
 		}
 	}
 }

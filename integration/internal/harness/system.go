@@ -82,7 +82,7 @@ func NewSystemWithoutTopics(t testing.TB, name string, servers Servers, settings
 // database is dropped when the test ends.
 func Database(t testing.TB, base, name string) string {
 	t.Helper()
-	Exec(t, base, "CREATE DATABASE "+name)
+	Exec(t, base, "CREATE DATABASE "+name+" STRATEGY FILE_COPY")
 	t.Cleanup(func() { Exec(t, base, "DROP DATABASE "+name+" WITH (FORCE)") })
 	u, err := url.Parse(base)
 	if err != nil {

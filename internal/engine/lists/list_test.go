@@ -25,6 +25,7 @@ import (
 
 // A stream has a row only while its View is not nil.
 func TestStreamWithoutViewHasNoRow(t *testing.T) {
+	t.Parallel()
 	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
 		List:   []string{"total"},
 		Search: []string{},
@@ -49,6 +50,7 @@ func TestStreamWithoutViewHasNoRow(t *testing.T) {
 
 // The SQL view has a typed column for each field. A field that is added later appears without a new version.
 func TestTypedColumns(t *testing.T) {
+	t.Parallel()
 	typ := searchtest.Sales(t)
 	url := pgtest.URL(t)
 	b := searchtest.New(t, url, nil, typ, listing.Options{List: []string{"total"}})
@@ -67,6 +69,7 @@ func TestTypedColumns(t *testing.T) {
 }
 
 func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
+	t.Parallel()
 	typ := new(*searchtest.Sales(t))
 	typ.Unique = []aggregates.Unique{{Field: "customer", IgnoreCase: true}, {Field: "lines.name", IgnoreCase: true}}
 	b := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{List: []string{"customer", "lines.name"}})
@@ -139,6 +142,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 }
 
 func TestUnchangedFieldsCanBeUsedDuringARebuild(t *testing.T) {
+	t.Parallel()
 	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	typ := new(*searchtest.Sales(t))

@@ -30,6 +30,7 @@ import (
 type sample = *samplev1.Sample
 
 func TestColumnsOfRelations(t *testing.T) {
+	t.Parallel()
 	typ := searchtest.Trials(t, decider.Relation("user", sample.GetNote)) // "user" is a keyword of SQL
 	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{})
 
@@ -58,6 +59,7 @@ func TestColumnsOfRelations(t *testing.T) {
 }
 
 func TestAPanickingRelationRejectsTheEvent(t *testing.T) {
+	t.Parallel()
 	typ := searchtest.Trials(t, decider.Relation("lead", func(s sample) string { return s.Tags[0] }))
 	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{})
 
@@ -71,6 +73,7 @@ func TestAPanickingRelationRejectsTheEvent(t *testing.T) {
 }
 
 func TestChangedRelationsNeedANewVersion(t *testing.T) {
+	t.Parallel()
 	url := pgtest.URL(t)
 	listWith := func(options ...decider.Option) *listing.List {
 		list, err := listing.New(readtest.Latest(t, "lab-test", &samplev1.Sample{}, sample.GetOwner, options...),

@@ -35,6 +35,7 @@ func countRequests(t *testing.T, db pgschema.DB) (pgschema.DB, *atomic.Int64) {
 }
 
 func TestFilteredListTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
 	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	b.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	db, requests := countRequests(t, b.Store.Pool())
@@ -54,6 +55,7 @@ func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 }
 
 func TestFirstListOfARebuildDetectsAChangedField(t *testing.T) {
+	t.Parallel()
 	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	typ := new(*searchtest.Sales(t))

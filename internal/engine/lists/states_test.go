@@ -68,6 +68,7 @@ func apply(s *searchtest.Side, events ...event.Recorded) error {
 
 // A row has its stream's state, however the events are batched. Events that have been applied before change nothing.
 func TestStates(t *testing.T) {
+	t.Parallel()
 	b := open(t)
 	b.Apply(sampleEvent("a", 1, 1, &samplev1.Sample{Owner: "ada"}),
 		sampleEvent("a", 2, 2, &samplev1.Sample{Owner: "bea\x00", Note: `\u0000`}))
@@ -89,6 +90,7 @@ func TestStates(t *testing.T) {
 
 // A batch with more streams than are kept in memory at a time is applied correctly.
 func TestManyStreamsInABatch(t *testing.T) {
+	t.Parallel()
 	const streams = 1200
 	b := open(t)
 	var events []event.Recorded
@@ -114,6 +116,7 @@ func asRejection(err error, into **runner.RejectionError) bool {
 
 // Each field of a list has an index that the planner can use.
 func TestIndexesAreUsed(t *testing.T) {
+	t.Parallel()
 	b := open(t, "number", "owner", "value", "flag", "measuredAt", "parts.tags")
 	versions, err := b.Store.Versions(lists.Model{List: b.List})
 	must(t, err)

@@ -180,6 +180,7 @@ func TestRetryOfDeadLettersHasLinearCost(t *testing.T) {
 }
 
 func TestSearchForTheBadEvent(t *testing.T) {
+	t.Parallel()
 	b := newBacklog(t, false)
 	sink, err := b.store.Sink(b.model, 1)
 	if err != nil {

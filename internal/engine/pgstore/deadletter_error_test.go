@@ -28,6 +28,7 @@ func (m rejectingModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) e
 }
 
 func TestCustomProjectionDeadLettersAnEvent(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order")
 	placeOrders(t, log, 10, 5, "reject")
 	b := newBacklog(t, false)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestOperatorListsRetriesAndDrops(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	now := time.Now()

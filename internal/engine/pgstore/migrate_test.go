@@ -20,6 +20,7 @@ import (
 )
 
 func TestMigrateFromSeveralProcessesAtOnceAndAgain(t *testing.T) {
+	t.Parallel()
 	url := pgtest.URL(t)
 	var wg sync.WaitGroup
 	for range 6 {
@@ -46,6 +47,7 @@ func TestMigrateFromSeveralProcessesAtOnceAndAgain(t *testing.T) {
 }
 
 func TestResetEmptiesAProjection(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	if err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one"))); err != nil {
 		t.Fatal(err)
@@ -95,6 +97,7 @@ func TestUnreachableServerIsNamedInTheError(t *testing.T) {
 // A migration without a transaction finds its schema, and does not wait for the transaction that holds the lock. The
 // migration is rejected if the connection uses a pooler.
 func TestMigrationWithoutTransaction(t *testing.T) {
+	t.Parallel()
 	url, m := pgtest.URL(t), waiting
 	m.Migrations = fstest.MapFS{
 		"00001_create.sql": {Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text);")},
@@ -125,6 +128,7 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 // A failover can lose the migration that a release has applied at its start. The release then only prepares the active
 // version again, when it restarts its consumers.
 func TestPrepareRepeatsALostMigrationForReaders(t *testing.T) {
+	t.Parallel()
 	create := &fstest.MapFile{Data: []byte("-- +goose Up\nCREATE TABLE waiting (id text);")}
 	addColumn := &fstest.MapFile{Data: []byte("-- +goose Up\nALTER TABLE waiting ADD COLUMN note text;")}
 	earlier, later := waiting, waiting

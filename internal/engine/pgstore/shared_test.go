@@ -116,6 +116,7 @@ func (s *sharedModels) applyConcurrently(stream string, notes ...string) []error
 }
 
 func TestReadModelsShareATransaction(t *testing.T) {
+	t.Parallel()
 	s := newSharedModels(t, 3)
 	for i := 0; ; i++ { // the scheduler decides whether the batches overlap
 		if err := errors.Join(s.applyConcurrently(fmt.Sprint("s", i), "0", "1", "")...); err != nil {
@@ -137,6 +138,7 @@ func TestReadModelsShareATransaction(t *testing.T) {
 
 // If the batch of one read model fails, only that read model gets the error. The other batches are applied once.
 func TestFailureInASharedTransactionAffectsOneModel(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		notes string
 		is    func(error) bool
@@ -218,6 +220,7 @@ func TestLockedModelDoesNotBlockOthers(t *testing.T) {
 
 // The failing event is found even if earlier events of different streams depend on each other.
 func TestSearchForTheBadEventKeepsTheOrder(t *testing.T) {
+	t.Parallel()
 	s := newSharedModels(t, 1)
 	events := []event.Recorded{eventWithNotes("a", "1", "")}
 	for c := 'b'; c <= 'k'; c++ {
@@ -240,6 +243,7 @@ type panickingValue struct{}
 func (panickingValue) Value() (driver.Value, error) { panic("a bug") }
 
 func TestArgumentPanics(t *testing.T) {
+	t.Parallel()
 	s := newSharedModels(t, 1)
 	if err := s.apply(t.Context(), 0, eventWithNotes("explosive", "1", "")); !errors.As(err,
 		new(*runner.RejectionError)) {

@@ -22,6 +22,7 @@ import (
 )
 
 func TestChangesAndCheckpointCommitTogether(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	if c, found := s.Checkpoint(); found {
@@ -55,6 +56,7 @@ func (durable) Durable() {}
 
 // A batch that does not move the checkpoint also waits, because the checkpoint would not show that it was undone.
 func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
+	t.Parallel()
 	var setting string
 	m := words{before: func(ctx context.Context, tx pgx.Tx, _ *runner.Batch) error {
 		return tx.QueryRow(ctx, "SHOW synchronous_commit").Scan(&setting)
@@ -91,6 +93,7 @@ func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 }
 
 func TestBatchOfAFencedSessionChangesNothing(t *testing.T) {
+	t.Parallel()
 	for _, first := range []bool{true, false} {
 		store, sink := open(t, words{})
 		at := int64(0)
@@ -121,6 +124,7 @@ func TestBatchOfAFencedSessionChangesNothing(t *testing.T) {
 }
 
 func TestRetryOfAFencedSessionChangesNothing(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	b := batch(0, 5)
@@ -150,6 +154,7 @@ func TestRetryOfAFencedSessionChangesNothing(t *testing.T) {
 }
 
 func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
+	t.Parallel()
 	_, sink := open(t, words{})
 	s := session(t, sink)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -183,6 +188,7 @@ func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
 }
 
 func TestTheEventWithRejectedDataIsFound(t *testing.T) {
+	t.Parallel()
 	for _, word := range []string{"bad", "panic", "reject", "nul\x00"} {
 		t.Run(strings.TrimRight(word, "\x00"), func(t *testing.T) {
 			store, sink := open(t, words{})
@@ -220,6 +226,7 @@ func TestTheEventWithRejectedDataIsFound(t *testing.T) {
 }
 
 func TestConflictsRepeatTheWholeBatch(t *testing.T) {
+	t.Parallel()
 	var attempts atomic.Int32
 	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		switch attempts.Add(1) {
@@ -241,6 +248,7 @@ func TestConflictsRepeatTheWholeBatch(t *testing.T) {
 }
 
 func TestServerFailuresAreUnavailableAndNotRejections(t *testing.T) {
+	t.Parallel()
 	for _, code := range []string{"53100", "57P01", "08006", "55P03", "25006"} {
 		m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: code} }}
 		_, sink := open(t, m)
@@ -260,6 +268,7 @@ func TestServerFailuresAreUnavailableAndNotRejections(t *testing.T) {
 }
 
 func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
+	t.Parallel()
 	var once atomic.Bool
 	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		if !once.Swap(true) {
@@ -285,6 +294,7 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 }
 
 func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
+	t.Parallel()
 	entered := make(chan struct{})
 	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		close(entered)
@@ -308,6 +318,7 @@ func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
 }
 
 func TestReadersAreNotifiedAfterTheCommit(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -346,6 +357,7 @@ func TestReadersAreNotifiedAfterTheCommit(t *testing.T) {
 }
 
 func TestDeadLettersOfALostDatabaseAreUnavailable(t *testing.T) {
+	t.Parallel()
 	store, _ := open(t, words{})
 	if _, err := store.Pool().Exec(t.Context(), `DROP SCHEMA {meta} CASCADE`); err != nil {
 		t.Fatal(err)
@@ -357,6 +369,7 @@ func TestDeadLettersOfALostDatabaseAreUnavailable(t *testing.T) {
 }
 
 func TestAVersionWithoutItsViewsNeedsToBeRestored(t *testing.T) {
+	t.Parallel()
 	store, _ := open(t, words{})
 	versions, err := store.Versions(words{})
 	if err != nil {

@@ -46,6 +46,7 @@ var waiting = postgres.Spec{
 }
 
 func TestSpec(t *testing.T) {
+	t.Parallel()
 	url := pgtest.URL(t)
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(waiting)); err != nil {
 		t.Fatal(err)
@@ -105,6 +106,7 @@ func TestSpec(t *testing.T) {
 // A migration file runs only once. If the file changes later, the error explains the fix. Changes of comments and
 // spaces are allowed.
 func TestChangedMigrationIsRejected(t *testing.T) {
+	t.Parallel()
 	url := pgtest.URL(t)
 	with := func(schemaVersion int, files ...string) error {
 		m := waiting

@@ -91,6 +91,7 @@ func switchTo(t *testing.T, v *pgstore.Versions, version int, end int64) bool {
 }
 
 func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	v := versions(t, store, words{})
 	old := session(t, sink)
@@ -142,6 +143,7 @@ func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
 // If the old version has stopped because its checkpoint is beyond the log's end or belongs to another topic, the new
 // version must reach the log's end.
 func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
+	t.Parallel()
 	for name, lost := range map[string]func(*runner.Batch){
 		"beyond the end": func(*runner.Batch) {},
 		"another topic":  func(b *runner.Batch) { b.To.TopicID = [16]byte{1} },
@@ -167,6 +169,7 @@ func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
 }
 
 func TestConcurrentSwitchesSwitchOnce(t *testing.T) {
+	t.Parallel()
 	store, _ := open(t, words{})
 	v := versions(t, store, words{})
 	n, s := begin(t, v)
@@ -326,6 +329,7 @@ func TestBatchesThatWaitLeaveConnections(t *testing.T) {
 // During switches, readers continue on the same connections with their prepared statements, and never see an
 // intermediate state.
 func TestReadersGoOnThroughSwitches(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	v := versions(t, store, words{})
 	var all []event.Recorded
@@ -379,6 +383,7 @@ func TestReadersGoOnThroughSwitches(t *testing.T) {
 
 // Privileges granted on the views, and other views based on them, remain after a switch.
 func TestGrantsOnViewsStay(t *testing.T) {
+	t.Parallel()
 	store, _ := open(t, words{})
 	v := versions(t, store, words{})
 	if _, err := store.Pool().Exec(t.Context(),
@@ -401,6 +406,7 @@ func TestGrantsOnViewsStay(t *testing.T) {
 }
 
 func TestCancelAndDrop(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	v := versions(t, store, words{})
 	if _, err := v.Cancel(t.Context()); !errors.Is(err, event.ErrNotFound) {
@@ -523,6 +529,7 @@ func (r reshaped) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 // A release with a later schema version requests a new version of the read model. Readers see the old version until the
 // new one is complete. The old release may still run or restart, and does not interfere.
 func TestNewSchemaVersionIsBuiltBeforeReadersSeeIt(t *testing.T) {
+	t.Parallel()
 	store, sink := open(t, words{})
 	url := store.Pool().Config().ConnString()
 	apply(t, session(t, sink), batch(0, 5, wordEvent("a", 1, "one")))

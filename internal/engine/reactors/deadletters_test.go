@@ -118,6 +118,7 @@ func mustMark(t *testing.T, n int, f func(context.Context, string, event.StreamK
 }
 
 func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
+	t.Parallel()
 	panics := func(customer string) error {
 		if customer == "c-bad" {
 			panic("out of range")
@@ -187,6 +188,7 @@ func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 }
 
 func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(1, 2, 0)
 	other := inPartition(1, 2, 1)
@@ -266,6 +268,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 }
 
 func TestDropSkipsOneEvent(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	log.Append(t, "order", paid(stream, "c-bad"), paid(stream, "c-2"), paid(stream, "c-bad"), paid(stream, "c-4"))
@@ -307,6 +310,7 @@ func TestDropSkipsOneEvent(t *testing.T) {
 
 // A mark has no effect if its event has been retried since. Records that only resemble dead letters are ignored.
 func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	other := inPartition(0, 2, 1)
@@ -363,6 +367,7 @@ func writeRecord(t *testing.T, log *logtest.Log, key, value string) {
 // A pointer and the offset past its event are written in one transaction. If it is aborted, nothing is dead-lettered,
 // and the repetition dead-letters each event only once.
 func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	good := inPartition(0, 2, 1)
@@ -437,6 +442,7 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 // If the outcome of a transaction is unknown, a new session starts. If it was committed after all, nothing is
 // dead-lettered or sent again.
 func TestUnknownOutcomeOfADeadLetteringTransaction(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	stream := inPartition(0, 2, 0)
 	var unknown atomic.Int32
@@ -477,6 +483,7 @@ func TestUnknownOutcomeOfADeadLetteringTransaction(t *testing.T) {
 }
 
 func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
+	t.Parallel()
 	const partitions = 4
 	log := logtest.New(t, partitions, "order", "customer")
 	var broken atomic.Bool
@@ -529,6 +536,7 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 
 // Retries use transactions of limited size. A longer stream is retried in several.
 func TestALongStreamIsTriedInSteps(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	const n = 1203
 	var cmds []logtest.Command
@@ -611,6 +619,7 @@ func commit(t *testing.T, log *logtest.Log, rec *kgo.Record) {
 // Pointers into a log that was lost and recreated do not hide events of the new one. Retrying them fails, and they
 // can be dropped.
 func TestPointersOfALostLog(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	writeCommitted(t, log, "purchases@0", `{"format":1,"stream":"gone-1","version":3,"attempts":1}`)
 	writeCommitted(t, log, "purchases@1", `{"format":1,"stream":"gone-2","version":3,"attempts":1}`)
@@ -643,6 +652,7 @@ func TestPointersOfALostLog(t *testing.T) {
 
 // An unreadable dead letter stops the reactor, because continuing would lose the event.
 func TestDeadLetterOfALaterFormatStopsTheReactor(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	writeCommitted(t, log, "purchases@0", `{"format":2,"stream":"o-1"}`)
@@ -662,6 +672,7 @@ func TestDeadLetterOfALaterFormatStopsTheReactor(t *testing.T) {
 
 // Each pointer is a single record, so that dead-lettered events survive compaction.
 func TestEachDeadLetterIsOneRecord(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"), paid("o-2", "c-2"))
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })

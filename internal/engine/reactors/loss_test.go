@@ -50,6 +50,7 @@ func awaitReason(t *testing.T, r *reactors.Reactor, want string) {
 // If the events topic is deleted and recreated while a reactor runs, the reactor stops. After a recovery, it needs
 // a seek, and continues there.
 func TestRecreatedTopicStopsTheReactor(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 10)...)
 	cfg := config(t, log)
@@ -85,6 +86,7 @@ func TestRecreatedTopicStopsTheReactor(t *testing.T) {
 // An offset beyond the log's end means that the log was truncated. A recovery removes it, however far the log grows
 // afterwards.
 func TestOffsetBeyondTheEnd(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 10)...)
 	cfg := config(t, log)

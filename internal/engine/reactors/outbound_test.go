@@ -163,6 +163,7 @@ func pad(rec *kgo.Record, bytes int) {
 }
 
 func TestOutboundPartitions(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, func(e *event.Recorded, rec *kgo.Record) error {
 		if e.Stream == "o-0" {
 			rec.Key = nil
@@ -192,6 +193,7 @@ func TestOutboundPartitions(t *testing.T) {
 
 // Every request of a transaction fails now and then, while members come and go and dead letters are retried.
 func TestOutboundIsExactlyOnceUnderFaults(t *testing.T) {
+	t.Parallel()
 	var broken atomic.Bool
 	broken.Store(true)
 	f := newOutboundFixture(t, func(e *event.Recorded, _ *kgo.Record) error {
@@ -266,6 +268,7 @@ func transactionalID(req kmsg.Request) string {
 
 // The coordinator commits the transaction, but the member gets an error.
 func TestOutboundRepeatsNothingAfterAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(2, nil)
 	f.pay(5, 2)
@@ -303,6 +306,7 @@ func TestOutboundRepeatsNothingAfterAnUnknownOutcome(t *testing.T) {
 }
 
 func TestOutboundDeadLettersOnlyTheResponsibleEvents(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	for name, c := range map[string]struct {
@@ -355,6 +359,7 @@ func TestOutboundDeadLettersOnlyTheResponsibleEvents(t *testing.T) {
 }
 
 func TestOutboundSplitsABatchThatIsTooLarge(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, func(_ *event.Recorded, rec *kgo.Record) error {
 		pad(rec, 1000)
 		return nil
@@ -386,6 +391,7 @@ func (f *outboundFixture) awaitRecovered(r *reactors.Reactor) {
 }
 
 func TestOutboundWaitsForItsTopic(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.cfg.First = consumers.End
 	f.pay(3, 1)
@@ -404,6 +410,7 @@ func TestOutboundWaitsForItsTopic(t *testing.T) {
 }
 
 func TestOutboundWaitsForItsSchemas(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(2, nil)
 	f.pay(3, 2)
@@ -430,6 +437,7 @@ func TestOutboundWaitsForItsSchemas(t *testing.T) {
 }
 
 func TestOutboundWaitsForItsACL(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(2, nil)
 	f.pay(3, 1)
@@ -446,6 +454,7 @@ func TestOutboundWaitsForItsACL(t *testing.T) {
 }
 
 func TestOutboundFollowsChangesOfItsTopic(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(1, nil)
 	f.pay(20, 1)
@@ -478,6 +487,7 @@ func TestOutboundFollowsChangesOfItsTopic(t *testing.T) {
 
 // Kafka deletes the offsets of a group that has had no members for a week.
 func TestOutboundUsesFirstOnlyOnce(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(1, nil)
 	f.pay(3, 1)
@@ -505,6 +515,7 @@ func TestOutboundUsesFirstOnlyOnce(t *testing.T) {
 }
 
 func TestOutboundWarnsOfAnotherTopic(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(1, nil)
 	f.pay(1, 1)
@@ -528,6 +539,7 @@ func (f afterResponse) OnBrokerRead(_ kgo.BrokerMetadata, key int16, _ int, _, _
 
 // A slow process finds no offsets. Before it commits its start offsets, another process publishes and stops.
 func TestOutboundRepeatsNothingAfterASlowFirstStart(t *testing.T) {
+	t.Parallel()
 	f := newOutboundFixture(t, nil)
 	f.createTopic(1, nil)
 	f.pay(3, 1)
@@ -553,6 +565,7 @@ func TestOutboundRepeatsNothingAfterASlowFirstStart(t *testing.T) {
 }
 
 func TestRetryIsNotStoppedByLostEvents(t *testing.T) {
+	t.Parallel()
 	var fixed atomic.Bool
 	f := newOutboundFixture(t, func(*event.Recorded, *kgo.Record) error {
 		if !fixed.Load() {
@@ -589,6 +602,7 @@ func TestRetryIsNotStoppedByLostEvents(t *testing.T) {
 // A long retry takes two transactions: the first marks a dead letter as the next to retry, and the second removes it.
 // If the member reads only the first of them back, it must not retry that dead letter again.
 func TestOutboundRepeatsNothingAfterAnInterruptedRead(t *testing.T) {
+	t.Parallel()
 	const events = 510
 	var fixed atomic.Bool
 	f := newOutboundFixture(t, func(e *event.Recorded, _ *kgo.Record) error {

@@ -37,11 +37,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testmode.SetParallelism(4)
+	goleak.VerifyTestMain(m)
+}
 
 var when = time.Date(1997, 1, 12, 0, 0, 0, 0, time.UTC)
 
@@ -186,6 +190,7 @@ func countByID(recs []*kgo.Record) map[string]int {
 }
 
 func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 4, "order", "customer")
 	events := log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
 	log.AppendExternal(t, "order", "o-1")
@@ -273,6 +278,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 
 // A reactor that has a key signs its commands, so that readers can verify the sender.
 func TestReactionsAreSigned(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
 	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
@@ -318,6 +324,7 @@ func TestCommandIDsNeverChange(t *testing.T) {
 }
 
 func TestReactorWithoutAStartingPointWaitsForASeek(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 5)...)
 	cfg := config(t, log)
@@ -336,6 +343,7 @@ func TestReactorWithoutAStartingPointWaitsForASeek(t *testing.T) {
 }
 
 func TestSeekToATime(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 3)...)
 	appended := time.Now().UnixMilli()
@@ -354,6 +362,7 @@ func TestSeekToATime(t *testing.T) {
 }
 
 func TestTwoMembersSendEachCommandOnce(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 8, "order", "customer")
 	cfg := config(t, log)
 	cfg.First, cfg.BatchRecords = consumers.Start, 5
@@ -382,6 +391,7 @@ func TestTwoMembersSendEachCommandOnce(t *testing.T) {
 }
 
 func TestAFailedRecordAbortsTheBatch(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	var failed atomic.Int32
 	log.Cluster.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -437,6 +447,7 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 }
 
 func TestUnknownTransactionOutcomeStartsANewSession(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	var failed atomic.Int32
 	log.Cluster.ControlKey(int16(kmsg.EndTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -470,6 +481,7 @@ func TestUnknownTransactionOutcomeStartsANewSession(t *testing.T) {
 
 // A loop of reactors that trigger each other ends with a dead letter that names the loop.
 func TestLoopsEnd(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	last := paid("o-1", "c-1")
 	over := paid("o-2", "c-2")
@@ -495,6 +507,7 @@ func TestLoopsEnd(t *testing.T) {
 // Events that the reactor does not want are acknowledged without a transaction. A command contains the time at which
 // its cause was recorded.
 func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	cfg := config(t, log)
 	cfg.First = consumers.Start

@@ -22,6 +22,7 @@ import (
 
 // A reactor that has recovered is ready, even if no event has come since.
 func TestReadyAfterARecovery(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	fault := log.Cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.InvalidRequest, Count: 1})
 	cfg := config(t, log)
@@ -50,6 +51,7 @@ func TestReadyAfterARecovery(t *testing.T) {
 }
 
 func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	cfg := config(t, log)
 	cfg.First = consumers.Start
@@ -65,6 +67,7 @@ func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
 
 // Progress in one partition must not clear the failure of another, whose broker answers later.
 func TestFailureOutlastsProgressInOtherPartitions(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
 	cfg := config(t, log)
@@ -95,6 +98,7 @@ func TestFailureOutlastsProgressInOtherPartitions(t *testing.T) {
 // A member that has failed at an event recovers when it gets the partition back after another member has processed the
 // event, although no further event arrives.
 func TestFailureEndsWhenAnotherMemberHasPassedTheEvent(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
 	next := config(t, log)
@@ -135,6 +139,7 @@ func (w suspendingWriter) Write(line []byte) (int, error) {
 }
 
 func TestLag(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	cfg := config(t, log)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestDeadLettersQuoteNoPersonalData(t *testing.T) {
+	t.Parallel()
 	_, parseErr := time.Parse(time.DateOnly, "Quirinal")
 	for name, fail := range map[string]func(string) error{
 		"error": func(string) error { return parseErr },

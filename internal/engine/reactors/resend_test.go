@@ -37,6 +37,7 @@ func deadLetterCommand(t *testing.T, log *logtest.Log, rec *kgo.Record, automati
 }
 
 func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paid("o-1", "ada"))
 	cfg := config(t, log)

@@ -82,6 +82,7 @@ func TestSpec(t *testing.T) {
 // A reactor that is new to a running system starts at First. A reactor that has run before ignores First, even if
 // offsets are missing.
 func TestFirst(t *testing.T) {
+	t.Parallel()
 	for first, want := range map[consumers.From]int{consumers.Start: 2, consumers.End: 1} {
 		log := logtest.New(t, 1, "order", "customer")
 		log.Append(t, "order", paid("o-1", "c-1"))
@@ -124,6 +125,7 @@ func TestFirst(t *testing.T) {
 // The next version of a reactor also reacts to events of another aggregate. It starts there even while a member of
 // the old version is still in the group, as in a rolling update.
 func TestAnotherAggregate(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	before := config(t, log)
@@ -153,6 +155,7 @@ func TestAnotherAggregate(t *testing.T) {
 
 // The reactor does not skip events of unknown types, because its next version may react to them.
 func TestUnknownTypeIsNotSkipped(t *testing.T) {
+	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", []byte("x")), paid("o-2", "c-2"))
 	cfg := config(t, log)

@@ -69,20 +69,21 @@ func projections(t testing.TB) []pgmodel.Projection {
 	}
 }
 
+// migrated has the tables that the tests begin with.
+var migrated pgtest.Template
+
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
+	url := migrated.URL(t, func(url string) error {
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections(t)...)...)
+	})
 	f := &fixture{
 		t:            t,
 		log:          logtest.New(t, partitions, "order", "customer"),
-		url:          pgtest.URL(t),
+		url:          url,
 		pollInterval: 20 * time.Millisecond,
 		batchRecords: 20,
 	}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: f.url},
-		pgstore.Models(projections(t)...)...); err != nil {
-		t.Fatal(err)
-	}
-
 	f.store = f.connect()
 	return f
 }
@@ -294,6 +295,7 @@ func (f *fixture) queryInts(sql string, n int) []int64 {
 
 // A version gets its indexes when it has caught up, and before readers see it.
 func TestIndexesOfFilledVersions(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(30)
 	indexes := func(version int) int64 {
@@ -354,6 +356,7 @@ var allProjections = []string{"orders", "customers", "daily_sales", "history"}
 // During a rebuild with two processes, one process stops and a third starts, while writes and reads continue. The
 // totals that readers see never decrease, and every order is counted once.
 func TestRebuildUnderLoad(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(300)
 	one, two := f.startProcess(), f.startProcess()
@@ -407,6 +410,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 
 // A projection that has stopped, because its checkpoint contradicts the log, is repaired by a rebuild.
 func TestRebuildRepairsAStoppedProjection(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(50)
 	p := f.startProcess()
@@ -451,6 +455,7 @@ func TestRebuildRepairsAStoppedProjection(t *testing.T) {
 
 // A canceled rebuild leaves nothing behind, and does not affect the active version.
 func TestCancelledWhileItRuns(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(20)
 	p := f.startProcess()
@@ -489,6 +494,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 
 // Verify finds each row that differs from the log, also while orders are sold, and leaves nothing behind.
 func TestVerify(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(40)
 	p := f.startProcess()
@@ -566,6 +572,7 @@ func TestVerify(t *testing.T) {
 // Verify does not compare numbers as floats. It detects a difference of one between the largest integers, and a
 // negative zero equals itself.
 func TestVerifyComparesNumbersExactly(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(3)
 	numbers := pgmodel.Projection{
@@ -612,6 +619,7 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 
 // A rebuild of the history keeps outcomes that have expired from the log, and Verify does not report them.
 func TestOldOutcomesAreKept(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(3)
 	p := f.startProcess()
@@ -663,6 +671,7 @@ const markLater = `UPDATE states SET state = state || '{"cancelReason": "later"}
 // keeps up to date, until the new ones are complete. The old program then stops, and Ready returns the command for
 // returning to it, which the test runs.
 func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(50)
 	before := f.startProcess()
@@ -710,6 +719,7 @@ func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
 
 // A failover of PostgreSQL has lost the request that the new release made at its start. Seed 360868496 found this.
 func TestALostRequestForAVersionIsRepeated(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(5)
 	before := f.startProcess()
@@ -726,6 +736,7 @@ func TestALostRequestForAVersionIsRepeated(t *testing.T) {
 
 // After a rollback, the old program has requested a version. It is replaced by the new program before it can finish.
 func TestNewReleaseCancelsTheRebuildOfAnOldRelease(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	ctx := t.Context()
 	cfg := pgstore.Config{URL: f.url}
@@ -755,6 +766,7 @@ func TestNewReleaseCancelsTheRebuildOfAnOldRelease(t *testing.T) {
 
 // Queries for positions and for dead-lettered streams use the new version after a switch.
 func TestQueriesFollowASwitch(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(10)
 	p := f.startProcess()

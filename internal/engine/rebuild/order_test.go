@@ -45,6 +45,7 @@ func (f *fixture) queryInt(sql string) (n int) {
 
 // A member's row is derived from the row of its team, which has another aggregate type and can be in any partition.
 func TestMembersFindTheirTeams(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	p := f.customProjection("members",
 		"CREATE TABLE team (name text PRIMARY KEY); CREATE TABLE members (id text, team text); CREATE TABLE tries "+

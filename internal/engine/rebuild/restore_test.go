@@ -11,6 +11,7 @@ import (
 // Tables, views and checkpoints are dropped while two processes write them. The processes recreate and fill them
 // without a new event or a restart, and count nothing twice.
 func TestDroppedTablesAreRecreated(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(100)
 	one, two := f.startProcess(), f.startProcess()
@@ -48,6 +49,7 @@ func TestDroppedTablesAreRecreated(t *testing.T) {
 // If another process recreates the tables first, this process never finds them missing. It must detect the new tables
 // without any event.
 func TestTablesRecreatedByAnotherProcessAreFilled(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	f.sell(20)
 	f.pollInterval = 4 * time.Second

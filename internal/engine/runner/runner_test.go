@@ -20,9 +20,13 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testmode.SetParallelism(8)
+	goleak.VerifyTestMain(m)
+}
 
 func config(t *testing.T, log *logtest.Log, sink runner.Sink) runner.Config {
 	t.Helper()

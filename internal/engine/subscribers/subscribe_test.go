@@ -88,14 +88,15 @@ type fixture struct {
 	isPersonal bool
 }
 
+// migrated has the tables that the tests begin with.
+var migrated pgtest.Template
+
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	f := &fixture{t: t, log: logtest.New(t, 2, "order"), url: pgtest.URL(t)}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: f.url},
-		subscribers.Model(subscribe.Spec{Name: "mails"})); err != nil {
-		t.Fatal(err)
-	}
-
+	url := migrated.URL(t, func(url string) error {
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, subscribers.Model(subscribe.Spec{Name: "mails"}))
+	})
+	f := &fixture{t: t, log: logtest.New(t, 2, "order"), url: url}
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: f.url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -201,6 +202,7 @@ func (f *fixture) start(w *recorder, first consumers.From) (_ *rebuild.Driver, s
 
 // A new subscriber receives all events after its first start, including those recorded while it is stopped.
 func TestFromNowOn(t *testing.T) {
+	t.Parallel()
 	f, w := newFixture(t), &recorder{}
 	f.ship("before-1", "before-2", "before-3", "before-4")
 	stop := f.run(w, consumers.End)
@@ -217,6 +219,7 @@ func TestFromNowOn(t *testing.T) {
 
 // If the progress is lost with the database, no event is repeated or missed.
 func TestLostProgress(t *testing.T) {
+	t.Parallel()
 	f, w := newFixture(t), &recorder{}
 	f.ship("a", "b", "c")
 	stop := f.run(w, consumers.Start)
@@ -233,6 +236,7 @@ func TestLostProgress(t *testing.T) {
 
 // After a recovery of the log, a subscriber continues with the events that were recorded later.
 func TestAfterALoss(t *testing.T) {
+	t.Parallel()
 	f, w := newFixture(t), &recorder{}
 	f.ship("a", "b", "c")
 	stop := f.run(w, consumers.Start)
@@ -255,6 +259,7 @@ func TestAfterALoss(t *testing.T) {
 
 // A failed call is retried until it succeeds. Successful calls of the same batch are not repeated.
 func TestFailuresAreRepeated(t *testing.T) {
+	t.Parallel()
 	f, w := newFixture(t), &recorder{}
 	tries := 0
 	w.fails = func(id string) error {
@@ -276,6 +281,7 @@ func TestFailuresAreRepeated(t *testing.T) {
 // If the handler rejects an event or panics, the event and the later events of its stream are dead-lettered in order.
 // Other streams continue, and an operator can retry the dead letters.
 func TestRejectedEventsAreDeadLettered(t *testing.T) {
+	t.Parallel()
 	f, w := newFixture(t), &recorder{}
 	w.fails = func(id string) error {
 		switch id {
@@ -320,6 +326,7 @@ func TestRejectedEventsAreDeadLettered(t *testing.T) {
 
 // A subscriber cannot be rebuilt, because a rebuild would repeat all of its side effects.
 func TestNoRebuild(t *testing.T) {
+	t.Parallel()
 	versions, _ := newFixture(t).subscriber(&recorder{}, consumers.Start)
 	if _, _, err := versions.Begin(t.Context()); !errors.Is(err, event.ErrInvalid) {
 		t.Errorf("a rebuild: %v, want ErrInvalid", err)
@@ -328,6 +335,7 @@ func TestNoRebuild(t *testing.T) {
 
 // A call that hangs is canceled by its timeout and retried. A call that ignores the timeout blocks only its stream.
 func TestCallsThatHang(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t)
 	var tried atomic.Bool
 	w := &recorder{timeout: 200 * time.Millisecond, hangs: func(ctx context.Context, id string) error {
@@ -348,6 +356,7 @@ func TestCallsThatHang(t *testing.T) {
 }
 
 func TestEachRejectedEventIsHandledOnce(t *testing.T) {
+	t.Parallel()
 	f, w := newFixture(t), &recorder{}
 	calls := 0
 	w.fails = func(string) error {
@@ -368,6 +377,7 @@ func TestEachRejectedEventIsHandledOnce(t *testing.T) {
 }
 
 func TestRepeatedFailureQuotesNoPersonalData(t *testing.T) {
+	t.Parallel()
 	_, parseErr := time.Parse(time.DateOnly, "Quirinal")
 	f := newFixture(t)
 	f.isPersonal = true

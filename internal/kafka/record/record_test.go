@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
@@ -304,7 +303,8 @@ func TestRecordsOfABatchDoNotOverlap(t *testing.T) {
 				t.Fatal(i, err)
 			}
 
-			if diff := cmp.Diff(want[i], got, cmpopts.EquateEmpty()); diff != "" {
+			// cmp compares bytes one by one with reflection, which would take seconds.
+			if diff := cmp.Diff(want[i], got, cmp.Comparer(bytes.Equal)); diff != "" {
 				t.Fatal(round, i, diff)
 			}
 

@@ -207,6 +207,7 @@ func (f *fixture) runSpec(spec query.Spec[string]) (any, error) {
 var bothRelations = map[string]string{"owner": "owner = $user", "testers": "testers @> ARRAY[$user]"}
 
 func TestEachActionHasItsOwnRelations(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, ownersAndTestersRead+ownersSeeHistory)
 	if got := f.visible(f.readState); got != "a b c" {
 		t.Errorf("got the states of %q, want a b c", got)
@@ -218,6 +219,7 @@ func TestEachActionHasItsOwnRelations(t *testing.T) {
 }
 
 func TestAForbiddenRelationHidesStreams(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, allButTestersRead)
 	readOutcome := func(id event.StreamID) error {
 		outcome := event.Outcome{Aggregate: "lab-test", Stream: id, Kind: event.Accepted, Version: 1}
@@ -245,6 +247,7 @@ func TestAForbiddenRelationHidesStreams(t *testing.T) {
 }
 
 func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
+	t.Parallel()
 	const denied = "denied"
 	specs := map[string]query.Spec[string]{
 		"both":    {Relations: bothRelations},
@@ -286,6 +289,7 @@ func TestCustomQueriesGetOnlyTheRowsOfTheirRelations(t *testing.T) {
 }
 
 func TestACustomQueryThatIgnoresItsScopeFails(t *testing.T) {
+	t.Parallel()
 	const unrestricted = `SELECT max(id) FROM lab_tests`
 	f := newFixture(t, ownersAndTestersRead)
 	for name, c := range map[string]struct {
@@ -335,6 +339,7 @@ func TestACustomQueryThatIgnoresItsScopeFails(t *testing.T) {
 // A list does not apply the events of a stream that it has dead-lettered. During a rebuild, its rows have the relations
 // of an earlier version of the program.
 func TestStaleRowsDoNotKeepAccess(t *testing.T) {
+	t.Parallel()
 	for name, makeStale := range map[string]func(f *fixture) error{
 		"dead letter": func(f *fixture) error {
 			batch := searchtest.Batch(f.side.Rows, f.side.Event("b", 2, nil))
@@ -388,6 +393,7 @@ func TestStaleRowsDoNotKeepAccess(t *testing.T) {
 }
 
 func TestEventsAfterLeavingAreNotShown(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, ownersSeeHistory)
 	f.history.beforeEvents = func() { f.record("a", searchtest.Trial(1, "bea")) }
 	if err := f.readEvents("a"); !errors.Is(err, event.ErrNotFound) {
@@ -396,6 +402,7 @@ func TestEventsAfterLeavingAreNotShown(t *testing.T) {
 }
 
 func TestOutcomesAfterLeavingAreNotShown(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, ownersSeeHistory)
 
 	// The history has the outcome of the command with which ada left, but gets its event only later.
@@ -412,6 +419,7 @@ func TestOutcomesAfterLeavingAreNotShown(t *testing.T) {
 }
 
 func TestStatesBeforeJoiningNeedTheHistory(t *testing.T) {
+	t.Parallel()
 	// joinAfterRead makes ada the owner of d, right after a state in which she is not the owner has been read.
 	joinAfterRead := func(f *fixture) {
 		f.history.afterState = func() { f.record("d", searchtest.Trial(5, "ada")) }
@@ -447,6 +455,7 @@ func TestStatesBeforeJoiningNeedTheHistory(t *testing.T) {
 }
 
 func TestUnknownRelationsHideAStream(t *testing.T) {
+	t.Parallel()
 	lead := decider.Relation("lead", func(s *samplev1.Sample) string { return []string{"", "", "", "", ""}[s.Number] })
 	f := newFixture(t, allButTestersRead, lead)
 	f.history.deadLettered = "a"
@@ -468,6 +477,7 @@ type pausedIndex struct{ queryservice.States }
 func (pausedIndex) SearchModel() readstore.Model { return readstore.Model{Name: "paused"} }
 
 func TestRestrictedSearchesDoNotWaitForTheIndex(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, ownersAndTestersRead)
 	list := queryservice.List{List: f.list.List, States: pausedIndex{f.list.States}}
 	req := queryservice.Request{After: []event.Position{{Aggregate: "lab-test"}}}

@@ -15,6 +15,7 @@ import (
 
 // Elasticsearch runs the same searches in integration/search.
 func TestSearchInPostgres(t *testing.T) {
+	t.Parallel()
 	searchtest.Run(t, pgtest.URL, func(testing.TB) *mirror.Client { return nil })
 }
 
@@ -34,6 +35,7 @@ func (c leaving) Err() error {
 
 // Highlighting large states takes long, and ends with the request.
 func TestSearchEndsWithItsRequest(t *testing.T) {
+	t.Parallel()
 	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
 		List:   []string{},
 		Search: []string{"lines.name"},

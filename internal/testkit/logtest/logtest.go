@@ -319,14 +319,15 @@ func (l *Log) AppendExternal(t testing.TB, aggregate, stream string) {
 // Until waits until the condition is true, and fails the test after 30 s.
 func Until(t testing.TB, description string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
+	began := time.Now()
+	deadline := began.Add(30 * time.Second)
 	for !condition() {
 		if time.Now().After(deadline) {
 			t.Fatalf("still waiting for: %s", description)
 		}
 
-		<-tick.C
+		// Many conditions query a server. Frequent checks would take its CPU time from the work that is awaited.
+		const minPause, maxPause = 5 * time.Millisecond, 50 * time.Millisecond
+		<-time.After(min(max(time.Since(began)/5, minPause), maxPause))
 	}
 }

@@ -63,14 +63,40 @@ func List(t testing.TB, aggregate string) *listing.List {
 	return list
 }
 
+// migrated has the tables that the tests begin with.
+var migrated pgtest.Template
+
 // New creates a database with empty read models.
 func New(t testing.TB) *Side {
 	t.Helper()
-	return NewAt(t, pgtest.URL(t))
+	return open(t, migrated.URL(t, func(url string) error { return migrate(t, url) }))
 }
 
 // NewAt is like New, but uses the empty database at the URL.
 func NewAt(t testing.TB, url string) *Side {
+	t.Helper()
+	if err := migrate(t, url); err != nil {
+		t.Fatal(err)
+	}
+
+	return open(t, url)
+}
+
+func projections(t testing.TB) []pgmodel.Projection {
+	return []pgmodel.Projection{
+		lists.Projection(List(t, "order")),
+		lists.Projection(List(t, "customer")),
+		shopparts.Sales,
+		history.Projection(),
+	}
+}
+
+func migrate(t testing.TB, url string) error {
+	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections(t)...)...)
+}
+
+// open connects to a database that has the read models.
+func open(t testing.TB, url string) *Side {
 	t.Helper()
 	side := &Side{
 		t:        t,
@@ -79,16 +105,6 @@ func NewAt(t testing.TB, url string) *Side {
 		streams:  map[string]aggregates.Snapshot{},
 		appended: map[string]int64{},
 	}
-	projections := []pgmodel.Projection{
-		lists.Projection(List(t, "order")),
-		lists.Projection(List(t, "customer")),
-		shopparts.Sales,
-		history.Projection(),
-	}
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections...)...); err != nil {
-		t.Fatal(err)
-	}
-
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +122,7 @@ func NewAt(t testing.TB, url string) *Side {
 
 		store.Close()
 	})
-	for _, projection := range projections {
+	for _, projection := range projections(t) {
 		versions, err := store.Versions(projection.Model)
 		if err != nil {
 			t.Fatal(err)

@@ -36,10 +36,14 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// migrated has the tables that the tests begin with.
+var migrated pgtest.Template
+
 func openStore(t *testing.T, clock func() time.Time) (*accountdb.Store, *pgxpool.Pool) {
 	t.Helper()
-	url := pgtest.URL(t)
-	must(t, accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, ""))
+	url := migrated.URL(t, func(url string) error {
+		return accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, "")
+	})
 	cfg, err := accountdb.PoolConfig(pgschema.Database{URL: url})
 	must(t, err)
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
@@ -73,6 +77,7 @@ func rejectionCode(err error) string {
 
 // Commands that arrive in parallel are decided one after the other, also those that find no row yet.
 func TestCommandsOnOneRowWait(t *testing.T) {
+	t.Parallel()
 	s, _ := openStore(t, nil)
 	var all sync.WaitGroup
 	errs := make([]error, 40)
@@ -103,6 +108,7 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 
 // A command that waits for a locked row soon fails with ErrUnavailable, and changes nothing.
 func TestLockedRowTimesOut(t *testing.T) {
+	t.Parallel()
 	s, pool := openStore(t, nil)
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
 	must(t, err)
@@ -162,6 +168,7 @@ func TestTimeDoesNotGoBack(t *testing.T) {
 
 // An address belongs to one user at a time. After an erasure, it is free, and nothing is left of the user but their ID.
 func TestAddressesAreUnique(t *testing.T) {
+	t.Parallel()
 	s, pool := openStore(t, nil)
 	var all sync.WaitGroup
 	errs := make([]error, 8)
@@ -215,6 +222,7 @@ func TestAddressesAreUnique(t *testing.T) {
 // The audit records who changed what. It omits password guesses, because anybody can cause them. Only the latest roles
 // of each user are pending for Kafka, and marking a change as sent does not affect a later change.
 func TestAuditAndPendingChanges(t *testing.T) {
+	t.Parallel()
 	s, pool := openStore(t, nil)
 	for _, command := range []proto.Message{
 		register("ada@example.org"),
@@ -253,6 +261,7 @@ func TestAuditAndPendingChanges(t *testing.T) {
 
 // Sources and sessions are deleted a day after their last change, and sessions in the audit after 90 days. Users stay.
 func TestPruneDeletesOldRows(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	s, pool := openStore(t, func() time.Time { return now })
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
@@ -294,6 +303,7 @@ func TestPruneDeletesOldRows(t *testing.T) {
 
 // A program may log in very often. The list of its sessions is limited, and one call ends all other sessions.
 func TestManySessions(t *testing.T) {
+	t.Parallel()
 	s, pool := openStore(t, nil)
 	_, err := s.Users.Do(t.Context(), "u-1", register("ada@example.org"))
 	must(t, err)
@@ -363,6 +373,7 @@ func TestPoolConfig(t *testing.T) {
 
 // Rows that an earlier version has written can be read: fields keep their names, and unknown ones are ignored.
 func TestRowsOfEarlierVersionsAreReadable(t *testing.T) {
+	t.Parallel()
 	s, pool := openStore(t, nil)
 	const ada = `{"status": "USER_STATUS_ACTIVE", "email": "ada@example.org", "name": "Ada", "roles": ["clerk"], "mfaRequired": true, "registeredAt": "2026-05-01T12:00:00Z",
 		"credential": "$argon2id$", "credentialVersion": "3", "totp": {"seed": "k.x", "active": true, "lastStep": "58"}, "recoveryCodes": ["AAEC"],

@@ -161,6 +161,9 @@ func (k *fakeKafka) setDown(down bool) {
 	k.down = down
 }
 
+// migrated has the tables that the tests begin with.
+var migrated pgtest.Template
+
 func newFixture(t *testing.T, o options) *fixture {
 	t.Helper()
 	if !o.exclusive {
@@ -175,8 +178,9 @@ func newFixture(t *testing.T, o options) *fixture {
 		notices: make(chan mail.Message, 1000),
 	}
 	logger := slog.New(slog.NewJSONHandler(f.log, nil))
-	database := pgtest.URL(t)
-	must(t, accountdb.Migrate(t.Context(), pgschema.Database{URL: database}, ""))
+	database := migrated.URL(t, func(url string) error {
+		return accountdb.Migrate(t.Context(), pgschema.Database{URL: url}, "")
+	})
 	pc, err := accountdb.PoolConfig(pgschema.Database{URL: database})
 	must(t, err)
 	f.pool, err = pgxpool.NewWithConfig(t.Context(), pc.Copy())

@@ -102,16 +102,20 @@ func newFixture(t *testing.T, partitions int32) *fixture {
 	return newFixtureWith(t, topictest.New(t, partitions))
 }
 
+// migrated has the tables that the tests begin with.
+var migrated pgtest.Template
+
 func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 	t.Helper()
-	url := pgtest.URL(t)
+	url := migrated.URL(t, func(url string) error {
+		return store.Migrate(t.Context(), pgschema.Database{URL: url}, pgschema.Names{})
+	})
 	f := &fixture{
 		t:         t,
 		url:       url,
 		Topic:     topic,
 		processor: &processor{rejections: map[string]string{}, acceptedID: map[string]bool{}},
 	}
-	f.createTables()
 	pool, err := pgxpool.New(t.Context(), url)
 	f.must(err)
 	t.Cleanup(pool.Close)

@@ -34,6 +34,7 @@ func onPay(f decide) decide {
 
 // The comparison ends and reports the problem if a version rejects, fails, panics, hangs or is nondeterministic.
 func TestBadVersions(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 2)
 	release := make(chan struct{}) // ends the abandoned goroutines with the test
 	t.Cleanup(func() { close(release) })
@@ -198,6 +199,7 @@ func TestBadVersions(t *testing.T) {
 // With Diverge, a batch may end while the next command is being read. If a version does not finish then, it decides
 // nothing more and is counted once.
 func TestStuckVersionWithDiverge(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
@@ -244,6 +246,7 @@ func TestStuckVersionWithDiverge(t *testing.T) {
 // A control that decides differently than it did live is detected, even if its decisions are the same when they are
 // repeated.
 func TestAControlThatHasChanged(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	f.writeHistory(orders(t, nil), 5)
 	typ := ordersWithDefault(t, onPay(func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {

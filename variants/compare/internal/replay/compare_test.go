@@ -28,6 +28,7 @@ import (
 // The report counts the differences, has examples of them, and has the effect on the metrics. It does not depend on
 // how many states fit into memory, or on how many partitions are replayed in parallel.
 func TestTwoVersionsOfThePrice(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 3)
 	typ := orders(t, nil)
 	f.writeHistory(typ, 60)
@@ -99,6 +100,7 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 // After the default variant has changed, the older commands were decided by the previous default. Config.Served names
 // that variant.
 func TestAfterAPromotion(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	f.writeHistory(orders(t, nil), 20)
 	typ, err := aggregates.TypeOf(order.Aggregate.With(decider.DefaultVariant(order.V2)))
@@ -127,6 +129,7 @@ func TestAfterAPromotion(t *testing.T) {
 // With Diverge, the control's state differs from the live one after an experiment's variant has decided. That does
 // not make it nondeterministic.
 func TestDivergeAfterAnExperiment(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"strict": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {
@@ -169,6 +172,7 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 // From and To select commands by the time of their decision; earlier events are still folded. Streams selects the
 // same streams each time.
 func TestPartOfHistory(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 2)
 	typ := orders(t, nil)
 	var noon, evening time.Time
@@ -231,6 +235,7 @@ func TestPartOfHistory(t *testing.T) {
 
 // Commands that the processor completed without a decision are skipped and counted.
 func TestUndecidedCommandsAreSkipped(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	typ := orders(t, nil)
 	f.serve(typ, func(f liveSystem) {
@@ -259,6 +264,7 @@ func TestUndecidedCommandsAreSkipped(t *testing.T) {
 // If commands have expired but their events have not, the states are still correct. The report shows how much is
 // missing.
 func TestExpiredCommands(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	typ := orders(t, nil)
 	f.writeHistory(typ, 10)
@@ -288,6 +294,7 @@ func TestExpiredCommands(t *testing.T) {
 
 // A comparison adds no records, consumer groups or topics, so it can run beside production.
 func TestComparisonOnlyReads(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 2)
 	typ := orders(t, nil)
 	f.writeHistory(typ, 5)

@@ -15,6 +15,7 @@ import (
 
 // The page is self-contained, shows what is in the report, and escapes text from commands.
 func TestPage(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"rude": onPay(func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, error) {

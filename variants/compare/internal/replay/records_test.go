@@ -152,6 +152,7 @@ func (w *recordWriter) commitDecision(
 // The control is only checked against decisions that it made itself, not against those of an experiment's variant.
 // Events of old types count as their current ones.
 func TestControlIsCheckedAgainstItsDecisions(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	typ := orders(t, nil)
 	w := f.newRecordWriter()
@@ -197,6 +198,7 @@ func TestControlIsCheckedAgainstItsDecisions(t *testing.T) {
 
 // An outcome can become visible before its events. The comparison ends there, and does not report a difference.
 func TestATransactionThatIsBeingCommitted(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	w := f.newRecordWriter()
 	w.commitDecision("o-1", place("1.00"), "", firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{}))
@@ -210,6 +212,7 @@ func TestATransactionThatIsBeingCommitted(t *testing.T) {
 
 // In a replay, Decide gets the same command as live, including the signed principal and times to the microsecond.
 func TestReplayPassesTheOriginalCommand(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 2)
 	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
@@ -278,6 +281,7 @@ func TestReplayPassesTheOriginalCommand(t *testing.T) {
 
 // If the commands topic was lost and recreated, the offsets of commands are ambiguous, so the comparison fails.
 func TestRecreatedCommandsTopicFails(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	w := f.newRecordWriter()
 	w.inTransaction(kgo.TryCommit, func() {
@@ -296,6 +300,7 @@ func TestRecreatedCommandsTopicFails(t *testing.T) {
 // After a loss of commands and a recovery, the commands decided since are compared, on states that include the
 // earlier events. The report mentions the loss.
 func TestAcceptedLossOfCommands(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	w := f.newRecordWriter()
 	placed := firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{})
@@ -344,6 +349,7 @@ func (f *fixture) writeRecovery(recovery string) {
 // On the live state, a version that rejects orders differs only where it rejects them. With Diverge, it also differs
 // in everything that follows.
 func TestDiverge(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, 1)
 	typ := orders(t, map[string]decide{
 		"closed": func(c decidertest.Command, s *orderv1.OrderState) ([]proto.Message, error) {

@@ -18,6 +18,7 @@ import (
 // The variant belongs to one step of a transaction whose subject is another aggregate type. Each transaction is
 // replayed on the states that existed when it was decided.
 func TestTransactionsAreCompared(t *testing.T) {
+	t.Parallel()
 	overbooked := school.Courses.With(decider.Variant("overbooked",
 		decider.Handle(func(_ decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
 			if s.Taken > s.Capacity {
