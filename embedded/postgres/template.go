@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // template is an archive of a cluster as initdb has left it. Extracting it takes a fifth of the time of initdb. It is
@@ -69,6 +70,7 @@ func (t template) save(dir string) error {
 		return err
 	}
 
+	removeOldTemplates(filepath.Dir(t.path))
 	file, err := os.CreateTemp(filepath.Dir(t.path), "cluster-*.unfinished")
 	if err != nil {
 		return err
@@ -81,4 +83,18 @@ func (t template) save(dir string) error {
 	}
 
 	return os.Rename(file.Name(), t.path)
+}
+
+// removeOldTemplates removes the templates of former installations, and those that a killed process did not finish. A
+// template that is still needed is simply created again.
+func removeOldTemplates(cacheDir string) {
+	const maxAge = 30 * 24 * time.Hour
+	for _, pattern := range []string{"cluster-*.zip", "cluster-*.unfinished"} {
+		paths, _ := filepath.Glob(filepath.Join(cacheDir, pattern)) // fails only for a bad pattern
+		for _, path := range paths {
+			if info, err := os.Lstat(path); err == nil && time.Since(info.ModTime()) > maxAge {
+				_ = os.Remove(path) // the next template tries again
+			}
+		}
+	}
 }

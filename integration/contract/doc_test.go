@@ -6,5 +6,5 @@
 // subtest, or an exemption with its reason. The tests run ./program on embedded servers, and use only what an operator
 // has: the command line, the HTTP API, the metrics, the log and the topics.
 //
-// The tests are slow, so they need CQRSFLOW_FULL=1. The script .ci/run has a step for them.
+// The tests are slow, so they need CQRSFLOW_FULL=1 and the build tag "full". The script .ci/run has a step for them.
 package contract_test

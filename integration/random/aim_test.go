@@ -135,7 +135,7 @@ func (r *run) awaitHit(a aim, candidates ...*process) (h hit, found bool) {
 				return forward()
 			}
 
-			execution := p.running()
+			execution := p.runningUnlessBusy()
 			if execution == nil || !isOver.CompareAndSwap(false, true) {
 				return forward()
 			}

@@ -136,7 +136,7 @@ func (r *run) interruptRestore(s step, args []string) (isComplete bool) {
 	return false
 }
 
-// awaitRestore waits until the servers and the processes are back. An operator would begin nothing else during that time.
+// awaitRestore waits until the servers and the processes are back. An operator would begin nothing else before that.
 func (r *run) awaitRestore() {
 	r.restoring.RLock()
 	defer r.restoring.RUnlock()

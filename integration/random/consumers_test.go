@@ -18,11 +18,15 @@ var movable = []string{bank.Reactor, bank.Subscriber, bank.Webhooks, bank.Contac
 
 // pauseConsumer pauses a consumer of any kind. If a fault prevents the end of the pause, the operator ends it later.
 func (r *run) pauseConsumer(s step) {
-	names := slices.Concat(movable, []string{"statements", "payouts", "personal_data", "payout.closesAt", "interest"})
-	request := harness.Object{"consumer": names[s.choice%len(names)]}
+	request := harness.Object{"consumer": pausedBy(s)}
 	r.post(r.processes[s.process].ops+"/consumers/pause", request)
 	r.pause(s.lasts)
 	r.post(r.processes[(s.process+1)%processCount].ops+"/consumers/resume", request)
+}
+
+func pausedBy(s step) string {
+	names := slices.Concat(movable, []string{"statements", "payouts", "personal_data", "payout.closesAt", "interest"})
+	return names[s.choice%len(names)]
 }
 
 // seekPlan is the response to a seek.
@@ -57,6 +61,7 @@ func (r *run) seek(s step) {
 		to = since.UTC().Format(time.RFC3339Nano)
 	}
 
+	r.journal.record(func(f *facts) { f.moved[consumer] = true })
 	got := r.move(p, consumer, to)
 	r.journal.record(func(f *facts) { f.skips[consumer] += got.Skips })
 	if !got.asked.IsZero() {
@@ -93,7 +98,9 @@ func (r *run) move(p *process, consumer, to string) (got seekPlan) {
 			return got
 		case errors.Is(err, syscall.ECONNREFUSED):
 		case err != nil || resp.Status >= http.StatusInternalServerError:
-			hiddenSkips = unknownSkips
+			if to != "start" {
+				hiddenSkips = unknownSkips
+			}
 		case bytes.Contains(resp.Body, []byte("erasure")): // a subscriber with personal data must not skip one
 			return seekPlan{Skips: hiddenSkips}
 		}

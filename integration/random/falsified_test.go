@@ -48,7 +48,9 @@ func TestTheLawOfEffectsCanFail(t *testing.T) {
 		},
 		"a skipped event": {facts{calls: accepted}, eventLog{from: {debit}, to: {arrival}}, "r/bonus} is missing"},
 		"an event that a seek has skipped": {
-			facts{calls: accepted, skips: map[string]int{bank.Subscriber: 1}}, eventLog{from: {debit}, to: {arrival}}, "",
+			facts{calls: accepted, skips: map[string]int{bank.Subscriber: 1}},
+			eventLog{from: {debit}, to: {arrival}},
+			"",
 		},
 		"a seek of another consumer": {
 			facts{calls: accepted, skips: map[string]int{bank.Reactor: 1}},
@@ -125,7 +127,9 @@ func TestTheLawOfOutcomesCanFail(t *testing.T) {
 		stream: mine, body: &bankv1.Issued{Holder: "ada", Number: "1"},
 		record: validate.Record{Headers: map[string]string{"ce_commandoffset": "0"}},
 	}
-	appended := message{body: &bankv1.Paid{}, record: validate.Record{Headers: map[string]string{"ce_commandoffset": "1"}}}
+	appended := message{
+		body: &bankv1.Paid{}, record: validate.Record{Headers: map[string]string{"ce_commandoffset": "1"}},
+	}
 	command := func(to stream, body proto.Message) message { return message{to, body, validate.Record{Offset: 1}} }
 	payment := command(mine, &bankv1.Pay{})
 	forged := payment
@@ -183,16 +187,17 @@ func TestTheLawOfReceiptsCanFail(t *testing.T) {
 	p := person{tenant: "north", id: "p0"}
 	added := bank.ContactChange{At: time.Now(), Account: "a0", Version: 2, PersonID: p.id, Name: p.name()}
 	for name, test := range map[string]struct {
-		removed bank.ContactChange
-		want    string
+		removed  bank.ContactChange
+		isStored bool
 	}{
-		"a removed name":     {bank.ContactChange{Account: "a0", Version: 3, PersonID: p.id}, ""},
-		"an earlier removal": {bank.ContactChange{Account: "a0", Version: 1, PersonID: p.id}, "has the name"},
-		"another person":     {bank.ContactChange{Account: "a0", Version: 3, PersonID: "p1"}, "has the name"},
-		"another account":    {bank.ContactChange{Account: "a1", Version: 3, PersonID: p.id}, "has the name"},
+		"a removed name":     {bank.ContactChange{Account: "a0", Version: 3, PersonID: p.id}, false},
+		"an earlier removal": {bank.ContactChange{Account: "a0", Version: 1, PersonID: p.id}, true},
+		"another person":     {bank.ContactChange{Account: "a0", Version: 3, PersonID: "p1"}, true},
+		"another account":    {bank.ContactChange{Account: "a1", Version: 3, PersonID: p.id}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			assertVerdict(t, test.want, checkContact(facts{}, p, []bank.ContactChange{added, test.removed}))
+			_, isStored := findContact(facts{}, p, []bank.ContactChange{added, test.removed})
+			assert.Equal(t, test.isStored, isStored)
 		})
 	}
 

@@ -31,6 +31,8 @@ type facts struct {
 	waivers []waiver
 	// skips counts the events and records that seeks have said they would skip, by consumer.
 	skips map[string]int
+	// moved contains the consumers for which a step has begun a seek.
+	moved map[string]bool
 	// drops counts the requests to drop a dead letter. A request without a response may have had its effect, too.
 	drops map[queue]int
 	// undone has the periods from the beginning of a backup to the end of its restore.
@@ -49,7 +51,8 @@ type facts struct {
 
 func newJournal() *journal {
 	return &journal{entries: facts{
-		drops: map[queue]int{}, skips: map[string]int{}, performed: map[string]bool{}, known: map[string]error{},
+		drops: map[queue]int{}, skips: map[string]int{}, moved: map[string]bool{},
+		performed: map[string]bool{}, known: map[string]error{},
 	}}
 }
 
@@ -69,6 +72,7 @@ func (j *journal) read() facts {
 	f.replacements = slices.Clone(f.replacements)
 	f.drops = maps.Clone(f.drops)
 	f.skips = maps.Clone(f.skips)
+	f.moved = maps.Clone(f.moved)
 	f.known = maps.Clone(f.known)
 	f.performed = maps.Clone(f.performed)
 	return f

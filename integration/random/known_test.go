@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
+	"regexp"
 	"testing"
+
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 
 	"github.com/stretchr/testify/assert"
 
@@ -16,10 +18,11 @@ import (
 // and continues, so that it can still find other faults. Remove the entry together with the fault.
 type knownFailure struct {
 	name string
-	// violation is a part of the law's message.
-	violation string
-	// after lists actions. The violation is known only if one of them has begun.
-	after []string
+	// violation matches the law's message. It must be narrow, so that it hides no other fault.
+	violation *regexp.Regexp
+	// isExplained reports whether the steps so far can have caused the failure. It gets the submatches of violation. If
+	// it is nil, the message is enough.
+	isExplained func(f facts, match []string) bool
 	// seed is that of a plan that shows the failure on embedded servers.
 	seed int
 }
@@ -27,47 +30,50 @@ type knownFailure struct {
 var knownFailures = []knownFailure{
 	{
 		name:      "a replay carries out a rejected command",
-		violation: "was carried out after its rejection was settled",
-		after:     []string{"seek", "retry"}, // a retry of a forged dead letter is a replay, too
-		seed:      114,
+		violation: regexp.MustCompile(`(\w+) has carried out \S+ after its rejection was settled`),
+		isExplained: func(f facts, match []string) bool {
+			hasRetriedAForgery := match[1] == bank.Reactor && f.performedAny("forge") && f.performedAny("retry")
+			return hasRetriedAForgery || hasMoved(f, match)
+		},
+		seed: 114,
 	},
 	{
 		name:      "after a restore, a seek by time replays the whole log",
-		violation: "are as new as its target",
-		after:     []string{"restore"},
+		violation: regexp.MustCompile("are as new as its target, which is before a restore"),
 		seed:      95,
 	},
 	{
 		name:      "a forged cause blocks an erasure",
-		violation: "wait for the dead letters of forged records",
-		after:     []string{"forge"},
+		violation: regexp.MustCompile("wait for the dead letters of forged records"),
 		seed:      83,
 	},
 	{
-		name:      "after a restore, a receipt is complete without the event Forgotten",
-		violation: "the other system has the name",
-		after:     []string{"restore"},
-		seed:      27,
+		name:        "after a restore, a receipt is complete without the event Forgotten",
+		violation:   regexp.MustCompile("the other system has the name, and its account has no event Forgotten"),
+		isExplained: func(f facts, _ []string) bool { return len(f.undone) > 0 },
+		seed:        27,
 	},
 	{
-		name:      "a seek beyond the window repeats an effect",
-		violation: "was carried out again after the deduplication window",
-		after:     []string{"seek"},
-		seed:      352,
+		name:        "a seek beyond the window repeats an effect",
+		violation:   regexp.MustCompile(`(\w+) has carried out .* again after the deduplication window`),
+		isExplained: hasMoved,
+		seed:        352,
 	},
 	{
-		name:      "a seek beyond the window brings an erased name back",
-		violation: "has brought back the erased name",
-		after:     []string{"seek"},
-		seed:      83,
+		name:        "a seek beyond the window brings an erased name back",
+		violation:   regexp.MustCompile(`a repeated command of (\w+) has brought back the erased name`),
+		isExplained: hasMoved,
+		seed:        83,
 	},
 	{
-		name:      "the repetition of an accepted command is denied",
-		violation: "but its repetition got the response permission_denied",
-		after:     []string{"card", "kill-in-commit", "freeze-in-commit", "kill-in-handover", "freeze-in-handover"},
+		name:      "the repetition of a command that ends its sender's permission is denied",
+		violation: regexp.MustCompile(`(Issued|Given) \S+ is recorded, but its repetition got permission_denied`),
 		seed:      53,
 	},
 }
+
+// hasMoved reports whether a step has sought the consumer in the first submatch.
+func hasMoved(f facts, match []string) bool { return f.moved[match[1]] }
 
 // withoutKnownFailures records the known failures among the joined errors, and returns the other errors.
 func (r *run) withoutKnownFailures(err error) error {
@@ -85,7 +91,8 @@ func (r *run) withoutKnownFailures(err error) error {
 	}
 
 	for _, known := range knownFailures {
-		if strings.Contains(err.Error(), known.violation) && r.journal.read().performedAny(known.after...) {
+		match := known.violation.FindStringSubmatch(err.Error())
+		if match != nil && (known.isExplained == nil || known.isExplained(r.journal.read(), match)) {
 			r.journal.record(func(f *facts) { f.known[known.name] = cmp.Or(f.known[known.name], err) })
 			return nil
 		}

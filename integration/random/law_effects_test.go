@@ -128,11 +128,26 @@ func checkRepetitions(f facts, events []message) error {
 		case !f.hasLeftTheWindow(id.ref, e.recorded().Sub(first.recorded())):
 			errs = append(errs, lawEffects.violated("%v is in the log twice", id))
 		case !f.mayRepeatLate(e.record.Headers["cqrs-auth"]):
-			errs = append(errs, lawEffects.violated("%v was carried out again after the deduplication window", id))
+			errs = append(errs,
+				lawEffects.violated("%s has carried out %v again after the deduplication window", senderOf(e), id))
 		}
 	}
 
 	return errors.Join(errs...)
+}
+
+// senderOf returns the consumer that has caused an event, or else the event's principal.
+func senderOf(e message) string {
+	switch principal := e.record.Headers["cqrs-auth"]; {
+	case principal == reactorPrincipal:
+		return bank.Reactor
+	case principal == inboundPrincipal:
+		return bank.Inbound
+	case principal == applicationPrincipal && e.stream.id != bank.InterestAccount:
+		return bank.Subscriber
+	default:
+		return principal
+	}
 }
 
 // hasLeftTheWindow reports whether the processor may have forgotten a command after a time.
@@ -162,7 +177,8 @@ func checkWaivers(f facts, log eventLog) error {
 	for _, w := range f.waivers {
 		isBinding := f.stands(w.decided) && (w.consumer == bank.Reactor || !mayOverlap)
 		if isBinding && log.countCredits(w.ref) > 0 {
-			errs = append(errs, lawEffects.violated("%s was carried out after its rejection was settled", w.ref))
+			errs = append(errs,
+				lawEffects.violated("%s has carried out %s after its rejection was settled", w.consumer, w.ref))
 		}
 	}
 

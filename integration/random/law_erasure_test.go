@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
 
 // The places in PostgreSQL that a receipt can list as remaining copies.
@@ -49,7 +50,9 @@ func (r *run) checkNames(f facts, log eventLog) error {
 		case log.countCredits(p.credit) <= 1:
 			errs = append(errs, lawErasure.unmet("the erased name %s is in %s", p.name(), table))
 		case !f.mayRepeatLate(inboundPrincipal):
-			errs = append(errs, lawErasure.violated("a repeated command has brought back the erased name %s", p.name()))
+			// Of the consumers that copy names, only the inbound topic can still read an erased one.
+			errs = append(errs, lawErasure.violated("a repeated command of %s has brought back the erased name %s",
+				bank.Inbound, p.name()))
 		}
 	}
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -23,8 +25,8 @@ func checkResponses(f facts, log eventLog) error {
 		// No user gains a permission later, so an attempt that is in the log came before the denial.
 		wasAccepted := c.refusal == "permission_denied" && log.has(c.stream, c.event.GetRef())
 		if wasAccepted || f.stands(c.accepted) {
-			errs = append(errs, lawOutcomes.violated("%s was accepted, but its repetition got the response %s",
-				c.event.GetRef(), c.refusal))
+			errs = append(errs, lawOutcomes.violated("%s %s is recorded, but its repetition got %s",
+				proto.MessageName(c.event).Name(), c.event.GetRef(), c.refusal))
 		}
 	}
 

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"time"
+
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
@@ -48,8 +51,8 @@ func (r *run) checkReceipt(p person, got receipt, asked time.Time) error {
 		return err
 	}
 
-	if err := checkContact(r.journal.read(), p, contacts); err != nil {
-		return err
+	if added, isStored := findContact(r.journal.read(), p, contacts); isStored {
+		return r.describeContact(added)
 	}
 
 	if table, found := findName(tables, p.name()); found {
@@ -65,16 +68,35 @@ func (r *run) checkContacts(f facts, log eventLog) error {
 	errs := []error{err}
 	for _, p := range f.people {
 		// checkNames reports the names that a repeated command has brought back.
-		if f.isErased(p) && log.countCredits(p.credit) <= 1 {
-			errs = append(errs, checkContact(f, p, changes))
+		if !f.isErased(p) || log.countCredits(p.credit) > 1 {
+			continue
+		}
+
+		if added, isStored := findContact(f, p, changes); isStored {
+			errs = append(errs, r.describeContact(added))
 		}
 	}
 
 	return errors.Join(errs...)
 }
 
-// checkContact requires that each request to store a person's name has a request to remove it, from a later event.
-func checkContact(f facts, p person, changes []bank.ContactChange) error {
+// describeContact returns the violation for a name that the other system should have removed.
+func (r *run) describeContact(added bank.ContactChange) error {
+	violation := lawReceipts.violated("the receipt of %s is complete, but the other system has the name", added.Name)
+	events, err := r.readEvents()
+	erasesTheName := func(e message) bool {
+		forgotten, isErasure := e.body.(*cqrsflowv1.Forgotten)
+		return isErasure && e.stream == account(added.Tenant, added.Account) && forgotten.Subject == added.PersonID
+	}
+	if err == nil && !slices.ContainsFunc(events, erasesTheName) {
+		return fmt.Errorf("%w, and its account has no event Forgotten", violation)
+	}
+
+	return violation
+}
+
+// findContact returns a request to store a person's name that no request of a later event has undone.
+func findContact(f facts, p person, changes []bank.ContactChange) (added bank.ContactChange, found bool) {
 	for _, added := range changes {
 		// A restore cannot undo the effects of the events that it has lost.
 		if added.Name != p.name() || !f.stands(added.At) {
@@ -87,11 +109,11 @@ func checkContact(f facts, p person, changes []bank.ContactChange) error {
 			return c.Name == "" && isSameAccount && coversPerson && c.Version > added.Version
 		}
 		if !slices.ContainsFunc(changes, removes) {
-			return lawReceipts.violated("the receipt of %s is complete, but the other system has the name", p.name())
+			return added, true
 		}
 	}
 
-	return nil
+	return bank.ContactChange{}, false
 }
 
 // readContacts returns the requests that the subscriber with StoresPersonalData has sent.

@@ -1,6 +1,7 @@
 package random_test
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -30,7 +31,12 @@ func (r *run) checkSeek(consumer string, since time.Time, got seekPlan) error {
 		return nil
 	}
 
-	return checkRepeats(consumer, since, got, events)
+	violation := checkRepeats(consumer, since, got, events)
+	if violation != nil && anyEndsAfter(f.undone, since) {
+		return fmt.Errorf("%w, which is before a restore", violation)
+	}
+
+	return violation
 }
 
 // checkRepeats requires that a seek repeats at most the events that are not older than its target.

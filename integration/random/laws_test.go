@@ -90,6 +90,17 @@ func (r *run) checkResults(ended time.Time) error {
 		r.checkContacts(f, log))
 }
 
+// checkVersions is the part of checkResults that does not need an idle system.
+func (r *run) checkVersions() error {
+	events, err := r.readEvents()
+	if err != nil {
+		return nil // checkResults reports the error if it lasts
+	}
+
+	_, err = newEventLog(events)
+	return err
+}
+
 // readOverdrafts returns the refs of the credits that an account has ever rejected, also before a restore.
 func (r *run) readOverdrafts() (map[string]bool, error) {
 	refs := map[string]bool{}

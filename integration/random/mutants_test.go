@@ -6,10 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -20,8 +21,10 @@ const mutantEnv = "BANK_MUTANT"
 // mutant is a small planted fault, which the randomized test must find.
 type mutant struct {
 	name string
-	// edit plants the fault. In its new text, MUTANT is a condition that is true while the fault is switched on.
-	edit edit
+	// edits plant the fault. In their new texts, MUTANT is a condition that is true while the fault is switched on.
+	edits []edit
+	// laws are those that the fault violates. Another failure of a run does not count.
+	laws []law
 	// needs selects the plans that can reveal the fault, which saves time. If it is nil, all plans can.
 	needs func(plan) bool
 }
@@ -29,99 +32,116 @@ type mutant struct {
 var mutants = []mutant{
 	{
 		name: "a commit is not fenced by the group",
-		edit: edit{
+		laws: []law{lawEffects, lawOutcomes},
+		edits: []edit{{
 			file: "internal/kafka/txn/offsets.go",
 			old:  "req := kmsg.NewPtrTxnOffsetCommitRequest()",
 			new:  "req := kmsg.NewPtrTxnOffsetCommitRequest(); if MUTANT { member = membership{generation: -1} }",
-		},
+		}},
 		needs: aimsAt("freeze-in-commit", "before the registration of the partitions (.processor)"),
 	},
 	{
 		name: "a new owner does not wait for the former owner's transaction",
-		edit: edit{
+		laws: []law{lawEffects, lawOutcomes},
+		edits: []edit{{
 			file: "internal/kafka/partitionlog/offsets.go",
 			old:  "resp, err := admin.FetchOffsets(kadm.RequireStable(ctx), group)",
 			new: "resp, err := admin.FetchOffsets(kadm.RequireStable(ctx), group); " +
 				"if MUTANT { resp, err = admin.FetchOffsets(ctx, group) }",
-		},
+		}, {
+			// Either wait is enough, unless the former owner commits in the moment between them.
+			file: "internal/kafka/partitionlog/offsets.go",
+			old:  "listed, err := admin.ListEndOffsets(ctx, topics...)",
+			new: "listed, err := admin.ListEndOffsets(ctx, topics...); " +
+				"if MUTANT { listed, err = admin.ListCommittedOffsets(ctx, topics...) }",
+		}},
 		needs: aimsAt("freeze-in-commit", "before the end of the transaction (.processor)"),
 	},
 	{
 		name: "readers see aborted transactions",
-		edit: edit{
+		laws: []law{lawEffects, lawRows, lawRecovery},
+		edits: []edit{{
 			file: "internal/kafka/kafkaclient/reader.go",
 			old:  "opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))",
 			new:  "if !MUTANT { opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted())) }",
-		},
+		}},
 		needs: aimsAt("kill-in-commit", "before the write of the offsets (.processor)"),
 	},
 	{
 		name: "the application's signature is not checked",
-		edit: edit{
+		laws: []law{lawEffects, lawOutcomes},
+		edits: []edit{{
 			file: "event/principal/sign.go",
 			old:  "case !hmac.Equal(h.mac, mac(key, m, &h)):",
 			new:  "case !MUTANT && !hmac.Equal(h.mac, mac(key, m, &h)):",
-		},
+		}},
 		needs: forges(forgedID),
 	},
 	{
 		name: "a service's signature is not checked",
-		edit: edit{
+		laws: []law{lawEffects, lawOutcomes},
+		edits: []edit{{
 			file: "event/principal/services.go",
 			old:  "case !hmac.Equal([]byte(c.Auth), []byte(expected)):",
 			new:  "case !MUTANT && !hmac.Equal([]byte(c.Auth), []byte(expected)):",
-		},
+		}},
 		needs: forges(forgedBody),
 	},
 	{
 		name: "a policy's denial is ignored",
-		edit: edit{
+		laws: []law{lawOutcomes},
+		edits: []edit{{
 			file: "producer/processor/permission.go",
 			old:  "; !decision.Allowed {",
 			new:  "; !decision.Allowed && !MUTANT {",
-		},
+		}},
 	},
 	{
 		name: "a command is not looked up in the window",
-		edit: edit{
+		laws: []law{lawEffects, lawOutcomes},
+		edits: []edit{{
 			file: "producer/processor/decide.go",
 			old:  "// 3. Check permission.",
 			new:  "if MUTANT { previous = nil } //",
-		},
+		}},
 	},
 	{
 		name: "a new owner does not index the unique values",
-		edit: edit{
+		laws: []law{lawOutcomes},
+		edits: []edit{{
 			file: "producer/processor/restore.go",
 			old:  "if err := part.reindex(ctx, rs.log); err != nil {",
 			new:  "if MUTANT {} else if err := part.reindex(ctx, rs.log); err != nil {",
-		},
+		}},
 		needs: func(p plan) bool { return p.has("card", "card", "restore", "card", "card", "card") },
 	},
 	{
 		name: "a query does not wait for its position",
-		edit: edit{
+		laws: []law{lawRows},
+		edits: []edit{{
 			file: "internal/readside/queryservice/wait.go",
 			old:  "reached, err := s.waitForPositions(ctx, req, model)",
 			new:  "if MUTANT { req.After = nil }; reached, err := s.waitForPositions(ctx, req, model)",
-		},
+		}},
 	},
 	{
 		name: "a receipt does not wait for a subscriber with personal data",
-		edit: edit{
+		laws: []law{lawReceipts},
+		edits: []edit{{
 			file: "personaldata/pending.go",
 			old:  "if slices.ContainsFunc(a.streams, isUnhandled) {",
 			new:  "if !MUTANT && slices.ContainsFunc(a.streams, isUnhandled) {",
-		},
-		needs: func(p plan) bool { return p.has("erase", "erase", "endpoint", "erase", "erase", "erase") },
+		}},
+		needs: pausesContacts,
 	},
 	{
 		name: "a restore skips the events that consumers had not read",
-		edit: edit{
+		laws: []law{lawEffects},
+		edits: []edit{{
 			file: "internal/cli/backup/backlog.go",
 			old:  "if !unread && !deadLettered {",
 			new:  "if (!unread || MUTANT) && !deadLettered {",
-		},
+		}},
 		needs: func(p plan) bool { return p.has("endpoint", "restore") || p.has("pause", "restore") },
 	},
 }
@@ -142,19 +162,27 @@ func forges(kind forgery) func(plan) bool {
 	}
 }
 
+// pausesContacts selects the plans in which the subscriber with personal data has stored names, and then falls behind.
+func pausesContacts(p plan) bool {
+	return slices.ContainsFunc(p, func(s step) bool {
+		return s.action == "pause" && pausedBy(s) == bank.Contacts && s.at > 4*time.Second && s.lasts > 5*time.Second
+	})
+}
+
 // plantMutants adds all mutants to the sources.
 func plantMutants(sources overlay) error {
 	for _, m := range mutants {
-		planted := m.edit
-		planted.new = strings.ReplaceAll(planted.new, "MUTANT", fmt.Sprintf("(activeMutant == %q)", m.name))
-		if err := sources.apply(planted); err != nil {
-			return fmt.Errorf("the mutant %q: %w", m.name, err)
-		}
+		for _, e := range m.edits {
+			e.new = strings.ReplaceAll(e.new, "MUTANT", fmt.Sprintf("(activeMutant == %q)", m.name))
+			if err := sources.apply(e); err != nil {
+				return fmt.Errorf("the mutant %q: %w", m.name, err)
+			}
 
-		// Each of these packages is named after its directory.
-		dir := path.Dir(planted.file)
-		sources[dir+"/mutant.go"] = fmt.Sprintf("package %s; import \"os\"; var activeMutant = os.Getenv(%q)",
-			path.Base(dir), mutantEnv)
+			// Each of these packages is named after its directory.
+			dir := path.Dir(e.file)
+			sources[dir+"/mutant.go"] = fmt.Sprintf("package %s; import \"os\"; var activeMutant = os.Getenv(%q)",
+				path.Base(dir), mutantEnv)
+		}
 	}
 
 	return nil
@@ -172,6 +200,18 @@ func (m mutant) seeds(n int) (seeds []int) {
 	return seeds
 }
 
+// findViolation returns the first line of an error that names one of the mutant's laws.
+func (m mutant) findViolation(err error) (line string, found bool) {
+	for line := range strings.Lines(fmt.Sprint(err)) {
+		isNamed := func(l law) bool { return strings.Contains(line, fmt.Sprintf("the law %q", l)) }
+		if slices.ContainsFunc(m.laws, isNamed) {
+			return strings.TrimSpace(line), true
+		}
+	}
+
+	return "", false
+}
+
 // TestMutants reports for each mutant whether one of a few plans finds it. Known failures do not count.
 func TestMutants(t *testing.T) {
 	testmode.RequireFull(t)
@@ -182,16 +222,16 @@ func TestMutants(t *testing.T) {
 			const attempts = 5
 			seeds := m.seeds(attempts)
 			for _, seed := range seeds {
-				var found error
+				var violation error
 				t.Run(fmt.Sprint(seed), func(t *testing.T) {
-					found = execute(t, embedded, plans(embedded).Example(seed), m.name).violation
+					violation = execute(t, embedded, plans(embedded).Example(seed), m.name).violation
 				})
-				if found != nil {
-					firstLine, _, _ := strings.Cut(found.Error(), "\n")
-					assert.Contains(t, firstLine, "the law", "the run has failed for another reason")
-					t.Logf("RESULT seed %d finds that %s: %s", seed, m.name, firstLine)
+				if line, isFound := m.findViolation(violation); isFound {
+					t.Logf("RESULT seed %d finds that %s: %s", seed, m.name, line)
 					return
 				}
+
+				t.Logf("the seed %d has another result: %v", seed, violation)
 			}
 
 			t.Errorf("RESULT the seeds %v do not find that %s", seeds, m.name)

@@ -128,6 +128,15 @@ func (p *process) running() *harness.Process {
 	return p.current
 }
 
+// runningUnlessBusy is like running, but returns nil instead of waiting while the process is being stopped.
+func (p *process) runningUnlessBusy() *harness.Process {
+	if !p.mu.TryLock() {
+		return nil
+	}
+	defer p.mu.Unlock()
+	return p.current
+}
+
 // restartIfEnded does what a supervisor does. It returns the execution that has ended by itself, or nil.
 func (p *process) restartIfEnded() *harness.Process {
 	p.mu.Lock()

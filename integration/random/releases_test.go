@@ -73,9 +73,9 @@ func removeReleases() { _ = os.RemoveAll(builds.dir) }
 // least as long as a signature, which is longer than a run. With the default window, the change has no effect.
 func allowShortWindow(sources overlay) error {
 	const file = "producer/processor/config.go"
-	return errors.Join(
-		sources.apply(edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}),
-		sources.apply(edit{file, "minAge = principal.DefaultValid", "minAge = min(principal.DefaultValid, c.WindowAge)"}))
+	lowerLimit := edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}
+	signatures := edit{file, "minAge = principal.DefaultValid", "minAge = min(principal.DefaultValid, c.WindowAge)"}
+	return errors.Join(sources.apply(lowerLimit), sources.apply(signatures))
 }
 
 func (b build) compile() error {

@@ -106,7 +106,12 @@ func (r *run) performAll(p plan) error {
 	})
 
 	// The pauses between retries double, so a consumer can wait for about as long as its fault has lasted.
-	return r.awaitLaws(harness.Timeout+time.Since(r.began), answered)
+	timeout := harness.Timeout + time.Since(r.began)
+	if r.mutant != "" {
+		timeout /= 3 // a missing effect is expected, and the plans for mutants recover within seconds
+	}
+
+	return r.awaitLaws(timeout, answered)
 }
 
 func (r *run) perform(a action, s step) {
@@ -137,6 +142,8 @@ func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 		err := checkRecovery(current, answered)
 		if err == nil {
 			err = r.withoutKnownFailures(r.checkResults(ended))
+		} else if violation := r.checkVersions(); violation != nil {
+			return violation // consumers stop at a wrong version, so the system would never recover
 		}
 
 		switch {

@@ -89,9 +89,9 @@ func (r *run) noteRefusal(index int, sub submission, resp harness.Response) {
 // isExpectedRefusal reports whether the program's rules or the plan explain why a command was not accepted.
 func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
 	switch resp.Code() {
-	case "insufficient_funds", "payout_unknown", "not_unique", "permission_denied":
+	case "insufficient_funds", "not_unique", "permission_denied":
 		return true // the law of the outcomes checks the reasons
-	case "invalid_data_subject", "stream_deleted":
+	case "payout_unknown", "invalid_data_subject", "stream_deleted":
 		return verb == "relink"
 	case "not_found", "unknown_command":
 		return verb == "reward"

@@ -62,8 +62,8 @@ type Process struct {
 	// Clock has the application's time, which recorded times, deadlines and schedules use. It is the real time, unless
 	// package cqrsflowtest has shifted it before the first phase. Timeouts and leases always use the real time.
 	Clock clock.Clock
-	// IsDisposable is true if the data of embedded servers need not survive a crash of the machine. Package cqrsflowtest
-	// sets it before the first phase.
+	// IsDisposable is true if the data of embedded servers need not survive a crash of the machine. Package
+	// cqrsflowtest sets it before the first phase.
 	IsDisposable bool
 
 	// The following fields are set before the Configure phase, or during it.

@@ -40,6 +40,19 @@ func TestNames(t *testing.T) {
 	}
 }
 
+func TestOnlyAModuleInTheCloneNeedsAWorkspace(t *testing.T) {
+	for dir, want := range map[string]bool{"./helpdesk": true, filepath.Join(t.TempDir(), "helpdesk"): false} {
+		p, err := (&initCmd{Name: dir}).project()
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if p.IsInClone != want {
+			t.Errorf("%s: IsInClone is %t, want %t", dir, p.IsInClone, want)
+		}
+	}
+}
+
 func TestNothingIsOverwrittenOrLeftHalfDone(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

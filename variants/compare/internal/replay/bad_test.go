@@ -199,7 +199,6 @@ func TestBadVersions(t *testing.T) {
 // With Diverge, a batch may end while the next command is being read. If a version does not finish then, it decides
 // nothing more and is counted once.
 func TestStuckVersionWithDiverge(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t, 1)
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
