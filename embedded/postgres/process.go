@@ -49,8 +49,8 @@ var settings = []string{
 	"cluster_name=cqrsflow",
 }
 
-// disposableSettings override settings for Config.Disposable.
-var disposableSettings = []string{"fsync=off", "full_page_writes=off"}
+// disposableSettings override settings for Config.Disposable. Parallel tests share one server, and each has its pools.
+var disposableSettings = []string{"fsync=off", "full_page_writes=off", "max_connections=400"}
 
 // stopStep is one attempt to stop a server: a signal, and how long to wait before the next attempt.
 type stopStep struct {

@@ -63,7 +63,7 @@ var knownFailures = []knownFailure{
 		name:        "a seek beyond the window brings an erased name back",
 		violation:   regexp.MustCompile(`a repeated command of (\w+) has brought back the erased name`),
 		isExplained: hasMoved,
-		seed:        83,
+		seed:        2151,
 	},
 	{
 		name:      "the repetition of a command that ends its sender's permission is denied",

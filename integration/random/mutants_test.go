@@ -131,6 +131,11 @@ var mutants = []mutant{
 			file: "personaldata/pending.go",
 			old:  "if slices.ContainsFunc(a.streams, isUnhandled) {",
 			new:  "if !MUTANT && slices.ContainsFunc(a.streams, isUnhandled) {",
+		}, {
+			// While an erased key is retained, the receipt also waits for every subscriber that could need the key.
+			file: "personaldata/retained.go",
+			old:  "return c.name == handling.Subscriber }",
+			new:  "return c.name == handling.Subscriber || (MUTANT && a.storesPersonalData(c.name)) }",
 		}},
 		needs: pausesContacts,
 	},
