@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
@@ -49,9 +51,9 @@ func TestUndecodableEvent(t *testing.T) {
 		harness.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
 			var who []string
 			for _, p := range f.deadLetters() {
-				if p.Stream != "bad-1" || p.Attempts < 1 || p.Reason == "" {
-					t.Fatalf("unexpected dead letter: %+v", p)
-				}
+				require.EqualValues(t, "bad-1", p.Stream)
+				require.Positive(t, p.Attempts)
+				require.NotEmpty(t, p.Reason)
 
 				who = append(who, p.Consumer)
 			}
@@ -67,10 +69,10 @@ func TestUndecodableEvent(t *testing.T) {
 			Status  string
 			Version int
 		}
-		if a := f.get("/v1/orders/bad-1", &o); o.Status != "paid" || o.Version != 2 ||
-			a.Header.Get("Cqrs-Stale") != "dead-letters" {
-			t.Errorf("the dead-lettered order: %s", a)
-		}
+		a := f.get("/v1/orders/bad-1", &o)
+		assert.Equal(t, "paid", o.Status, "the dead-lettered order: %s", a)
+		assert.Equal(t, 2, o.Version)
+		assert.Equal(t, "dead-letters", a.Header.Get("Cqrs-Stale"))
 
 		var events struct {
 			Items []struct {
@@ -79,9 +81,9 @@ func TestUndecodableEvent(t *testing.T) {
 			}
 		}
 		f.get("/v1/orders/bad-1/events", &events)
-		if len(events.Items) != 3 || events.Items[2].Problem == nil || string(events.Items[2].Data) != "null" {
-			t.Errorf("history: %+v", events)
-		}
+		require.Len(t, events.Items, 3)
+		assert.NotNil(t, events.Items[2].Problem)
+		assert.Equal(t, "null", string(events.Items[2].Data))
 
 		f.Must(t, "dead-letters", "show", "orders", "order/bad-1")
 

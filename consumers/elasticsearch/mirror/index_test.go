@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
@@ -111,10 +114,9 @@ func TestRefusedDocuments(t *testing.T) {
 
 	server.Reject(func(id string) int { return map[string]int{"b": http.StatusBadRequest}[id] })
 	var poison *runner.RejectionError
-	if err := s.Mirror.Apply(t.Context(), batch); !errors.As(err, &poison) || poison.Stream != "b" ||
-		poison.Offset != 1 {
-		t.Errorf("a rejected document: %v", err)
-	}
+	require.ErrorAs(t, s.Mirror.Apply(t.Context(), batch), &poison)
+	assert.EqualValues(t, "b", poison.Stream)
+	assert.EqualValues(t, 1, poison.Offset)
 
 	server.Reject(func(string) int { return http.StatusBadRequest })
 	if rejected := runner.Rejections(s.Mirror.Apply(t.Context(), batch)); len(rejected) != len(events) {

@@ -3,11 +3,11 @@ package lists_test
 import (
 	"encoding/hex"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 	"unicode"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -37,10 +37,10 @@ func TestStreamWithoutViewHasNoRow(t *testing.T) {
 	}
 
 	b.Apply(b.Event("a", 2, searchtest.Sale("ada", "1.00", "USD", "", "")))
-	if got, err := b.States.Get(t.Context(), "a", policy.All()); err != nil || got.Version != 2 ||
-		strings.Contains(string(got.JSON), "secret") {
-		t.Errorf("got %+v, %v, want version 2 without the secret", got, err)
-	}
+	got, err := b.States.Get(t.Context(), "a", policy.All())
+	require.NoError(t, err)
+	assert.EqualValues(t, 2, got.Version)
+	assert.NotContains(t, string(got.JSON), "secret")
 
 	b.Apply(b.Event("a", 3, hidden))
 	if _, err := b.States.Get(t.Context(), "a", policy.All()); !errors.Is(err, event.ErrNotFound) {
@@ -63,9 +63,10 @@ func TestTypedColumns(t *testing.T) {
 	var paid time.Time
 	must(t, b.Store.Pool().QueryRow(t.Context(),
 		`SELECT total, total_currency, status, paid_at FROM cqrsflow_views.lab_tests WHERE paid_at >= '2026-01-01' AND total > 9`).Scan(&amount, &currency, &status, &paid))
-	if amount != 9.5 || currency != "USD" || status != "paid" || paid.IsZero() {
-		t.Error(amount, currency, status, paid)
-	}
+	assert.Equal(t, 9.5, amount)
+	assert.Equal(t, "USD", currency)
+	assert.Equal(t, "paid", status)
+	assert.False(t, paid.IsZero(), "paid_at is zero")
 }
 
 func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -66,10 +68,9 @@ func TestAPanickingRelationRejectsTheEvent(t *testing.T) {
 	err := apply(side, side.Event("a", 1, searchtest.Trial(1, "", "ada")), side.Event("b", 1, searchtest.Trial(2, "")))
 
 	var rejection *runner.RejectionError
-	if !asRejection(err, &rejection) || rejection.Offset != 1 ||
-		!strings.Contains(err.Error(), `"lead": the function panicked`) {
-		t.Errorf("got %v, want a rejection at offset 1 that names the relation", err)
-	}
+	require.True(t, asRejection(err, &rejection), "got %v, want a rejection", err)
+	assert.EqualValues(t, 1, rejection.Offset)
+	assert.ErrorContains(t, err, `"lead": the function panicked`)
 }
 
 func TestChangedRelationsNeedANewVersion(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -75,10 +77,12 @@ func TestStates(t *testing.T) {
 	b.Apply(sampleEvent("a", 2, 2, &samplev1.Sample{Owner: "no"}),
 		sampleEvent("a", 3, 3, &samplev1.Sample{Owner: "cleo\x00", Note: `\u0000`}))
 	got, err := b.States.Get(t.Context(), "a", policy.All())
-	if err != nil || got.Version != 3 || !got.Created.Equal(at(1)) || !got.Updated.Equal(at(3)) || got.DeadLettered ||
-		strings.ReplaceAll(string(got.JSON), " ", "") != `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}` {
-		t.Errorf("the row is %+v, %s, want the state at version 3", got, got.JSON)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 3, got.Version)
+	assert.WithinDuration(t, at(1), got.Created, 0)
+	assert.WithinDuration(t, at(3), got.Updated, 0)
+	assert.False(t, got.DeadLettered)
+	assert.Equal(t, `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}`, strings.ReplaceAll(string(got.JSON), " ", ""))
 
 	var p *runner.RejectionError
 	if err := apply(b, sampleEvent("a", 4, 4, &samplev1.Sample{

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -33,9 +35,10 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		}
 
 		for _, p := range letters {
-			if p.Consumer != "words" || p.Aggregate != "order" || p.Partition != 3 || p.Source != runner.Events {
-				t.Errorf("got %+v, want a dead letter of words in the events of order/3", p)
-			}
+			assert.Equal(t, "words", p.Consumer)
+			assert.Equal(t, "order", p.Aggregate)
+			assert.EqualValues(t, 3, p.Partition)
+			assert.Equal(t, runner.Events, p.Source)
 
 			out = append(out, p.Offset)
 		}
@@ -51,10 +54,13 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 	}
 
 	streams, err := store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
-	if err != nil || len(streams) != 1 || streams[0].Stream != "a" || streams[0].Events != 2 ||
-		streams[0].Reason != "no" || streams[0].All != 2 || streams[0].Retry {
-		t.Errorf("got the streams %+v, %v, want stream a with 2 events, of 2 streams in total", streams, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, streams, 1)
+	assert.EqualValues(t, "a", streams[0].Stream)
+	assert.EqualValues(t, 2, streams[0].Events)
+	assert.Equal(t, "no", streams[0].Reason)
+	assert.EqualValues(t, 2, streams[0].All)
+	assert.False(t, streams[0].Retry)
 
 	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 ||
 		progress[0] != (pgstore.Progress{

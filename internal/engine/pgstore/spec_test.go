@@ -1,13 +1,13 @@
 package pgstore_test
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -92,10 +92,10 @@ func TestSpec(t *testing.T) {
 		bad := of("c", 1, placed)
 		err := s.Apply(t.Context(),
 			batch(5, 9, of("b", 1, &orderv1.OrderPlaced{Customer: "bea"}), bad, of("a", 4, &orderv1.OrderPaid{})))
-		if p := (*runner.RejectionError)(nil); !errors.As(err, &p) || p.Offset != bad.Offset ||
-			!strings.Contains(p.Error(), why) {
-			t.Errorf("%s: %v, want a rejection of the bad event", customer, err)
-		}
+		var p *runner.RejectionError
+		require.ErrorAs(t, err, &p, customer)
+		assert.Equal(t, bad.Offset, p.Offset, customer)
+		assert.ErrorContains(t, p, why, customer)
 	}
 
 	if n := count(t, store, "SELECT sum(events) FROM cqrsflow_views.waiting"); n != 2 {
@@ -132,11 +132,14 @@ func TestChangedMigrationIsRejected(t *testing.T) {
 		{1, []string{table, "CREATE UNIQUE INDEX ON waiting (id);"}, true},
 		{2, []string{"CREATE TABLE waiting (id uuid);"}, false},
 	} {
-		if err := with(tc.schemaVersion, tc.files...); (err != nil) != tc.fails ||
-			err != nil && (!errors.Is(err, event.ErrConfig) ||
-				!strings.Contains(err.Error(), "raise its SchemaVersion")) {
-			t.Errorf("schema version %d with %q: %v", tc.schemaVersion, tc.files, err)
+		err := with(tc.schemaVersion, tc.files...)
+		if !tc.fails {
+			assert.NoError(t, err, "schema version %d with %q", tc.schemaVersion, tc.files)
+			continue
 		}
+
+		assert.ErrorIs(t, err, event.ErrConfig, "schema version %d with %q", tc.schemaVersion, tc.files)
+		assert.ErrorContains(t, err, "raise its SchemaVersion", "schema version %d with %q", tc.schemaVersion, tc.files)
 	}
 }
 

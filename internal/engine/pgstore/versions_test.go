@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -97,9 +99,10 @@ func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
 	old := session(t, sink)
 	apply(t, old, batch(0, 2000, wordEvent("a", 1, "one")))
 	n, s := begin(t, v)
-	if again, began, err := v.Begin(t.Context()); err != nil || began || again.Number != n {
-		t.Errorf("requesting twice: %+v, %v, %v, want the first version again", again, began, err)
-	}
+	again, began, err := v.Begin(t.Context())
+	require.NoError(t, err)
+	assert.False(t, began, "the second request began a version")
+	assert.Equal(t, n, again.Number)
 
 	apply(t, s, batch(0, 500, wordEvent("a", 1, "one"), wordEvent("b", 1, "more")))
 	if switchTo(t, v, n, 2000) {
@@ -545,10 +548,11 @@ func TestNewSchemaVersionIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	}
 
 	all, err := v.Versions(t.Context())
-	if err != nil || len(all) != 2 || all[1].Number != 3 || all[1].SchemaVersion != 2 ||
-		all[1].State != rebuild.Building {
-		t.Fatalf("got %+v, %v, want version 3 building with schema version 2", all, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, all, 2)
+	require.EqualValues(t, 3, all[1].Number)
+	require.EqualValues(t, 2, all[1].SchemaVersion)
+	require.Equal(t, rebuild.Building, all[1].State)
 
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -179,10 +181,9 @@ func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 			// The OrderPlaced event in between is not wanted, so it is not dead-lettered.
 			assertDeadLetters(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
 			list := listDeadLetters(t, r)
-			if !strings.Contains(list[0].Reason, c.reason) || list[1].Reason != "behind the event at offset 2" ||
-				list[0].DeadLetteredAt.IsZero() {
-				t.Errorf("got %+v, want the reason of the failure, and then an event behind it", list)
-			}
+			assert.Contains(t, list[0].Reason, c.reason)
+			assert.Equal(t, "behind the event at offset 2", list[1].Reason)
+			assert.False(t, list[0].DeadLetteredAt.IsZero(), "DeadLetteredAt is zero")
 		})
 	}
 }
@@ -288,9 +289,11 @@ func TestDropSkipsOneEvent(t *testing.T) {
 	mustMark(t, 1, r.Drop, stream)
 	mustMark(t, 1, r.Drop, stream)
 	mustMark(t, 3, r.Retry, stream) // does not restore it
-	if list := listDeadLetters(t, r); len(list) != 4 || !list[0].Dropped || list[1].Dropped || !list[1].Retry {
-		t.Errorf("after the mark: %+v, want 4 events, the first dropped and the second marked for a retry", list)
-	}
+	list := listDeadLetters(t, r)
+	require.Len(t, list, 4)
+	assert.True(t, list[0].Dropped)
+	assert.False(t, list[1].Dropped)
+	assert.True(t, list[1].Retry)
 
 	r, stop = start(t, cfg)
 	logtest.Until(t, "the next bad event is dead-lettered", func() bool {
@@ -412,9 +415,10 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	cfg.First = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
-	if s := r.Status(); s.DeadLettered != 0 || s.DeadLetteredEvents != 0 || s.Commands != 0 {
-		t.Errorf("after aborts: %+v, want no dead letters and no commands", s)
-	}
+	status := r.Status()
+	assert.Zero(t, status.DeadLettered)
+	assert.Zero(t, status.DeadLetteredEvents)
+	assert.Zero(t, status.Commands)
 
 	assertDeadLetters(t, r)
 	failing.Store(false)
@@ -704,8 +708,7 @@ func TestEachDeadLetterIsOneRecord(t *testing.T) {
 	}
 
 	delete(last, "purchases=state")
-	if len(last) != 2 || !strings.Contains(last["purchases@0"], `"attempts":4`) ||
-		!strings.Contains(last["purchases@1"], `"stream":"o-2"`) {
-		t.Errorf("compaction leaves %v, want one record for each of the two events", last)
-	}
+	assert.Len(t, last, 2)
+	assert.Contains(t, last["purchases@0"], `"attempts":4`)
+	assert.Contains(t, last["purchases@1"], `"stream":"o-2"`)
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -104,10 +106,10 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	r, stop := start(t, cfg)
 	awaitReason(t, r, "but events up to 30 were reacted to")
 	stop()
-	if lost := recoverLog(t, log); len(lost) != 1 || lost[0].Group != "cqrsflow.purchases.v1" ||
-		lost[0].Committed != 30 {
-		t.Errorf("recovered: %+v, want one loss of the reactor's group at offset 30", lost)
-	}
+	lost := recoverLog(t, log)
+	require.Len(t, lost, 1)
+	assert.EqualValues(t, "cqrsflow.purchases.v1", lost[0].Group)
+	assert.EqualValues(t, 30, lost[0].Committed)
 
 	log.Append(t, "order", paidOrders(10, 20)...) // beyond 30
 	seekTo(t, cfg, seek.Target{Name: seek.Start})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -495,13 +496,14 @@ func TestLoopsEnd(t *testing.T) {
 		return s.Commands == 1 && s.DeadLetteredEvents == 1
 	})
 	c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
-	if err != nil || c.Stream != "c-1" || c.Reactions != 3 {
-		t.Errorf("got %+v, %v, want a command to c-1 with 3 reactions", c, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, "c-1", c.Stream)
+	assert.EqualValues(t, 3, c.Reactions)
 
-	if p := listDeadLetters(t, r); len(p) != 1 || p[0].Stream != "o-2" || !strings.Contains(p[0].Reason, "in a loop") {
-		t.Errorf("got %+v, want one dead letter of o-2 that names the loop", p)
-	}
+	p := listDeadLetters(t, r)
+	require.Len(t, p, 1)
+	assert.EqualValues(t, "o-2", p[0].Stream)
+	assert.Contains(t, p[0].Reason, "in a loop")
 }
 
 // Events that the reactor does not want are acknowledged without a transaction. A command contains the time at which

@@ -56,11 +56,11 @@ func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 	}
 	deadLetterCommand(t, log, await(1)[0], true)
 	deadLetterCommand(t, log, await(2)[1], false) // now it waits for an operator
-	if list := listDeadLetters(t, r); len(list) != 1 || list[0].Source != reactors.Commands ||
-		list[0].Stream != "ada" ||
-		list[0].Attempts != 2 {
-		t.Fatalf("dead-lettered: %+v, want the command to ada with 2 attempts", list)
-	}
+	list := listDeadLetters(t, r)
+	require.Len(t, list, 1)
+	require.Equal(t, reactors.Commands, list[0].Source)
+	require.EqualValues(t, "ada", list[0].Stream)
+	require.EqualValues(t, 2, list[0].Attempts)
 
 	if n, err := r.Retry(t.Context(), "", ""); n != 1 || err != nil {
 		t.Fatalf("Retry: %d, %v, want 1 command", n, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -531,17 +532,17 @@ func TestVerify(t *testing.T) {
 	}
 
 	got := verify(projections(t)[0])
-	if got.Drift != 3 || len(got.Differences) != 3 || !contains(got.Differences[0].String(), "states o-1: state is") ||
-		!contains(got.Differences[0].Detail, "version is 9, not 2") ||
-		got.Differences[1].String() != "states o-2: it is missing" ||
-		got.Differences[2].String() != "states o-nobody: the log has no such row" {
-		t.Errorf("got %+v, want a changed, a missing and an extra row", got)
-	}
+	assert.EqualValues(t, 3, got.Drift)
+	require.Len(t, got.Differences, 3)
+	assert.Contains(t, got.Differences[0].String(), "states o-1: state is")
+	assert.Contains(t, got.Differences[0].Detail, "version is 9, not 2")
+	assert.Equal(t, "states o-2: it is missing", got.Differences[1].String())
+	assert.Equal(t, "states o-nobody: the log has no such row", got.Differences[2].String())
 
-	if got := verify(projections(t)[3]); got.Drift != 1 || got.Differences[0].Key != `["order", "o-4", "", 2]` ||
-		!contains(got.Differences[0].Detail, "data is") {
-		t.Errorf("got %+v, want one difference in the data of o-4", got)
-	}
+	got = verify(projections(t)[3])
+	require.EqualValues(t, 1, got.Drift)
+	assert.EqualValues(t, `["order", "o-4", "", 2]`, got.Differences[0].Key)
+	assert.Contains(t, got.Differences[0].Detail, "data is")
 
 	// A verification that cannot finish returns an error instead of waiting forever.
 	p.stop()
@@ -610,11 +611,11 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 		SessionTimeout: 6 * time.Second,
 		Logger:         slog.New(slog.DiscardHandler),
 	}, nil)
-	if err != nil || got.Rows != 3 || got.Drift != 2 ||
-		got.Differences[0].String() != "numbers o-1: large is 9223372036854775806, not 9223372036854775807" ||
-		got.Differences[1].Key != "o-2" {
-		t.Errorf("got %+v, %v, want 3 rows with differences in o-1 and o-2", got, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 3, got.Rows)
+	require.EqualValues(t, 2, got.Drift)
+	assert.Equal(t, "numbers o-1: large is 9223372036854775806, not 9223372036854775807", got.Differences[0].String())
+	assert.EqualValues(t, "o-2", got.Differences[1].Key)
 }
 
 // A rebuild of the history keeps outcomes that have expired from the log, and Verify does not report them.

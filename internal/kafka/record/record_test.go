@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
@@ -309,9 +310,9 @@ func TestRecordsOfABatchDoNotOverlap(t *testing.T) {
 			}
 
 			o, err := ParseOutcome(outcomes[i], "order", nil)
-			if err != nil || o.CommandOffset != int64(i) || !bytes.Equal(o.State, want[i].Data) {
-				t.Fatal(round, i, o, err)
-			}
+			require.NoError(t, err, "round %d, record %d", round, i)
+			require.Equal(t, int64(i), o.CommandOffset, "round %d, record %d", round, i)
+			require.Equal(t, string(want[i].Data), string(o.State), "round %d, record %d", round, i)
 		}
 
 		enc.Reset()

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -381,9 +383,10 @@ func TestStaleRowsDoNotKeepAccess(t *testing.T) {
 
 			q.Cursor = first.Cursor
 			second, err := f.Rows(f.ada, queryservice.Request{}, f.list, q)
-			if err != nil || len(second.Items) != 1 || second.Items[0].ID != "c" || second.Cursor != "" {
-				t.Errorf("got the second page %+v, %v; want only c", second, err)
-			}
+			require.NoError(t, err)
+			require.Len(t, second.Items, 1)
+			assert.EqualValues(t, "c", second.Items[0].ID)
+			assert.Empty(t, second.Cursor)
 
 			if got, err := f.runQuery(spec); !errors.Is(err, event.ErrUnavailable) {
 				t.Errorf("the custom query has %q, %v; want ErrUnavailable", got, err)

@@ -5,6 +5,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -58,8 +61,8 @@ func TestSearchEndsWithItsRequest(t *testing.T) {
 	}
 
 	found, err := search(many - checks.Load() - 1)
-	if err == nil || len(found.Items) != 2 || len(found.Items[0].Highlights) == 0 ||
-		len(found.Items[1].Highlights) != 0 {
-		t.Errorf("left after the first row: %+v, %v", found.Items, err)
-	}
+	assert.Error(t, err)
+	require.Len(t, found.Items, 2)
+	assert.NotEmpty(t, found.Items[0].Highlights)
+	assert.Empty(t, found.Items[1].Highlights)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -99,11 +100,11 @@ func TestCommandsOnOneRowWait(t *testing.T) {
 	}
 
 	row, err := s.Sources.Get(t.Context(), "source")
-	if err != nil || int(row.Version) != begun || len(row.State.GetOpen()) != begun || begun == 0 ||
-		begun == len(errs) {
-		t.Errorf("%d have begun; the row has version %d and %d open attempts, %v",
-			begun, row.Version, len(row.State.GetOpen()), err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, begun, row.Version)
+	assert.Len(t, row.State.GetOpen(), begun)
+	assert.NotZero(t, begun, "attempts that have begun")
+	assert.NotEqual(t, len(errs), begun, "attempts that have begun")
 }
 
 // A command that waits for a locked row soon fails with ErrUnavailable, and changes nothing.
@@ -123,9 +124,9 @@ func TestLockedRowTimesOut(t *testing.T) {
 
 	must(t, tx.Rollback(t.Context()))
 	row, err := s.Users.Do(t.Context(), "u-1", &userv1.RenameUser{Name: "Ada King"})
-	if err != nil || row.State.GetStatus() != userv1.UserStatus_USER_STATUS_ACTIVE || row.Version != 2 {
-		t.Errorf("got %v, %v; want an active user at version 2", row, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, userv1.UserStatus_USER_STATUS_ACTIVE, row.State.GetStatus())
+	assert.EqualValues(t, 2, row.Version)
 }
 
 // The time of a decision is read while the row is locked, and is never earlier than the time of the previous decision.
@@ -211,9 +212,9 @@ func TestAddressesAreUnique(t *testing.T) {
 	must(t, pool.QueryRow(t.Context(),
 		"SELECT concat((SELECT jsonb_agg(a) FROM cqrsflow_accounts.audit a), (SELECT jsonb_agg(o) FROM "+
 			"cqrsflow_accounts.outbox o), (SELECT jsonb_agg(s) FROM cqrsflow_accounts.sessions s))").Scan(&left))
-	if !strings.Contains(left, row.ID) || strings.Contains(left, "Ada") || strings.Contains(left, "example.org") {
-		t.Errorf("what is left is %s", left)
-	}
+	assert.Contains(t, left, row.ID)
+	assert.NotContains(t, left, "Ada")
+	assert.NotContains(t, left, "example.org")
 
 	_, err = s.Users.Do(t.Context(), "u-next", register("ada@example.org"))
 	must(t, err)
@@ -241,17 +242,19 @@ func TestAuditAndPendingChanges(t *testing.T) {
 	}
 
 	pending, err := s.Pending(t.Context(), "")
-	if err != nil || len(pending) != 1 || pending[0].User != "u-1" || pending[0].Version != 4 ||
-		!slices.Equal(pending[0].Roles, []string{"clerk"}) {
-		t.Fatalf("pending changes: got %+v, %v; want only version 4 of u-1 with the role clerk", pending, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, pending, 1)
+	require.Equal(t, "u-1", pending[0].User)
+	require.EqualValues(t, 4, pending[0].Version)
+	require.Equal(t, []string{"clerk"}, pending[0].Roles)
 
 	_, err = s.Users.Do(t.Context(), "u-1", &userv1.SetRoles{})
 	must(t, err)
 	must(t, s.MarkSent(t.Context(), pending[0]))
-	if pending, err = s.Pending(t.Context(), "u-1"); err != nil || len(pending) != 1 || pending[0].Version != 5 {
-		t.Fatalf("pending changes: got %+v, %v; want only version 5", pending, err)
-	}
+	pending, err = s.Pending(t.Context(), "u-1")
+	require.NoError(t, err)
+	require.Len(t, pending, 1)
+	require.EqualValues(t, 5, pending[0].Version)
 
 	must(t, s.MarkSent(t.Context(), pending[0]))
 	if pending, err = s.Pending(t.Context(), ""); err != nil || len(pending) != 0 {
@@ -319,9 +322,10 @@ func TestManySessions(t *testing.T) {
 	}
 
 	must(t, s.EndOtherSessions(accountdb.WithActor(t.Context(), "u-1"), "u-1", "s-1"))
-	if rows, err := s.SessionsOf(t.Context(), "u-1", u.State); err != nil || len(rows) != 1 || rows[0].ID != "s-1" {
-		t.Errorf("%d sessions are left, %v", len(rows), err)
-	}
+	left, err := s.SessionsOf(t.Context(), "u-1", u.State)
+	require.NoError(t, err)
+	require.Len(t, left, 1)
+	assert.EqualValues(t, "s-1", left[0].ID)
 
 	if _, err := s.Roles(t.Context(), "u-1", "s-1-7"); !errors.Is(err, event.ErrNotFound) {
 		t.Errorf("a session that was ended: %v", err)
@@ -397,7 +401,7 @@ func TestRowsOfEarlierVersionsAreReadable(t *testing.T) {
 		Devices:           []*userv1.Device{{Device: []byte{0, 1, 2}, Label: "Firefox"}},
 		SessionKept:       "s-1",
 	}
-	if err != nil || row.Version != 7 || !proto.Equal(row.State, want) {
-		t.Errorf("got the state %v, %v; want the stored fields at version 7", row.State, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 7, row.Version)
+	assert.True(t, proto.Equal(row.State, want), "got the state %v, want the stored fields", row.State)
 }

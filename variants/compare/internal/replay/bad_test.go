@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
@@ -108,9 +110,10 @@ func TestBadVersions(t *testing.T) {
 			if got := kinds(r); !slices.Equal(got, want) {
 				t.Errorf("%q, want %q", got, want)
 			}
-			if r.Commands != 3*n || r.Agree+r.Differ != 3*n || !r.Deterministic || r.Versions[1].Nondeterministic != 0 {
-				t.Errorf("got the report %+v, want all commands compared and both versions deterministic", r)
-			}
+			assert.Equal(t, int64(3*n), r.Commands)
+			assert.Equal(t, int64(3*n), r.Agree+r.Differ)
+			assert.True(t, r.Deterministic)
+			assert.Zero(t, r.Versions[1].Nondeterministic)
 
 			if wantPanics := map[bool]int64{true: 2 * n}[name == "panics"]; r.Versions[1].Panics != wantPanics {
 				t.Errorf("%d panics, want %d", r.Versions[1].Panics, wantPanics)
@@ -120,10 +123,10 @@ func TestBadVersions(t *testing.T) {
 
 	t.Run("panic is shown", func(t *testing.T) {
 		r := f.run(typ, candidateOf("panics"))
-		if e := r.Versions[1].Examples["panic"]; e == nil || e.Candidate.Outcome != "panicked" ||
-			e.Candidate.Message != "out of paper" {
-			t.Errorf("got the example %+v, want the candidate's panic with its message", e)
-		}
+		e := r.Versions[1].Examples["panic"]
+		require.NotNil(t, e)
+		assert.Equal(t, "panicked", e.Candidate.Outcome)
+		assert.Equal(t, "out of paper", e.Candidate.Message)
 	})
 	t.Run("examples have no bodies if the log has personal data", func(t *testing.T) {
 		for _, isPersonal := range []bool{false, true} {
@@ -155,25 +158,24 @@ func TestBadVersions(t *testing.T) {
 	})
 	t.Run("fickle", func(t *testing.T) {
 		r := f.run(typ, candidateOf("fickle"))
-		if r.Versions[1].Nondeterministic == 0 || r.Versions[1].Examples["nondeterministic"] == nil ||
-			!r.Deterministic {
-			t.Errorf("%+v, the control deterministic: %v", r.Versions[1], r.Deterministic)
-		}
+		assert.NotZero(t, r.Versions[1].Nondeterministic)
+		assert.NotNil(t, r.Versions[1].Examples["nondeterministic"])
+		assert.True(t, r.Deterministic)
 
 		// If the control is nondeterministic, the table reports that.
 		r = f.run(typ, func(c *replay.Config) { c.Control, c.Candidate = "fickle", "v1" })
 		var text strings.Builder
-		if err := r.Table(&text); err != nil || r.Deterministic ||
-			!strings.Contains(text.String(), "fickle is NOT deterministic") {
-			t.Errorf("deterministic: %v\n%s", r.Deterministic, text.String())
-		}
+		assert.NoError(t, r.Table(&text))
+		assert.False(t, r.Deterministic)
+		assert.Contains(t, text.String(), "fickle is NOT deterministic")
 	})
 	t.Run("loops", func(t *testing.T) {
 		r := f.run(typ, candidateOf("loops"), func(c *replay.Config) { c.Workers = 1 })
 		v := r.Versions[1]
-		if v.Stuck != 1 || v.Examples["stuck"] == nil || v.Examples["stuck"].Stream != "o-7" || r.Speed != nil {
-			t.Errorf("%+v, speed %v", v, r.Speed)
-		}
+		assert.Equal(t, int64(1), v.Stuck)
+		require.NotNil(t, v.Examples["stuck"])
+		assert.Equal(t, event.StreamKey("o-7"), v.Examples["stuck"].Stream)
+		assert.Nil(t, r.Speed)
 
 		if left := r.Skipped["version_left_behind"]; r.Commands+left != 3*n || r.Differ != 1 {
 			t.Errorf("%d compared, %d left, %d differ", r.Commands, left, r.Differ)
@@ -257,15 +259,15 @@ func TestAControlThatHasChanged(t *testing.T) {
 		return events, err
 	}))
 	r := f.run(typ)
-	if r.Deterministic || r.Determinism.Checked != 15 || r.Determinism.Differ != 1 || len(r.Determinism.Examples) != 1 {
-		t.Fatalf("got %+v, want 15 checked decisions and one difference with an example", r.Determinism)
-	}
+	require.False(t, r.Deterministic)
+	require.Equal(t, int64(15), r.Determinism.Checked)
+	require.Equal(t, int64(1), r.Determinism.Differ)
+	require.Len(t, r.Determinism.Examples, 1)
 
 	e := r.Determinism.Examples[0]
-	if e.Stream != "o-3" || strings.Contains(string(e.Control.Events[0].Data), `"units":2`) ||
-		!strings.Contains(string(e.Candidate.Events[0].Data), `"units":2`) {
-		t.Errorf("got the example %+v, want o-3 with 2 units only in the replayed event", e)
-	}
+	assert.Equal(t, event.StreamKey("o-3"), e.Stream)
+	assert.NotContains(t, string(e.Control.Events[0].Data), `"units":2`)
+	assert.Contains(t, string(e.Candidate.Events[0].Data), `"units":2`)
 
 	// v2 made no decisions live, so there is nothing to check it against.
 	if r := f.run(typ, func(c *replay.Config) {

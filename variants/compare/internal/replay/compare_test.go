@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
@@ -44,23 +46,26 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := f.run(typ, change)
-			if r.Control != "v1" || r.Candidate != "v2" || r.Commands != 180 || r.Agree != 150 || r.Differ != 30 ||
-				r.Range.Streams != 60 {
-				t.Errorf("got the report %+v, want v1 and v2 to differ in 30 of 180 commands of 60 streams", r)
-			}
+			assert.Equal(t, "v1", r.Control)
+			assert.Equal(t, "v2", r.Candidate)
+			assert.Equal(t, int64(180), r.Commands)
+			assert.Equal(t, int64(150), r.Agree)
+			assert.Equal(t, int64(30), r.Differ)
+			assert.Equal(t, int64(60), r.Range.Streams)
 
-			if !r.Deterministic || r.Determinism.Checked != 180 || r.Determinism.Differ != 0 {
-				t.Errorf("determinism %+v", r.Determinism)
-			}
+			assert.True(t, r.Deterministic)
+			assert.Equal(t, int64(180), r.Determinism.Checked)
+			assert.Zero(t, r.Determinism.Differ)
 			if len(r.Differences) != 1 {
 				t.Fatalf("differences %+v", r.Differences)
 			}
 
 			d := r.Differences[0]
-			if d.Kind != replay.KindEvents || d.Command != "order.v1.PayOrder" || d.Count != 30 ||
-				d.Share != 30.0/180 || len(d.Examples) != 3 {
-				t.Errorf("difference %+v", d)
-			}
+			assert.Equal(t, replay.KindEvents, d.Kind)
+			assert.Equal(t, "order.v1.PayOrder", d.Command)
+			assert.Equal(t, int64(30), d.Count)
+			assert.Equal(t, 30.0/180, d.Share)
+			require.Len(t, d.Examples, 3)
 
 			if data := string(d.Examples[0].Candidate.Events[0].Data); !strings.Contains(data,
 				`"shipping":{"amount":"2.99"`) {
@@ -72,10 +77,11 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 				control, candidate float64
 			}{{"revenue", 1470, 1470 + 30*2.99}, {"orders", 60, 60}, {"rejection_rate", 1.0 / 3, 1.0 / 3}} {
 				m := r.Metrics[i]
-				if m.Name != want.name || math.Abs(m.Control-want.control) > 1e-6 ||
-					math.Abs(m.Candidate-want.candidate) > 1e-6 || m.Streams != 60 || m.Note != "" {
-					t.Errorf("metric %+v, want %+v", m, want)
-				}
+				assert.Equal(t, want.name, m.Name)
+				assert.InDelta(t, want.control, m.Control, 1e-6, want.name)
+				assert.InDelta(t, want.candidate, m.Candidate, 1e-6, want.name)
+				assert.Equal(t, int64(60), m.Streams, want.name)
+				assert.Empty(t, m.Note, want.name)
 			}
 
 			revenue := r.Metrics[0]
@@ -89,10 +95,14 @@ func TestTwoVersionsOfThePrice(t *testing.T) {
 				t.Errorf("relative %+v", revenue.Relative)
 			}
 
-			if s := r.Speed; s == nil || s.Samples != 180 || s.Note != "" || s.Control.P50Ns <= 0 ||
-				s.Control.Allocations < 1 || !(s.Ratio.Low <= s.Ratio.Value && s.Ratio.Value <= s.Ratio.High) {
-				t.Errorf("speed %+v", s)
-			}
+			s := r.Speed
+			require.NotNil(t, s)
+			assert.Equal(t, 180, s.Samples)
+			assert.Empty(t, s.Note)
+			assert.Positive(t, s.Control.P50Ns)
+			assert.GreaterOrEqual(t, s.Control.Allocations, 1.0)
+			assert.LessOrEqual(t, s.Ratio.Low, s.Ratio.Value)
+			assert.LessOrEqual(t, s.Ratio.Value, s.Ratio.High)
 		})
 	}
 }
@@ -110,20 +120,22 @@ func TestAfterAPromotion(t *testing.T) {
 
 	r := f.run(typ)
 	var text strings.Builder
-	if err := r.Table(&text); err != nil || r.Control != "v2" || r.Deterministic ||
-		!strings.Contains(text.String(), "name it with --served") {
-		t.Errorf("deterministic %v\n%s", r.Deterministic, text.String())
-	}
+	assert.NoError(t, r.Table(&text))
+	assert.Equal(t, "v2", r.Control)
+	assert.False(t, r.Deterministic)
+	assert.Contains(t, text.String(), "name it with --served")
 
 	r = f.run(typ, func(c *replay.Config) { c.Served = order.V1 })
-	if r.Control != "v1" || r.Candidate != "v2" || !r.Deterministic || r.Determinism.Checked != 60 || r.Differ != 15 {
-		t.Errorf("got the report %+v, want a deterministic control v1, 60 checked decisions and 15 differences", r)
-	}
+	assert.Equal(t, "v1", r.Control)
+	assert.Equal(t, "v2", r.Candidate)
+	assert.True(t, r.Deterministic)
+	assert.Equal(t, int64(60), r.Determinism.Checked)
+	assert.Equal(t, int64(15), r.Differ)
 
 	r = f.run(typ, func(c *replay.Config) { c.Served, c.Control = order.V1, order.V2 })
-	if !r.Deterministic || r.Determinism.Checked != 0 || r.Candidate != "v1" {
-		t.Errorf("got the report %+v, want the candidate v1 and no checked decisions", r)
-	}
+	assert.True(t, r.Deterministic)
+	assert.Zero(t, r.Determinism.Checked)
+	assert.Equal(t, "v1", r.Candidate)
 }
 
 // With Diverge, the control's state differs from the live one after an experiment's variant has decided. That does
@@ -163,9 +175,10 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 			replay.StateBytesForTest(c, 1)
 		}, 4},
 	} {
-		if r := f.run(typ, tc.change); !r.Deterministic || r.Commands != 6 || r.Determinism.Checked != tc.checked {
-			t.Errorf("%s: deterministic %v, %d commands, %+v", name, r.Deterministic, r.Commands, r.Determinism)
-		}
+		r := f.run(typ, tc.change)
+		assert.True(t, r.Deterministic, name)
+		assert.Equal(t, int64(6), r.Commands, name)
+		assert.Equal(t, tc.checked, r.Determinism.Checked, name)
 	}
 }
 
@@ -209,19 +222,20 @@ func TestPartOfHistory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := f.run(typ, func(c *replay.Config) { c.From, c.To = tc.from, tc.to })
-			if r.Commands != tc.commands || r.Differ != tc.differ || !r.Deterministic || r.Range.Covered != 1 {
-				t.Errorf("%d commands, %d differ, deterministic %v, %+v",
-					r.Commands, r.Differ, r.Deterministic, r.Range)
-			}
+			assert.Equal(t, tc.commands, r.Commands)
+			assert.Equal(t, tc.differ, r.Differ)
+			assert.True(t, r.Deterministic)
+			assert.Equal(t, 1.0, r.Range.Covered)
 		})
 	}
 
 	var drawn [2][]string
 	for i := range drawn {
 		r := f.run(typ, func(c *replay.Config) { c.Streams, c.Examples = 7, 20 })
-		if r.Commands != 21 || r.Range.Streams != 7 || r.Differ != 7 || !r.Deterministic {
-			t.Errorf("%d commands of %d streams, %d differ", r.Commands, r.Range.Streams, r.Differ)
-		}
+		assert.Equal(t, int64(21), r.Commands)
+		assert.Equal(t, int64(7), r.Range.Streams)
+		assert.Equal(t, int64(7), r.Differ)
+		assert.True(t, r.Deterministic)
 
 		for _, e := range r.Differences[0].Examples {
 			drawn[i] = append(drawn[i], string(e.Stream))
@@ -279,10 +293,11 @@ func TestExpiredCommands(t *testing.T) {
 	}
 
 	r := f.run(typ) // 3 commands per order: all of the first four orders, and the first one of the fifth, are gone
-	if r.Commands != 17 || !r.Deterministic || r.Range.Expired != 9 || r.Range.Covered != 11.0/20 ||
-		r.Range.Since == nil {
-		t.Errorf("%d commands, %+v, deterministic %v", r.Commands, r.Range, r.Deterministic)
-	}
+	assert.Equal(t, int64(17), r.Commands)
+	assert.True(t, r.Deterministic)
+	assert.Equal(t, int64(9), r.Range.Expired)
+	assert.Equal(t, 11.0/20, r.Range.Covered)
+	assert.NotNil(t, r.Range.Since)
 
 	var text strings.Builder
 	if err := r.Table(&text); err != nil ||

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
@@ -57,10 +58,9 @@ func TestPage(t *testing.T) {
 	}
 
 	b.Reset()
-	if err := empty.Table(&b); err != nil || strings.Contains(b.String(), "did not serve live") ||
-		strings.Contains(b.String(), "METRIC") {
-		t.Errorf("%v\n%s", err, b.String())
-	}
+	assert.NoError(t, empty.Table(&b))
+	assert.NotContains(t, b.String(), "did not serve live")
+	assert.NotContains(t, b.String(), "METRIC")
 
 	empty.Judge(replay.Thresholds{Slowdown: new(1.1)})
 	if empty.Verdict.Passed {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
@@ -170,9 +171,10 @@ func TestControlIsCheckedAgainstItsDecisions(t *testing.T) {
 		AnnotatedAt: timestamppb.New(recordedTime),
 	})
 	r := f.run(typ)
-	if r.Commands != 7 || r.Differ != 3 || !r.Deterministic || r.Determinism.Checked != 6 {
-		t.Errorf("%+v\n%+v", r, r.Determinism)
-	}
+	assert.Equal(t, int64(7), r.Commands)
+	assert.Equal(t, int64(3), r.Differ)
+	assert.True(t, r.Deterministic)
+	assert.Equal(t, int64(6), r.Determinism.Checked)
 
 	if r := f.run(typ, func(c *replay.Config) {
 		c.Control, c.Candidate = "v2", "v1"
@@ -205,9 +207,9 @@ func TestATransactionThatIsBeingCommitted(t *testing.T) {
 	w.omitEvents = true
 	w.commitDecision("o-2", place("1.00"), "", firstEvent(t, decideDefault, place("1.00"), &orderv1.OrderState{}))
 	r := f.run(orders(t, nil))
-	if r.Commands != 1 || len(r.Skipped) != 0 || !r.Deterministic {
-		t.Errorf("%d commands, skipped %v, %+v", r.Commands, r.Skipped, r.Determinism)
-	}
+	assert.Equal(t, int64(1), r.Commands)
+	assert.Empty(t, r.Skipped)
+	assert.True(t, r.Deterministic)
 }
 
 // In a replay, Decide gets the same command as live, including the signed principal and times to the microsecond.
@@ -312,10 +314,12 @@ func TestAcceptedLossOfCommands(t *testing.T) {
 	})
 	f.writeRecovery(`{"format":1,"generation":5,"lost":{"cqrsflow.order.commands":5},"commands":{"next":2,"events":2,"outcomes":2}}`)
 	r := f.run(orders(t, nil))
-	if r.Commands != 2 || !r.Deterministic || r.Determinism.Checked != 2 || r.Range.Lost != 1 || r.Range.Expired != 1 ||
-		r.Differ != 1 {
-		t.Errorf("got the report %+v, want 2 checked commands, 1 difference and 1 lost command", r)
-	}
+	assert.Equal(t, int64(2), r.Commands)
+	assert.True(t, r.Deterministic)
+	assert.Equal(t, int64(2), r.Determinism.Checked)
+	assert.Equal(t, int64(1), r.Range.Lost)
+	assert.Equal(t, int64(1), r.Range.Expired)
+	assert.Equal(t, int64(1), r.Differ)
 
 	var text strings.Builder
 	if err := r.Table(&text); err != nil ||
@@ -387,8 +391,8 @@ func TestDiverge(t *testing.T) {
 			"order.v1.OrderPlaced/closed 19",
 			"order_already_paid/order_not_found 19",
 		}
-		if got := codes(r); !slices.Equal(got, want) || r.Mode != "diverge" || !r.Deterministic {
-			t.Errorf("diverge: %q, deterministic %v", got, r.Deterministic)
-		}
+		assert.Equal(t, want, codes(r))
+		assert.Equal(t, "diverge", r.Mode)
+		assert.True(t, r.Deterministic)
 	}
 }

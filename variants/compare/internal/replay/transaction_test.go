@@ -3,6 +3,8 @@ package replay_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
@@ -61,10 +63,11 @@ func TestTransactionsAreCompared(t *testing.T) {
 		do("student", "eve", &schoolv1.Enrol{Course: "go"})
 	})
 	r := f.run(courses, func(c *replay.Config) { c.Log, c.Metrics = logs[0], nil })
-	if r.Commands != 6 || r.Differ != 2 || !r.Deterministic || len(r.Differences) != 1 ||
-		r.Differences[0].Command != "school.v1.Enrol" {
-		t.Errorf("got the report %+v, want 6 commands, of which 2 enrolments differ", r)
-	}
+	assert.Equal(t, int64(6), r.Commands)
+	assert.Equal(t, int64(2), r.Differ)
+	assert.True(t, r.Deterministic)
+	require.Len(t, r.Differences, 1)
+	assert.Equal(t, "school.v1.Enrol", r.Differences[0].Command)
 
 	// With Diverge, bob takes the extra seat, so the candidate also rejects eve's first enrolment.
 	r = f.run(courses, func(c *replay.Config) {
@@ -72,7 +75,7 @@ func TestTransactionsAreCompared(t *testing.T) {
 		c.Metrics = nil
 		c.Diverge = true
 	})
-	if r.Commands != 6 || len(r.Differences) == 0 || r.Differences[0].Count != 1 {
-		t.Errorf("got the report %+v, want 6 commands and a first difference that occurs once", r)
-	}
+	assert.Equal(t, int64(6), r.Commands)
+	require.NotEmpty(t, r.Differences)
+	assert.Equal(t, int64(1), r.Differences[0].Count)
 }
