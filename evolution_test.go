@@ -2,7 +2,6 @@ package cqrsflow_test
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"testing"
 	"time"
@@ -16,8 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // timer is an aggregate with a deadline. PayOrder sets the field paidAt to the command's time, and ShipOrder, the
@@ -63,16 +64,14 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 	require.NoError(t, err)
 	moveTo := func(t *testing.T, year int) {
 		due := time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)
-		_, err := timers.Do(ctx, "t-1", &orderv1.PayOrder{}, func(c *event.Command) { c.Time = due })
+		_, err := timers.Do(ctx, "t-1", &orderv1.PayOrder{}, producer.WithTime(due))
 		require.NoError(t, err)
 	}
 	fire := func(t *testing.T, field string) event.Outcome {
-		result, err := timers.Do(ctx, "t-1", &orderv1.ShipOrder{}, func(c *event.Command) { c.Deadline = field })
-		if !errors.As(err, new(*event.Rejection)) {
-			require.NoError(t, err)
-		}
-
-		return result.Outcome
+		command := event.Command{Type: "order.v1.ShipOrder", Stream: "t-1", Deadline: field}
+		outcome, err := internalapp.Of(app).Do(ctx, command, "timer", schemas.ContentTypeJSON, []byte("{}"))
+		require.NoError(t, err)
+		return outcome
 	}
 
 	t.Run("a deadline that was moved is not due", func(t *testing.T) {

@@ -233,7 +233,7 @@ func (d *depot) testConsoleCannotSet(t *testing.T) {
 	require.EqualValues(t, 100, result.State.PriceCents, "the console must ignore inputs that are not in its form")
 }
 
-// claimPrepared is an option that claims that a Book was prepared.
+// claimPrepared claims that a Book was prepared.
 func claimPrepared(c *event.Command) {
 	c.Prepared = prepared.Fingerprint((&freightv1.Book{}).ProtoReflect().Descriptor())
 }
@@ -250,10 +250,10 @@ func (d *depot) testGoCannotSet(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, book := range []*freightv1.Book{{Zone: "a", PriceCents: 1}, smuggled} {
-				_, err := d.parcels.Do(ctx, "cheap", book, claimPrepared)
+				_, err := d.parcels.Do(ctx, "cheap", book)
 				require.ErrorContains(t, err, "priceCents is set by the server")
 
-				_, _, err = d.parcels.Await(ctx, "cheap", book, []string{"freight.v1.Booked"}, claimPrepared)
+				_, _, err = d.parcels.Await(ctx, "cheap", book, []string{"freight.v1.Booked"})
 				require.ErrorContains(t, err, "priceCents is set by the server")
 			}
 		})
@@ -269,11 +269,9 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer publisher.Close()
-	standalone, err := producer.NewClient(publisher, freight.Aggregate)
-	require.NoError(t, err)
 
 	cheap := &freightv1.Book{Zone: "a", PriceCents: 1}
-	sign := func(keys *principal.Keyring, service string, body proto.Message) producer.CommandOption {
+	sign := func(keys *principal.Keyring, service string, body proto.Message) func(*event.Command) {
 		return func(c *event.Command) {
 			data, err := schemas.Marshal(body)
 			require.NoError(t, err)
@@ -286,7 +284,7 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 	resent := func(c *event.Command) {
 		c.Cause = event.Cause{Reactor: "prices", Event: event.Position{Aggregate: "depot"}, Failures: 1}
 	}
-	type options = []producer.CommandOption
+	type options = []func(*event.Command)
 	const notPrepared, forged = producer.CodeNotPrepared, producer.CodePrincipalInvalid
 	for name, tc := range map[string]struct {
 		options options
@@ -303,8 +301,17 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 		"signed with the built-in key": {options{claimPrepared, sign(principal.Unkeyed(), "app", cheap)}, forged},
 	} {
 		t.Run(name, func(t *testing.T) {
-			result, err := standalone.Do(t.Context(), "cheap", cheap, tc.options...)
-			require.Equal(t, tc.want, result.Code, "error: %v", err)
+			command := event.Command{ID: producer.NewCommandID(), Type: schemas.Name(cheap)}
+			command.SendTo(event.Address{Boundary: "depot", Aggregate: "parcel", Stream: "cheap"})
+			for _, option := range tc.options {
+				option(&command)
+			}
+
+			body, err := schemas.Marshal(cheap)
+			require.NoError(t, err)
+			outcome, err := publisher.Do(t.Context(), command, "parcel", schemas.ContentTypeProtobuf, body)
+			require.NoError(t, err)
+			require.Equal(t, tc.want, outcome.Code)
 		})
 	}
 

@@ -235,13 +235,15 @@ type consumerSeekCmd struct {
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
-	AcceptLostCorrections bool `help:"Allow a replay of restored commands to aggregates with personal fields, although corrections of these commands count as duplicates."`
+	SendMissing    bool  `help:"Let the repeated events or records send the commands that they have never sent. Without this flag, these commands are held as dead letters."`
+	MaxDeadLetters int64 `placeholder:"N" help:"Allow this many repeated events or records that are older than the deduplication window or the last restore. Their commands can become dead letters."`
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
 	var plan seek.Plan
 	request := api.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
-	request.AcceptLostCorrections = c.AcceptLostCorrections
+	request.SendMissing = c.SendMissing
+	request.MaxDeadLetters = c.MaxDeadLetters
 	if err := c.post(env, "seek", request, &plan); err != nil {
 		return err
 	}

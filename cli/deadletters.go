@@ -30,8 +30,8 @@ type deadLettersCmd struct {
 	List  deadLettersListCmd  `cmd:"" help:"List the events and foreign records that consumers have dead-lettered."`
 	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events, or the copy of a foreign record."`
 	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
-	Apply deadLettersApplyCmd `cmd:"" help:"Retry dead letters of an inbound topic, and send each command in addition to a different one that was accepted for its record."`
-	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, or discard a foreign record."`
+	Apply deadLettersApplyCmd `cmd:"" help:"Send commands that a replay has held. They take effect in addition to any earlier ones."`
+	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, discard a command or a foreign record, or drop all dead letters of a consumer."`
 }
 
 func newDeadLettersCmd(program *app.Program) deadLettersCmd {
@@ -39,8 +39,8 @@ func newDeadLettersCmd(program *app.Program) deadLettersCmd {
 		List:  deadLettersListCmd{OpsFlags: newOpsFlags()},
 		Show:  deadLettersShowCmd{OpsFlags: newEventReaderFlags(program)},
 		Retry: deadLettersRetryCmd{OpsFlags: newOpsFlags()},
-		Apply: deadLettersApplyCmd{OpsFlags: newOpsFlags()},
-		Drop:  deadLettersDropCmd{OpsFlags: newOpsFlags()},
+		Apply: deadLettersApplyCmd{heldSelection{OpsFlags: newOpsFlags()}},
+		Drop:  deadLettersDropCmd{heldSelection: heldSelection{OpsFlags: newOpsFlags()}},
 	}
 }
 
@@ -138,7 +138,7 @@ type deadLettersShowCmd struct {
 }
 
 func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
-	if selectsRecords(env, c.Consumer, c.Stream) {
+	if selectsRecord(env, c.Consumer, c.Stream) {
 		return c.showRecord(env)
 	}
 
@@ -294,76 +294,98 @@ type deadLettersRetryCmd struct {
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
-	if selectsRecords(env, c.Consumer, c.Stream) {
-		selector := cmp.Or(c.Stream, "all")
-		return changeRecords(c.OpsFlags, env, "retry", c.Consumer, selector, "will be retried")
-	}
-
-	request := consumeradmin.DeadLetterRequest{Consumer: c.Consumer}
-	if c.Stream != "" {
-		aggregate, address, err := env.Target(c.Stream)
-		if err != nil {
-			return err
-		}
-
-		request.Aggregate = aggregate.Log()
-		request.Stream = address.Key()
-	}
-
-	api, err := c.Ops(env, "dead-letters retry")
+	request, err := deadLetterRequest(env, c.Consumer, cmp.Or(c.Stream, allDeadLetters))
 	if err != nil {
 		return err
 	}
 
-	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/retry", request, "will be retried")
+	return changeDeadLetters(c.OpsFlags, env, "retry", request, "will be retried")
+}
+
+// heldSelection contains the arguments that select dead letters for apply and drop.
+type heldSelection struct {
+	subcommand.OpsFlags
+	Consumer string     `arg:"" name:"consumer" help:"Name of the consumer."`
+	Stream   string     `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1, for the first dead letter of a stream. For an inbound topic, the number of a record. 'all' selects all dead letters."`
+	Held     event.Hold `placeholder:"REASON" help:"With 'all', select only the dead letters that are held for this reason: different, failed, restored, unknown or missing."`
+}
+
+func (s *heldSelection) request(env *subcommand.Env) (consumeradmin.DeadLetterRequest, error) {
+	request, err := deadLetterRequest(env, s.Consumer, s.Stream)
+	request.Hold = s.Held
+	return request, err
+}
+
+type deadLettersApplyCmd struct{ heldSelection }
+
+func (c *deadLettersApplyCmd) Run(env *subcommand.Env) error {
+	request, err := c.request(env)
+	if err != nil {
+		return err
+	}
+
+	return changeDeadLetters(c.OpsFlags, env, "apply", request, "will be applied")
 }
 
 type deadLettersDropCmd struct {
-	subcommand.OpsFlags
-	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
-	Stream   string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1. For an inbound topic, the number of a record, or 'all' for all dead letters."`
+	heldSelection
+	Unverified bool `help:"With 'all', select only the commands that lack the signature of a reactor."`
+	Waiting    bool `help:"With 'all', also drop all events or records that wait for a retry."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
-	if selectsRecords(env, c.Consumer, c.Stream) {
-		return changeRecords(c.OpsFlags, env, "drop", c.Consumer, c.Stream, "dropped")
-	}
-
-	aggregate, address, err := env.Target(c.Stream)
+	request, err := c.request(env)
 	if err != nil {
 		return err
 	}
 
-	api, err := c.Ops(env, "dead-letters drop")
-	if err != nil {
-		return err
-	}
-
-	request := consumeradmin.DeadLetterRequest{
-		Consumer:  c.Consumer,
-		Aggregate: aggregate.Log(),
-		Stream:    address.Key(),
-	}
-	return postDeadLetterRequest(c.OpsFlags, env, api, "/dead-letters/drop", request, "dropped")
+	request.Unverified = c.Unverified
+	request.Waiting = c.Waiting
+	return changeDeadLetters(c.OpsFlags, env, "drop", request, "dropped")
 }
 
-// postDeadLetterRequest sends a request to the operations port, and prints the number of affected events or records,
-// followed by effect, such as "dropped".
-func postDeadLetterRequest(
+// allDeadLetters is the argument that selects all dead letters of a consumer.
+const allDeadLetters = "all"
+
+// deadLetterRequest returns the request for the dead letters that an argument selects: a stream, a record, or all.
+func deadLetterRequest(env *subcommand.Env, consumer, selector string) (consumeradmin.DeadLetterRequest, error) {
+	if selector == allDeadLetters {
+		return consumeradmin.DeadLetterRequest{Consumer: consumer, All: true}, nil
+	}
+
+	if selectsRecord(env, consumer, selector) {
+		return recordRequest(consumer, selector)
+	}
+
+	aggregate, address, err := env.Target(selector)
+	if err != nil {
+		return consumeradmin.DeadLetterRequest{}, err
+	}
+
+	return consumeradmin.DeadLetterRequest{Consumer: consumer, Aggregate: aggregate.Log(), Stream: address.Key()}, nil
+}
+
+// changeDeadLetters sends the request for an action to the operations port. It prints the number of affected events or
+// records, followed by effect, such as "dropped".
+func changeDeadLetters(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
-	api subcommand.Client,
-	path string,
+	action string,
 	request consumeradmin.DeadLetterRequest,
 	effect string,
 ) error {
+	api, err := flags.Ops(env, "dead-letters "+action)
+	if err != nil {
+		return err
+	}
+
 	var result consumeradmin.DeadLetterResult
-	if err := api.Post(env.Ctx, path, request, &result); err != nil {
+	if err := api.Post(env.Ctx, "/dead-letters/"+action, request, &result); err != nil {
 		return err
 	}
 
 	noun := "event"
-	if request.Record != 0 || request.AllRecords {
+	if request.Record != 0 || isInbound(env, request.Consumer) {
 		noun = "record"
 	}
 

@@ -12,58 +12,26 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// selectsRecords reports whether the arguments select numbered copies of foreign records instead of a stream. The form
+// selectsRecord reports whether the arguments select the numbered copy of a foreign record instead of a stream. The form
 // of the selector counts, too, because only the server knows the inbounds that were removed from the program.
-func selectsRecords(env *subcommand.Env, consumer, selector string) bool {
-	if _, err := recordRequest(consumer, selector); err == nil {
-		return true
-	}
+func selectsRecord(env *subcommand.Env, consumer, selector string) bool {
+	_, err := recordRequest(consumer, selector)
+	return err == nil || isInbound(env, consumer)
+}
 
+func isInbound(env *subcommand.Env, consumer string) bool {
 	return slices.ContainsFunc(env.Program.Inbounds(), func(i app.Inbound) bool { return i.Name == consumer })
 }
 
-// recordRequest returns the request for the record with a number, or for all dead letters if selector is "all".
+// recordRequest returns the request for the record with a number.
 func recordRequest(consumer, selector string) (consumeradmin.DeadLetterRequest, error) {
-	request := consumeradmin.DeadLetterRequest{Consumer: consumer}
-	if selector == "all" {
-		request.AllRecords = true
-		return request, nil
-	}
-
 	id, err := strconv.ParseInt(selector, 10, 64)
 	if err != nil || id < 1 {
-		return request, subcommand.UsageError{Err: fmt.Errorf(
-			"%q is not the number of a record, or \"all\"; `dead-letters list %s` shows the numbers",
-			selector, consumer)}
+		return consumeradmin.DeadLetterRequest{}, subcommand.UsageError{Err: fmt.Errorf(
+			"%q is not the number of a record; `dead-letters list %s` shows the numbers", selector, consumer)}
 	}
 
-	request.Record = id
-	return request, nil
-}
-
-// changeRecords retries or drops records of an inbound topic. effect is printed after their number.
-func changeRecords(flags subcommand.OpsFlags, env *subcommand.Env, action, consumer, selector, effect string) error {
-	request, err := recordRequest(consumer, selector)
-	if err != nil {
-		return err
-	}
-
-	api, err := flags.Ops(env, "dead-letters "+action)
-	if err != nil {
-		return err
-	}
-
-	return postDeadLetterRequest(flags, env, api, "/dead-letters/"+action, request, effect)
-}
-
-type deadLettersApplyCmd struct {
-	subcommand.OpsFlags
-	Consumer string `arg:"" help:"Name of the inbound topic."`
-	Record   string `arg:"" name:"number-or-all" help:"The number of a record, or 'all' for all records whose command differs from an accepted one."`
-}
-
-func (c *deadLettersApplyCmd) Run(env *subcommand.Env) error {
-	return changeRecords(c.OpsFlags, env, "apply", c.Consumer, c.Record, "will be applied")
+	return consumeradmin.DeadLetterRequest{Consumer: consumer, Record: id}, nil
 }
 
 // showRecord prints the copy of a record of an inbound topic.

@@ -57,6 +57,8 @@ type Command struct {
 	// record, event or occurrence from which the command is derived. After a restore, it shows whether the command's
 	// personal data is older than an erasure.
 	SourceTime time.Time
+	// Replay is set by cqrsflow if an operator has made a consumer read the command's event or record again.
+	Replay Replay
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
 	// Metadata is copied to the command's events. The signature covers it. It is ignored when a repetition is compared
@@ -103,9 +105,19 @@ type Cause struct {
 	Event Position
 	// Failures is the number of times that the command has been dead-lettered.
 	Failures int
-	// Count is the number of commands of this type that the event has caused. The ID of a command depends on its place
-	// among them, so the command can be derived again only while that number is the same.
+	// Count is the number of commands of this type that the event has caused. The ID of a command depends on the order
+	// of the commands, so the command can be derived again only while that number is the same.
 	Count int
+}
+
+// String returns the value of the header cqrs-cause: the reactor, the position of the event, the number of failures and
+// the number of commands, such as "purchases;order/3@17;0;1". It is empty for the zero value.
+func (c Cause) String() string {
+	if c.Reactor == "" {
+		return ""
+	}
+
+	return fmt.Sprintf("%s;%s;%d;%d", c.Reactor, c.Event, c.Failures, c.Count)
 }
 
 // CheckCommandID returns an error that wraps ErrInvalid if id is not a valid command ID.

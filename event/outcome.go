@@ -93,18 +93,31 @@ type Outcome struct {
 	// After a rejection, it contains their unchanged states. For a repeated command, it contains the current states of
 	// the streams in Events.
 	Streams []StreamState
-	// Digest is a hash of the command's type and body. It distinguishes a repeated command from a different command
+	// Digest is a hash of the command's type, time and body. It distinguishes a repeated command from a different command
 	// with the same ID.
 	Digest []byte
 	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
 	// identify the command.
 	Command string
-	// Signature is a hash of the command's signature. It is set if the command was not accepted. The processor uses it
-	// to recognize copies of the command's record.
+	// Signature is a hash of the command's signature. It is set if the command was not accepted, or is a repetition.
+	// The processor uses it to recognize copies of the command's record.
 	Signature []byte
 	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
 	// command will be sent again, so this outcome is not final.
 	DeadLettered bool
+	// Unverified is true if the command names a reactor as its cause, but lacks the signature of the reactors.
+	Unverified bool
+	// Hold is set only for the commands of consumers. It is the reason why this command was held, or why a replay of it
+	// would be held.
+	Hold Hold
+	// Correction is true if the command was accepted in addition to a different command with the same ID.
+	Correction bool
+	// Restricted is true for the repetition of a command whose sender is no longer permitted to send it. Such an outcome
+	// has the original version, only the events of the command's own stream, and no state.
+	Restricted bool
+	// Received is when the broker received the command. It is zero unless the command has waited for longer than
+	// MaxClockSkew.
+	Received time.Time
 	// Origin is copied from Command.Origin.
 	Origin string
 

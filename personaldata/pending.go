@@ -200,7 +200,7 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 	for _, letter := range letters {
 		stream, isErased := streams[logStream{log: letter.Aggregate, key: letter.Stream}]
 		isLater := stream.Version > 0 && letter.Source == runner.Events && letter.Offset > stream.Offset
-		if isErased && !isLater {
+		if isErased && !isLater && !letter.Unverified { // Anybody can cause an unverified dead letter.
 			add(letter.Consumer, stream, "The consumer %s has dead-lettered the stream %s, and may still have its "+
 				"data. Remove the cause, and run `cqrsflow dead-letters retry`. If an earlier event can never be "+
 				"applied, `cqrsflow dead-letters drop` skips that event.")

@@ -173,6 +173,9 @@ func connect(ctx context.Context, p *app.Process) (*keystore.Store, error) {
 	}
 
 	if p.Has(config.RoleCommand) {
+		p.FindErasures = func(ctx context.Context, keys []personal.Key) (personal.Erasures, error) {
+			return store.FindErasures(ctx, namesOf(p.Settings), keys)
+		}
 		if p.LostErasures, err = store.LostErasures(ctx, namesOf(p.Settings)); err != nil {
 			store.Close()
 			return nil, err

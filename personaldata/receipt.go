@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
 
@@ -215,7 +216,29 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 	}
 
 	copies, err := findRemainders(ctx, a.Process, logs, erasedAt)
-	return slices.Concat(copies, retainedRemainders(a.streams), keyRemainders, a.consumerRemainders(logs)), err
+	if err != nil {
+		return nil, err
+	}
+
+	unverified, err := a.unverifiedRemainders(ctx)
+	return slices.Concat(copies, retainedRemainders(a.streams), keyRemainders, a.consumerRemainders(logs), unverified), err
+}
+
+// unverifiedRemainders counts the dead letters of reactors whose causes may be forged. They delay no erasure.
+func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) {
+	isOtherKind := func(c consumeradmin.Consumer) bool { return c.Kind() != consumeradmin.Reactor }
+	reactors := slices.DeleteFunc(slices.Clone(s.Consumers().Consumers), isOtherKind)
+	letters, err := consumeradmin.DeadLettersOf(ctx, reactors...)
+	letters = slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool { return !letter.Unverified })
+	if len(letters) == 0 {
+		return nil, err
+	}
+
+	return []Remainder{{
+		Place: "unverified-dead-letters",
+		Description: fmt.Sprintf("The erasure has not waited for %d dead-lettered commands that lack the signature of "+
+			"a reactor. If such a command is genuine and needs the erased data, it can no longer be retried.", len(letters)),
+	}}, nil
 }
 
 // keyRemainders are the places that can still have destroyed keys.

@@ -2,8 +2,10 @@ package producer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -74,13 +76,13 @@ type Result[S any] struct {
 	State S
 }
 
-// CommandOption modifies a command before it is published.
-type CommandOption func(*event.Command)
+// CommandOption modifies a command before it is published. The zero value changes nothing.
+type CommandOption struct{ apply func(*event.Command) }
 
 // WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
 // within a day, it is not executed again. Without WithID, each call generates a new ID, except in a subscriber (see
 // [Client.Do]).
-func WithID(id string) CommandOption { return func(c *event.Command) { c.ID = id } }
+func WithID(id string) CommandOption { return CommandOption{func(c *event.Command) { c.ID = id }} }
 
 // WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
 // and stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
@@ -92,11 +94,15 @@ func WithIdempotencyKey(key string) CommandOption {
 		return WithID(emptyKeyID)
 	}
 
-	return func(c *event.Command) {
+	return CommandOption{func(c *event.Command) {
 		name := strings.Join([]string{c.Tenant, c.Aggregate, string(c.Stream), c.Type, key}, "\x00")
 		c.ID = uuid.NewSHA1(idempotencyNamespace, []byte(name)).String()
-	}
+	}}
 }
+
+// WithTime sets when the action happened in the real world (see event.Command.Time). The zero time means the time at
+// which the command is decided.
+func WithTime(t time.Time) CommandOption { return CommandOption{func(c *event.Command) { c.Time = t }} }
 
 // emptyKeyID marks a command whose idempotency key is empty, because an option cannot return an error. It is not a
 // valid ID. If an ID were derived, unrelated commands would be dropped as repetitions of each other.
@@ -109,13 +115,13 @@ var idempotencyNamespace = uuid.MustParse("6f1d3c52-8a47-4b0e-9d35-c2e7a41b90f8"
 // IfVersion makes the command fail with [CodeVersionConflict] unless the stream has version v. Version 0 requires that
 // the stream does not exist.
 func IfVersion(v event.Version) CommandOption {
-	return func(c *event.Command) { c.ExpectedVersion = &v }
+	return CommandOption{func(c *event.Command) { c.ExpectedVersion = &v }}
 }
 
 // WithMetadata adds pairs to the command's metadata. They take precedence over the pairs in the context (see
 // [event.WithMetadata]). If the metadata is invalid, the command is not sent, and the error wraps [event.ErrInvalid].
 func WithMetadata(m event.Metadata) CommandOption {
-	return func(c *event.Command) { c.Metadata = c.Metadata.With(m) }
+	return CommandOption{func(c *event.Command) { c.Metadata = c.Metadata.With(m) }}
 }
 
 // Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
@@ -135,9 +141,15 @@ func WithMetadata(m event.Metadata) CommandOption {
 //   - If an earlier call for the same event has sent a command to the stream, and that command was accepted, it
 //     remains the only one. Do returns no error, and Result.Replayed is true. If the two commands differ, the Result
 //     has no state and no events.
-//   - If an operator has made the subscriber handle the event again, a different command is an error instead, because
-//     it may be a correction. If the handler returns that error, the event becomes a dead letter.
 //   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
+//
+// If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
+// [event.Replay]). Do then returns an error that is no rejection, and so do all further calls for the event. The event
+// becomes a dead letter, whatever the handler returns.
+//
+// If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
+// becomes a dead letter. Unless the subscriber has RetryFor, that includes all rejections by aggregates and policies.
+// To wait for the stream to change instead, wrap the error in consumers.Later.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -249,7 +261,12 @@ func (c *Client[S]) send(
 	options []CommandOption,
 ) (result Result[S], last event.Outcome, err error) {
 	typ := schemas.Name(body)
+	caused := cause.FromContext(ctx)
 	wrap := func(err error) error {
+		if caused != nil && isFinal(err, caused.CanWait) {
+			err = cause.Final(err)
+		}
+
 		return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, event.OneCategory(err))
 	}
 	randomID := NewCommandID()
@@ -266,8 +283,11 @@ func (c *Client[S]) send(
 		cmd.Tenant = principal.Tenant(ctx)
 	}
 
-	caused := cause.FromContext(ctx)
 	if caused != nil {
+		if _, err := caused.Held(); err != nil {
+			return result, last, wrap(err)
+		}
+
 		caused.Link(&cmd)
 	}
 	if events != nil {
@@ -275,7 +295,9 @@ func (c *Client[S]) send(
 	}
 
 	for _, option := range options {
-		option(&cmd)
+		if option.apply != nil {
+			option.apply(&cmd)
+		}
 	}
 
 	if cmd.ID == emptyKeyID {
@@ -313,6 +335,12 @@ func (c *Client[S]) send(
 		return result, last, wrap(err)
 	}
 
+	if caused != nil && outcome.Code == CodeHeld {
+		err := consumers.DeadLetter(fmt.Errorf("%s: %s", outcome.Code, outcome.Message))
+		caused.Hold(outcome.Hold, wrap(err))
+		return result, last, wrap(err)
+	}
+
 	isReused := outcome.Code == CodeCommandIDReused
 	if hasDerivedID && (isReused || outcome.Kind == event.Accepted) {
 		caused.Accepted(cmd.Address())
@@ -320,8 +348,6 @@ func (c *Client[S]) send(
 
 	switch {
 	case !hasDerivedID || !isReused:
-	case caused.IsReplay:
-		return result, last, wrap(errDifferentReplay)
 	case events != nil:
 		return result, last, wrap(errDifferentAwait)
 	default:
@@ -344,10 +370,28 @@ func (c *Client[S]) send(
 	return result, last, nil
 }
 
-// errDifferentReplay is the error for a subscriber's command that would be discarded after a seek.
-var errDifferentReplay = consumers.DeadLetter(fmt.Errorf("%w: after the seek, the command differs from the one that "+
-	"was accepted for this event; to keep that one, drop the dead letter; to send this one in addition, let the "+
-	"handler pass producer.WithIdempotencyKey, and retry it", event.ErrInvalid))
+// isFinal reports whether an error must make a subscriber's event a dead letter, because a retry would only fail again.
+// canWait is cause.Cause.CanWait.
+func isFinal(err error, canWait bool) bool {
+	rejection, isRejection := errors.AsType[*event.Rejection](err)
+	if !isRejection {
+		return errors.Is(err, event.ErrInvalid)
+	}
+
+	switch rejection.Code {
+	case CodeStreamDeleted, CodeInvalid, CodeInvalidDataSubject, CodeMalformed, CodeCommandIDReused,
+		CodeEventTooLarge, CodeTransactionTooLarge, CodeOutsideBoundary, CodeStepOnly, CodeTenantRequired,
+		CodeRejectedByOperator:
+		return true
+	case CodeVersionConflict, CodePrincipalExpired, CodePrincipalInvalid, CodeUnknownCommand, CodeNotPrepared,
+		CodeStreamUndecodable:
+		// The next call reads another version, or a rolling update or the rotation of a key ends.
+		return false
+	default:
+		// The state may change. But until then, an event that cannot wait would stop its whole partition.
+		return !canWait
+	}
+}
 
 // errDifferentAwait is the error for a subscriber that awaits the events of a command that it cannot repeat.
 var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs from the one that an earlier call "+

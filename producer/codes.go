@@ -16,6 +16,8 @@ const (
 	CodeWrongPartition = "wrong_partition"
 	// CodeCommandIDReused means that a different command with the same ID has already been accepted.
 	CodeCommandIDReused = "command_id_reused"
+	// CodeHeld means that the command belongs to a replay, and would have a new effect (see event.Replay).
+	CodeHeld = "held"
 	// CodeVersionConflict means that the stream does not have the expected version (see [IfVersion]).
 	CodeVersionConflict = "version_conflict"
 	// CodeEventTooLarge means that the command's events exceed the processor's limits on size or count.

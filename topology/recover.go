@@ -166,6 +166,10 @@ func (o *observed) recoveries(
 
 		recovery := &Recovery{Format: recoveryFormat, Generation: generation, Lost: map[string]int64{}}
 		previous := earlier.Of(aggregate, partition)
+		if previous != nil {
+			recovery.Restored = previous.Restored
+		}
+
 		for _, name := range topics.logs() {
 			if lostAt := previous.LostAt(name); lostAt > 0 {
 				recovery.Lost[name] = lostAt

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -45,6 +46,8 @@ type Recovery struct {
 	Generation int64 `json:"generation"`
 	// Lost maps each topic that ever lost data to the generation that began with its last loss.
 	Lost map[string]int64 `json:"lost"`
+	// Restored is the generation that began with the restore of a backup, or 0 if the log was not restored.
+	Restored int64 `json:"restored,omitempty"`
 	// First is the start offset of the events topic at the time when its last loss was recovered.
 	First int64 `json:"first,omitempty"`
 	// Commands determines where deciding continues; nil if no commands were ever lost.
@@ -78,6 +81,21 @@ func (r *Recovery) LostAt(topic string) int64 {
 	}
 
 	return r.Lost[topic]
+}
+
+// OutcomesSince returns the time before which outcomes may be missing, because the log was restored from a backup, or
+// its outcomes topic has lost data. It is zero if neither has happened.
+func (r *Recovery) OutcomesSince(outcomesTopic string) time.Time {
+	if r == nil {
+		return time.Time{}
+	}
+
+	generation := max(r.Restored, r.Lost[outcomesTopic])
+	if generation == 0 {
+		return time.Time{}
+	}
+
+	return time.UnixMilli(generation)
 }
 
 // FirstEvent returns the offset below which events may be missing, because an operator has accepted their loss.

@@ -135,7 +135,9 @@ func (t *Topology) BeginRestore(ctx context.Context, progress []byte) error {
 	generation := time.Now().UnixMilli()
 	for _, aggregate := range t.aggregates {
 		for partition := range t.cfg.PartitionsOf(aggregate) {
-			all[recoveryKey(aggregate, partition)] = &Recovery{Format: recoveryFormat, Generation: generation}
+			all[recoveryKey(aggregate, partition)] = &Recovery{
+				Format: recoveryFormat, Generation: generation, Restored: generation,
+			}
 		}
 	}
 

@@ -19,19 +19,6 @@ type SubscriberState struct {
 	Seek Seek `json:"seek,omitzero"`
 }
 
-// Seek is an operator's move of a subscriber's checkpoint. The zero value means that there has been none.
-type Seek struct {
-	// Number grows with each seek in a partition.
-	Number int64 `json:"number"`
-	// From and To are the offsets before and after the seek.
-	From int64 `json:"from"`
-	To   int64 `json:"to"`
-}
-
-// Replays reports whether the subscriber had read the event at an offset before the seek. That includes the dead
-// letters before To, because they may stem from the replay of an earlier seek.
-func (s Seek) Replays(offset int64) bool { return offset < s.From }
-
 // offsetMetadata is the JSON of an offset's metadata.
 type offsetMetadata struct {
 	Subscriber *SubscriberState `json:"subscriber"`

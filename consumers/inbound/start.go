@@ -144,7 +144,6 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 		Handle:            handle,
 		Commands:          process.As(spec.declaration().Service()),
 		RemembersCommands: window.covers,
-		DeduplicationAge:  settings.Processor.DedupAge,
 		CheckPause:        process.PauseCheck(spec.Name),
 		Store:             store.New(process.Store.Pool(), spec.Name),
 		Client:            process.Client,

@@ -25,7 +25,8 @@
 // The read models are a cache of the log, and each one commits together with its checkpoint. So synchronous_commit is
 // off: if the machine or the server process crashes, the transactions of the last half second can be lost, and the
 // projections repeat them. Users' accounts are not in the log, so the connections for accounts turn synchronous_commit
-// on (auth/accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed.
+// on (auth/accounts/internal/accountdb). fsync stays on, since corruption would go unnoticed, unless
+// Config.Disposable is set.
 //
 // # Stopping
 //
@@ -40,5 +41,5 @@
 //
 // The cluster is written to a temporary name, which is renamed when it is complete, so an interrupted first start is
 // repeated. The first cluster on a machine comes from initdb, which takes about a second. Its archive in
-// Config.CacheDir, of about 4 MB, is the template for all later clusters.
+// Config.CacheDir, of about 5 MB, is the template for all later clusters.
 package postgres

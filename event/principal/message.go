@@ -3,6 +3,7 @@ package principal
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"strconv"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -34,6 +35,11 @@ type Message struct {
 	Metadata string
 	// Prepared is event.Command.Prepared.
 	Prepared string
+	// Cause, After, SourceTime and Replay are the fields of event.Command that describe what has caused the command of
+	// a consumer. The times are signed with microsecond precision.
+	Cause             event.Cause
+	After, SourceTime time.Time
+	Replay            event.Replay
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
@@ -49,6 +55,7 @@ func MessageOf(c *event.Command, contentType string, body []byte) Message {
 		CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
 		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,
 		Metadata: c.Metadata.String(), Prepared: c.Prepared, Body: body,
+		Cause: c.Cause, After: c.After, SourceTime: c.SourceTime, Replay: c.Replay,
 	}
 }
 
@@ -81,7 +88,10 @@ func appendSigned(b []byte, m *Message, p *Principal, keyID string, expires int6
 
 	// Empty texts at the end are omitted, so that signatures from before a text was introduced remain valid. This is
 	// unambiguous, because only the hash follows, and its length is fixed.
-	optional := []string{m.Deadline, m.Metadata, m.Prepared}
+	optional := []string{
+		m.Deadline, m.Metadata, m.Prepared,
+		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), m.Replay.String(),
+	}
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]
 	}
@@ -125,4 +135,13 @@ func appendTime(b []byte, t time.Time) []byte {
 	b = append(b, 1)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.Unix()))
 	return binary.BigEndian.AppendUint32(b, uint32(t.Nanosecond()))
+}
+
+// microsText returns a time as microseconds since 1970, rounded down. It is empty for the zero time.
+func microsText(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+
+	return strconv.FormatInt(t.UnixMicro(), 10)
 }

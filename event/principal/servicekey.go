@@ -75,10 +75,7 @@ func (k *ServiceKey) Sign(c *event.Command, contentType string, body []byte) err
 // docs/format/principal.md.
 func (k *ServiceKey) header(m *Message, expires int64) string {
 	expiresText := strconv.FormatInt(expires, 10)
-	var effectiveTime, expectedVersion string
-	if !m.Time.IsZero() {
-		effectiveTime = strconv.FormatInt(m.Time.UnixMicro(), 10) // events store times in microseconds
-	}
+	var expectedVersion string
 	if m.ExpectedVersion != nil {
 		expectedVersion = strconv.FormatInt(int64(*m.ExpectedVersion), 10)
 	}
@@ -86,7 +83,7 @@ func (k *ServiceKey) header(m *Message, expires int64) string {
 	var signed []byte
 	for _, text := range []string{
 		signedByService, k.id, expiresText, m.CommandID, m.Type, string(m.Stream), m.ContentType,
-		effectiveTime, expectedVersion, m.Metadata, string(m.Body),
+		microsText(m.Time), expectedVersion, m.Metadata, string(m.Body),
 	} {
 		signed = appendText(signed, text)
 	}
@@ -123,6 +120,8 @@ func checkSystemFields(c *event.Command) error {
 		header = "cqrs-after"
 	case !c.SourceTime.IsZero():
 		header = "cqrs-source-time"
+	case c.Replay != 0:
+		header = "cqrs-replay"
 	default:
 		return nil
 	}

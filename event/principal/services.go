@@ -202,3 +202,12 @@ func parseServiceHeader(value string) (keyID string, expires int64, err error) {
 
 	return keyID, expires, nil
 }
+
+// MaxValid returns how long a signature of one of the services can be valid. It is 0 if there are no services.
+func (s Services) MaxValid() time.Duration {
+	if len(s.byKeyID) == 0 {
+		return 0
+	}
+
+	return maxServiceValidity
+}

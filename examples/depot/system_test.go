@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/depot"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -209,7 +210,7 @@ func TestBackdatedReversal(t *testing.T) {
 	ledgers := cqrsflowtest.Client(t, depot.Ledgers)
 	chargedAt := time.Date(2026, time.March, 2, 9, 0, 0, 0, time.UTC)
 
-	backdated := func(c *event.Command) { c.Time = chargedAt }
+	backdated := producer.WithTime(chargedAt)
 
 	wrong, err := ledgers.Do(ctx, "acme-2026-03", &depotv1.Charge{Id: "c-1", Cents: 4900}, backdated)
 	require.NoError(t, err)

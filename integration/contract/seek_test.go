@@ -4,6 +4,7 @@ package contract_test
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"testing"
 	"time"
@@ -23,11 +24,27 @@ var immovable = exemptions{
 	schedule:   "schedule run",
 }
 
+// withoutCommands contains the consumers that a seek cannot move, or that send no commands.
+var withoutCommands = func() exemptions {
+	exempt := maps.Clone(immovable)
+	exempt[outbound] = "it sends no commands"
+	return exempt
+}()
+
+// awaitHeld waits until the only unfinished work of a consumer is one dead letter, and checks its hold.
+func (s *system) awaitHeld(t *testing.T, c consumer, hold string) {
+	t.Helper()
+	s.awaitStatus(t, c.name, "it has one dead letter", func(got status) bool {
+		return got.DeadLetters == 1 && got.Lag == 0 && got.Waiting == 0
+	})
+	require.Contains(t, s.must(t, "dead-letters", "list", c.name), "held: "+hold)
+}
+
 // seek pauses a consumer, moves it and resumes it.
-func (s *system) seek(t *testing.T, c consumer, to string) {
+func (s *system) seek(t *testing.T, c consumer, to string, flags ...string) {
 	t.Helper()
 	s.must(t, "consumer", "pause", c.name)
-	s.must(t, "consumer", "seek", c.name, "--to", to, "--yes")
+	s.must(t, append([]string{"consumer", "seek", c.name, "--to", to, "--yes"}, flags...)...)
 	s.must(t, "consumer", "resume", c.name)
 }
 
@@ -122,44 +139,125 @@ func TestReplay(t *testing.T) {
 			return
 		}
 
-		s.awaitStatus(t, c.name, "the correction is a dead letter", func(got status) bool {
-			return got.DeadLetters == 1 && got.Lag == 0 && got.Waiting == 0
-		})
+		s.awaitHeld(t, c, "different")
 		s.awaitEffects(t, c, "unchanged", 1)
 		s.awaitEffects(t, c, "wrong", 1)
-	})
 
-	s.must(t, "dead-letters", "apply", inbound.name, "all")
-	s.awaitEffects(t, inbound, "wrong", 2)
-	s.awaitIdle(t, inbound)
+		s.must(t, "dead-letters", "apply", c.name, "all")
+		s.awaitEffects(t, c, "wrong", 2)
+		s.awaitIdle(t, c)
+
+		s.seek(t, c, since)
+		s.awaitCalls(t, c, "wrong", 4)
+		s.awaitIdle(t, c)
+		s.awaitEffects(t, c, "wrong", 2)
+	})
 }
 
-// A backup has no digests for a log with personal fields, so a replay would discard corrected commands to that log.
-func TestAReplayOfRestoredCommandsNeedsConsent(t *testing.T) {
-	const consent = "--accept-lost-corrections"
+// A command that has never been sent needs the operator's consent, too.
+func TestAReplayHoldsMissingCommands(t *testing.T) {
 	s := newSystem(t)
-	s.feed("restored")
-	s.awaitDone(t, "restored")
+	s.pauseAll()
+	s.feedTopics("skipped")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.seek(t, c, "end")
+		s.seek(t, c, "start")
+		s.awaitHeld(t, c, "missing")
+		s.requireNoEffect(t, c, "skipped")
+
+		s.seek(t, c, "start", "--send-missing")
+		s.awaitEffects(t, c, "skipped", 1)
+		s.awaitIdle(t, c)
+	})
+}
+
+func TestADroppedInputStaysDropped(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave(projection.name, succeed)
+	s.functions.behave("dropped", deadLetter)
+	s.feedTopics("dropped")
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+		s.must(t, "dead-letters", "drop", c.name, "all")
+		s.awaitIdle(t, c)
+	})
+
+	s.functions.behave("dropped", succeed)
+	replayAll := func(marker string) {
+		forEach(t, immovable, func(t *testing.T, c consumer) {
+			assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "stay dropped")
+			s.seek(t, c, "start", "--send-missing", "--max-dead-letters", "9")
+		})
+
+		s.feedTopics(marker)
+		forEach(t, immovable, func(t *testing.T, c consumer) {
+			s.awaitEffects(t, c, marker, 1)
+			calls, _ := s.functions.count(call{c.name, "dropped"})
+			assert.Equal(t, 1, calls)
+		})
+	}
+	replayAll("before-the-restore")
 	s.restoreBackup()
-	s.feed("new")
-	s.awaitDone(t, "new")
-	afterRestore := s.timeOf(t, "new")
+	replayAll("after-the-restore")
+}
+
+// A backup has no digests for a log with personal fields, and no failed commands.
+func TestAReplayAfterARestore(t *testing.T) {
+	s := newSystem(t)
+	s.feed("older")
+	s.awaitDone(t, "older")
+	s.feed("newer")
+	s.awaitDone(t, "newer")
+	since := s.timeOf(t, "newer")
+	s.restoreBackup()
 	s.pauseAll()
 
 	forEach(t, immovable, func(t *testing.T, c consumer) {
-		s.must(t, "consumer", "seek", c.name, "--to", afterRestore, "--yes")
+		assert.Regexp(t, `again: (at most )?1\.`, s.must(t, "consumer", "seek", c.name, "--to", since))
+	})
 
-		result := s.run(t, "consumer", "seek", c.name, "--to", "start", "--yes")
-		if c == outbound {
-			assert.Zero(t, result.Code, "an outbound topic sends no commands")
-			return
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		refused := s.run(t, "consumer", "seek", c.name, "--to", since, "--yes")
+		require.NotZero(t, refused.Code, "the seek must be refused")
+		assert.Contains(t, refused.Stderr, "--max-dead-letters 1")
+
+		s.seek(t, c, since, "--send-missing", "--max-dead-letters", "1")
+		s.awaitHeld(t, c, "restored")
+
+		refused = s.run(t, "dead-letters", "drop", c.name, "all")
+		assert.Contains(t, refused.Stderr, "--held restored")
+		s.must(t, "dead-letters", "drop", c.name, "all", "--held", "restored")
+		s.awaitIdle(t, c)
+		s.awaitEffects(t, c, "newer", 1)
+	})
+}
+
+func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave(retrying.name, unavailable)
+	feedWaiting := func(inputs ...string) {
+		for _, input := range inputs {
+			s.feedTopics(input)
 		}
 
-		require.NotZero(t, result.Code, "the seek must be refused")
-		assert.Contains(t, result.Stderr, consent)
-		assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), consent)
-		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes", consent)
-	})
+		s.awaitStatus(t, retrying.name, "the events wait", func(got status) bool { return got.Waiting == len(inputs) })
+	}
+
+	feedWaiting("skipped-1", "skipped-2")
+	assert.Contains(t, s.must(t, "consumer", "seek", retrying.name, "--to", "end"), "Skipped: 2.")
+	s.seek(t, retrying, "end")
+	s.awaitIdle(t, retrying)
+
+	feedWaiting("dropped-1", "dropped-2")
+	assert.NotZero(t, s.run(t, "dead-letters", "drop", retrying.name, "all").Code, "they are no dead letters")
+	assert.Contains(t, s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting"), "2 events dropped")
+	s.awaitIdle(t, retrying)
+
+	s.functions.behave(retrying.name, succeed)
+	s.feedTopics("wanted")
+	s.awaitEffects(t, retrying, "wanted", 1)
+	s.requireNoEffect(t, retrying, "skipped-1")
+	s.requireNoEffect(t, retrying, "dropped-2")
 }
 
 // A process that was frozen in the middle of a call cannot store its progress over a seek.

@@ -143,7 +143,7 @@ func (s *system) restoreBackup() {
 	s.must(s.t, append([]string{"backup"}, files...)...)
 	require.NoError(s.t, s.process.Kill9())
 
-	s.usePrefix("restored")
+	s.usePrefix(s.Prefix + "r")
 	s.must(s.t, append([]string{"restore"}, files...)...)
 	s.start()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"math"
 	"net/http"
 	"slices"
 	"syscall"
@@ -61,8 +62,7 @@ func (r *run) seek(s step) {
 		to = since.UTC().Format(time.RFC3339Nano)
 	}
 
-	r.journal.record(func(f *facts) { f.moved[consumer] = true })
-	got := r.move(p, consumer, to)
+	got := r.move(p, consumer, to, s.lasts.Milliseconds()%2 == 0)
 	r.journal.record(func(f *facts) { f.skips[consumer] += got.Skips })
 	if !got.asked.IsZero() {
 		r.abort(r.checkSeek(consumer, since, got))
@@ -71,12 +71,14 @@ func (r *run) seek(s step) {
 
 // move pauses a consumer, moves it, and resumes it. It tries again while a process is starting or still runs the
 // consumer, or if another step has ended the pause.
-func (r *run) move(p *process, consumer, to string) (got seekPlan) {
+func (r *run) move(p *process, consumer, to string, sendMissing bool) (got seekPlan) {
 	named := harness.Object{"consumer": consumer}
 	defer r.post(p.ops+"/consumers/resume", named)
 
 	const attempts = 15
-	request := harness.Object{"consumer": consumer, "to": to, "yes": true, "acceptLostCorrections": true}
+	request := harness.Object{
+		"consumer": consumer, "to": to, "yes": true, "sendMissing": sendMissing, "maxDeadLetters": math.MaxInt32,
+	}
 	hiddenSkips := 0
 	for range attempts {
 		r.awaitRestore()

@@ -11,7 +11,6 @@
 //   - operations, consumers, settle, backup, faults and aim: the steps of operators, and the faults.
 //   - status and operator: the faults have ended, and an operator does what the system asks for.
 //   - log, model, laws and law_*: the results are compared with the journal.
-//   - known: the violations that are logged instead of failing the run.
 //
 // The files falsified and mutants show that the laws can fail.
 package random_test

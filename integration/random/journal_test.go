@@ -31,8 +31,6 @@ type facts struct {
 	waivers []waiver
 	// skips counts the events and records that seeks have said they would skip, by consumer.
 	skips map[string]int
-	// moved contains the consumers for which a step has begun a seek.
-	moved map[string]bool
 	// drops counts the requests to drop a dead letter. A request without a response may have had its effect, too.
 	drops map[queue]int
 	// undone has the periods from the beginning of a backup to the end of its restore.
@@ -43,16 +41,11 @@ type facts struct {
 	databaseLost bool
 	// performed contains the names of the actions that have begun.
 	performed map[string]bool
-	// wasInterrupted is true once one of the interruptions has begun.
-	wasInterrupted bool
-	// known has the first violation of each known failure, by the name of that failure.
-	known map[string]error
 }
 
 func newJournal() *journal {
 	return &journal{entries: facts{
-		drops: map[queue]int{}, skips: map[string]int{}, moved: map[string]bool{},
-		performed: map[string]bool{}, known: map[string]error{},
+		drops: map[queue]int{}, skips: map[string]int{}, performed: map[string]bool{},
 	}}
 }
 
@@ -72,8 +65,6 @@ func (j *journal) read() facts {
 	f.replacements = slices.Clone(f.replacements)
 	f.drops = maps.Clone(f.drops)
 	f.skips = maps.Clone(f.skips)
-	f.moved = maps.Clone(f.moved)
-	f.known = maps.Clone(f.known)
 	f.performed = maps.Clone(f.performed)
 	return f
 }
@@ -152,6 +143,9 @@ func (f facts) stands(response time.Time) bool {
 func (f facts) performedAny(actions ...string) bool {
 	return slices.ContainsFunc(actions, func(name string) bool { return f.performed[name] })
 }
+
+// wasInterrupted reports whether one of the interruptions has begun.
+func (f facts) wasInterrupted() bool { return f.performedAny(namesOf(interruptions)...) }
 
 func (f facts) peopleOf(tenant string) []person {
 	return slices.DeleteFunc(slices.Clone(f.people), func(p person) bool { return p.tenant != tenant })

@@ -164,14 +164,14 @@ func (f facts) hasLeftTheWindow(ref string, age time.Duration) bool {
 // subscribers and schedules repeat the work that was interrupted. A reactor never does, and a seek is no excuse.
 func (f facts) mayRepeatLate(principal string) bool {
 	repeatsWork := principal == inboundPrincipal || principal == applicationPrincipal
-	wasStopped := f.wasInterrupted || f.performedAny("restore", "pause")
+	wasStopped := f.wasInterrupted() || f.performedAny("restore", "pause")
 	return repeatsWork && wasStopped && f.performedAny(shortWindowAction)
 }
 
 // checkWaivers requires that a rejected command stays without effect once the operator has dealt with it.
 func checkWaivers(f facts, log eventLog) error {
 	// A second attempt can be on its way while the operator drops the dead letter of the first one.
-	mayOverlap := f.wasInterrupted || f.performedAny("retry")
+	mayOverlap := f.wasInterrupted() || f.performedAny("retry")
 
 	var errs []error
 	for _, w := range f.waivers {

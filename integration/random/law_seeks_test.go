@@ -1,7 +1,6 @@
 package random_test
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -26,17 +25,12 @@ func (r *run) checkSeek(consumer string, since time.Time, got seekPlan) error {
 
 	// After an interruption, an event can be written long after its recorded time.
 	f := r.journal.read()
-	isComparable := err == nil && !f.wasInterrupted && !anyEndsAfter(f.undone, got.asked)
+	isComparable := err == nil && !f.wasInterrupted() && !anyEndsAfter(f.undone, got.asked)
 	if consumer == bank.Inbound || !isComparable {
 		return nil
 	}
 
-	violation := checkRepeats(consumer, since, got, events)
-	if violation != nil && anyEndsAfter(f.undone, since) {
-		return fmt.Errorf("%w, which is before a restore", violation)
-	}
-
-	return violation
+	return checkRepeats(consumer, since, got, events)
 }
 
 // checkRepeats requires that a seek repeats at most the events that are not older than its target.

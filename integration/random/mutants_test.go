@@ -1,6 +1,7 @@
 package random_test
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -217,7 +218,7 @@ func (m mutant) findViolation(err error) (line string, found bool) {
 	return "", false
 }
 
-// TestMutants reports for each mutant whether one of a few plans finds it. Known failures do not count.
+// TestMutants reports for each mutant whether one of a few plans finds it.
 func TestMutants(t *testing.T) {
 	testmode.RequireFull(t)
 	for _, m := range mutants {
@@ -229,9 +230,14 @@ func TestMutants(t *testing.T) {
 			for _, seed := range seeds {
 				var violation error
 				t.Run(fmt.Sprint(seed), func(t *testing.T) {
-					violation = execute(t, embedded, plans(embedded).Example(seed), m.name).violation
+					violation = execute(t, embedded, plans(embedded).Example(seed), m.name)
 				})
 				if line, isFound := m.findViolation(violation); isFound {
+					// A law that is only not met in time could also be the result of a slow machine.
+					if !errors.Is(violation, errFinal) {
+						t.Run("control", func(t *testing.T) { requireLaws(t, embedded, plans(embedded).Example(seed)) })
+					}
+
 					t.Logf("RESULT seed %d finds that %s: %s", seed, m.name, line)
 					return
 				}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
@@ -47,10 +48,17 @@ func mayHaveLostDecisions(f facts) bool {
 	return hasLostTheDatabase(f) || (f.performedAny("failover") && f.performedAny("drop", "retry", "seek"))
 }
 
-// mayReplayInAnotherRelease reports whether a seek can have made the other release derive a refund again. Only the
-// first release copies the payer's nickname, so the commands differ, and the second counts as a correction.
-func mayReplayInAnotherRelease(f facts) bool {
-	return f.performedAny("seek") && hasChangedReleases(f)
+// mayHold reports whether the steps explain that a replay holds a command.
+func mayHold(f facts, hold event.Hold) bool {
+	hasReplayed := f.performedAny("seek") || mayHaveLostDecisions(f)
+	switch hold {
+	case event.HoldDifferent: // Only the first release copies the payer's nickname into a refund.
+		return hasReplayed && hasChangedReleases(f)
+	case event.HoldRestored:
+		return hasReplayed && f.performedAny("restore")
+	default:
+		return hasReplayed
+	}
 }
 
 // mayHaveLostRestoredKeys reports whether the database is lost after a restore. Kafka has no copies of restored keys.
@@ -76,11 +84,12 @@ func (r *run) operate(current status) {
 	}
 
 	r.dropForgeries(f, current)
+	r.decideHolds(f, current)
 	retried := map[string]bool{}
 	for _, letter := range current.deadLetters {
 		_, isOverdraft := findOverdraft(letter.Reason)
 		switch {
-		case letter.isForged(f):
+		case letter.Unverified, letter.Hold != 0:
 		case isOverdraft:
 			r.requestDrop(r.processes[0], letter)
 		case strings.Contains(letter.Reason, "personal fields of the event have been erased"):
@@ -90,10 +99,6 @@ func (r *run) operate(current status) {
 				r.requestDrop(r.processes[0], letter)
 				return
 			}
-		case strings.Contains(letter.Reason, "command_id_reused") && mayReplayInAnotherRelease(f):
-			// The first command has had its effect, so this drop does not excuse a missing one.
-			r.postDrop(r.processes[0], letter)
-			return
 		case mayRetry(f, letter) && !retried[letter.Consumer]:
 			retried[letter.Consumer] = true
 			r.requestRetry(r.processes[0], letter.Consumer)
@@ -101,12 +106,50 @@ func (r *run) operate(current status) {
 	}
 }
 
-// dropForgeries drops the dead letters that attackers have caused, once nothing else is left. A drop names only a
-// stream, so it could otherwise remove a genuine dead letter. No erasure may have to wait for these drops.
+// decideHolds sends the held commands that were missing, and drops the others.
+func (r *run) decideHolds(f facts, current status) {
+	type group struct {
+		consumer string
+		hold     event.Hold
+	}
+
+	held := map[group][]queue{}
+	for _, letter := range current.deadLetters {
+		if letter.Hold != 0 && mayHold(f, letter.Hold) {
+			g := group{letter.Consumer, letter.Hold}
+			held[g] = append(held[g], letter.queue())
+		}
+	}
+
+	for g, queues := range held {
+		request := harness.Object{"consumer": g.consumer, "all": true, "hold": g.hold}
+		if g.hold == event.HoldMissing {
+			r.post(r.processes[0].ops+"/dead-letters/apply", request)
+			continue
+		}
+
+		// Only these two holds leave it open whether the first command has had its effect. The drop also concerns the
+		// events behind a held one.
+		if g.hold == event.HoldFailed || g.hold == event.HoldUnknown {
+			r.journal.record(func(f *facts) {
+				for _, letter := range current.deadLetters {
+					if slices.Contains(queues, letter.queue()) {
+						f.drops[letter.queue()]++
+					}
+				}
+			})
+		}
+
+		r.post(r.processes[0].ops+"/dead-letters/drop", request)
+	}
+}
+
+// dropForgeries drops the dead letters that attackers have caused, once nothing else is left. No erasure may have to
+// wait for that.
 func (r *run) dropForgeries(f facts, current status) {
-	isGenuine := func(letter deadLetter) bool { return !letter.isForged(f) }
+	isGenuine := func(letter deadLetter) bool { return !letter.Unverified }
 	hasOtherWork := len(current.problems) > 0 || slices.ContainsFunc(current.deadLetters, isGenuine)
-	if hasOtherWork || len(current.deadLetters) == 0 {
+	if hasOtherWork || len(current.deadLetters) == 0 || !f.performedAny("forge") {
 		r.forgeriesLeftAt = time.Time{}
 		return
 	}
@@ -122,9 +165,8 @@ func (r *run) dropForgeries(f facts, current status) {
 		r.abort(lawReceipts.violated("%d erasures wait for the dead letters of forged records", f.openErasures))
 	}
 
-	for _, letter := range current.deadLetters {
-		r.postDrop(r.processes[0], letter)
-	}
+	request := harness.Object{"consumer": bank.Reactor, "all": true, "unverified": true}
+	r.post(r.processes[0].ops+"/dead-letters/drop", request)
 }
 
 // rollForward deploys the release that knows all recorded events.
@@ -138,7 +180,7 @@ func (r *run) cancelRebuild(match []string) {
 
 // resumeInbound also asks the topic's owner for the recent records again, because dead letters may be lost.
 func (r *run) resumeInbound([]string) {
-	r.move(r.processes[0], bank.Inbound, "committed")
+	r.move(r.processes[0], bank.Inbound, "committed", true)
 	for _, c := range r.journal.read().calls {
 		if c.deposit != nil && !c.deposit.Old {
 			r.produce(*c.deposit)
@@ -146,7 +188,7 @@ func (r *run) resumeInbound([]string) {
 	}
 }
 
-func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start") }
+func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start", true) }
 
 func (r *run) endPause(match []string) {
 	r.post(r.processes[0].ops+"/consumers/resume", harness.Object{"consumer": match[1]})

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -99,14 +97,9 @@ func executeSeed(t *testing.T, on platform, seed int) {
 	requireLaws(t, on, plans(on).Example(seed))
 }
 
-// requireLaws performs a plan, and fails the test if a law is violated. Known failures are only logged.
+// requireLaws performs a plan, and fails the test if a law is violated.
 func requireLaws(t *testing.T, on platform, p plan) {
-	got := execute(t, on, p, "")
-	for _, name := range slices.Sorted(maps.Keys(got.known)) {
-		t.Logf("KNOWN FAILURE %q: %v", name, got.known[name])
-	}
-
-	assert.NoError(t, got.violation)
+	assert.NoError(t, execute(t, on, p, ""))
 }
 
 func onEachPlatform(t *testing.T, test func(*testing.T, platform)) {

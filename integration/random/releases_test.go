@@ -74,7 +74,7 @@ func removeReleases() { _ = os.RemoveAll(builds.dir) }
 func allowShortWindow(sources overlay) error {
 	const file = "producer/processor/config.go"
 	lowerLimit := edit{file, "case c.WindowAge < time.Minute:", "case c.WindowAge < time.Second:"}
-	signatures := edit{file, "minAge = principal.DefaultValid", "minAge = min(principal.DefaultValid, c.WindowAge)"}
+	signatures := edit{file, "minAge = max(minAge, c.Services.MaxValid())", "minAge = min(minAge, c.WindowAge)"}
 	return errors.Join(sources.apply(lowerLimit), sources.apply(signatures))
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -22,7 +21,7 @@ import (
 type run struct {
 	*system
 	journal *journal
-	// ctx ends with the first violation of a law, which is its cause. Known failures do not end it.
+	// ctx ends with the first violation of a law, which is its cause.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	// began is when the first step could begin.
@@ -46,16 +45,8 @@ type run struct {
 	forgeriesLeftAt time.Time
 }
 
-// result is what a run has found.
-type result struct {
-	// violation is nil if all laws hold, apart from the known failures.
-	violation error
-	// known has the first violation of each known failure, by the name of that failure.
-	known map[string]error
-}
-
-// execute performs a plan. mutant names a planted fault, or is empty.
-func execute(t *testing.T, on platform, p plan, mutant string) result {
+// execute performs a plan, and returns the first violation of a law. mutant names a planted fault, or is empty.
+func execute(t *testing.T, on platform, p plan, mutant string) error {
 	testmode.RequireServers(t)
 	require.NoError(t, buildReleases(p, mutant != ""))
 
@@ -71,8 +62,7 @@ func execute(t *testing.T, on platform, p plan, mutant string) result {
 		}
 	})
 
-	violation := r.performAll(p)
-	return result{violation: violation, known: r.journal.read().known}
+	return r.performAll(p)
 }
 
 // performAll starts the system, performs the steps, and returns the violations.
@@ -119,10 +109,7 @@ func (r *run) perform(a action, s step) {
 		return
 	}
 
-	r.journal.record(func(f *facts) {
-		f.performed[a.name] = true
-		f.wasInterrupted = f.wasInterrupted || slices.Contains(namesOf(interruptions), a.name)
-	})
+	r.journal.record(func(f *facts) { f.performed[a.name] = true })
 	if a.disturbs() {
 		r.logf("begin %v", s)
 		defer r.logf("end   %v", s)
@@ -141,7 +128,7 @@ func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 
 		err := checkRecovery(current, answered)
 		if err == nil {
-			err = r.withoutKnownFailures(r.checkResults(ended))
+			err = r.checkResults(ended)
 		} else if violation := r.checkVersions(); violation != nil {
 			return violation // consumers stop at a wrong version, so the system would never recover
 		}
@@ -178,10 +165,10 @@ func (r *run) supervise() {
 // pause reports whether the run continues after the duration.
 func (r *run) pause(d time.Duration) bool { return backoff.Sleep(r.ctx, d) == nil }
 
-// abort ends the run, unless the violation is nil or a known failure.
+// abort ends the run, unless the violation is nil.
 func (r *run) abort(violation error) {
-	if unknown := r.withoutKnownFailures(violation); unknown != nil {
-		r.cancel(unknown)
+	if violation != nil {
+		r.cancel(violation)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
@@ -24,15 +25,11 @@ type deadLetter struct {
 	Consumer          string
 	Aggregate, Stream string
 	// Record and Key identify a record of an inbound topic.
-	Record int64
-	Key    string
-	Reason string
-}
-
-// isForged reports whether an attacker has caused the dead letter. A retry replaces the first reason.
-func (l deadLetter) isForged(f facts) bool {
-	hasUnknownID := strings.Contains(l.Reason, "does not cause the same commands") && f.performedAny("forge")
-	return hasUnknownID || strings.Contains(l.Reason, "may be forged")
+	Record     int64
+	Key        string
+	Reason     string
+	Hold       event.Hold
+	Unverified bool
 }
 
 func (l deadLetter) queue() queue {

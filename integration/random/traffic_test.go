@@ -185,6 +185,10 @@ func (r *run) produce(deposit bank.Deposit) {
 	r.must(err)
 
 	record := &kgo.Record{Topic: r.inboundTopic, Key: []byte(deposit.Ref), Value: value}
+	if deposit.Old {
+		record.Timestamp = time.Now().Add(-48 * time.Hour)
+	}
+
 	r.must(r.kafka.ProduceSync(r.ctx, record).FirstErr())
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
@@ -22,8 +23,8 @@ import (
 const (
 	// minBatchBodyLimit is the lowest size limit, in bytes, for a request with a batch of commands.
 	minBatchBodyLimit = 16 << 20
-	// maxTracedCommands is how many of a reactor's commands for one event reactionIDs returns. Most reactors send only
-	// one command per event.
+	// maxTracedCommands is how many of a reactor's commands for one event and stream reactionIDs returns. Most
+	// reactors send only one.
 	maxTracedCommands = 8
 )
 
@@ -169,7 +170,7 @@ func (p *Process) reactionIDs(e *event.Envelope) (ids []string) {
 		}
 
 		for n := range maxTracedCommands {
-			ids = append(ids, reactors.CommandID(r.Name, e, n))
+			ids = append(ids, cause.IndexedID(reactors.CommandID(r.Name, e, 0), n))
 		}
 	}
 

@@ -156,7 +156,7 @@ func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, o
 	if outcome.State != nil {
 		return aggregateType.Codec.DecodeState(outcome.State)
 	}
-	if outcome.Version == 0 || a.process.Store == nil {
+	if outcome.Version == 0 || outcome.Restricted || a.process.Store == nil {
 		return nil, event.ErrNotFound
 	}
 

@@ -217,14 +217,19 @@ func (p *Process) signer(service string) *principal.Signer {
 		return nil
 	}
 
-	s := &principal.Signer{
+	return &principal.Signer{
 		Keys:  p.commandKeys,
 		As:    principal.Principal{Kind: principal.Service, ID: service},
+		Valid: p.signatureValidity(),
 		Clock: kafkaclient.Now,
 	}
+}
+
+// signatureValidity returns how long the signatures of this process are valid.
+func (p *Process) signatureValidity() time.Duration {
 	if p.Local {
-		s.Valid = devSignatureValidity
+		return devSignatureValidity
 	}
 
-	return s
+	return principal.DefaultValid
 }

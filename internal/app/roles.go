@@ -52,6 +52,8 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Reject:          settings.Reject,
 		Cipher:          p.Cipher,
 		LostErasures:    p.LostErasures,
+		FindErasures:    p.FindErasures,
+		SignatureValid:  p.signatureValidity(),
 		Format:          format,
 		Clock:           p.Clock,
 		Isolated:        &p.isolated,

@@ -42,6 +42,20 @@ func deadlineTime(own clock.Clock, command *kgo.Record, recorded time.Time) time
 	return recorded
 }
 
+// delayedSince returns event.Outcome.Received for a command with the given recorded time.
+func delayedSince(own clock.Clock, command *kgo.Record, recorded time.Time) time.Time {
+	if command.Attrs.TimestampType() != logAppendTime {
+		return time.Time{}
+	}
+
+	received := own.At(command.Timestamp)
+	if recorded.Sub(received) <= event.MaxClockSkew {
+		return time.Time{}
+	}
+
+	return received.UTC().Truncate(time.Microsecond)
+}
+
 // skewWarningInterval is the shortest time between two warnings of a worker about its clock.
 const skewWarningInterval = 10 * time.Minute
 

@@ -2,6 +2,7 @@ package processor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -86,6 +87,8 @@ type Config struct {
 	Authorize Authorizer
 	// Principals verify the signatures of commands. If nil, every command is anonymous.
 	Principals *principal.Keyring
+	// SignatureValid is how long the signatures of Principals are valid. Default principal.DefaultValid.
+	SignatureValid time.Duration
 	// Services verify the commands that other services have signed with service keys. Optional.
 	Services principal.Services
 	// Reject lists commands that are rejected without calling the aggregate. Use it for commands that make the
@@ -95,7 +98,10 @@ type Config struct {
 	// Cipher encrypts the personal fields of events. It is required if one of the Types has such fields.
 	Cipher personal.Cipher
 	// LostErasures are repeated for commands that derive the erased data again. It may be nil.
-	LostErasures personal.LostErasures
+	LostErasures personal.Erasures
+	// FindErasures returns the erasures that concern the subjects of new keys. It is called for the commands of replays,
+	// so that they bring no erased data back. It is nil in a program without personal data.
+	FindErasures func(context.Context, []personal.Key) (personal.Erasures, error)
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.
@@ -225,8 +231,10 @@ func (c *Config) limits() limits {
 	// Remember a command at least as long as its signature is valid, so that a copy is not executed again.
 	var minAge time.Duration
 	if c.Principals != nil {
-		minAge = principal.DefaultValid
+		minAge = cmp.Or(c.SignatureValid, principal.DefaultValid)
 	}
+
+	minAge = max(minAge, c.Services.MaxValid())
 
 	return limits{
 		snapshotEvents: event.Version(c.SnapshotEvents),

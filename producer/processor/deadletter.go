@@ -29,33 +29,52 @@ func shouldDeadLetter(o *event.Outcome) bool {
 // dead letter.
 //
 // The record only points to the event, from which the reactor derives the command again. So an attacker who forges a
-// record cannot get an arbitrary command signed. The attacker could get a real command repeated after it has left the
-// deduplication window. Therefore, a command that has no valid signature is never retried automatically, but only by an
-// operator.
+// cause cannot get an arbitrary command signed, but could get a real command repeated. A cause without a valid signature
+// cannot be ignored either, because its key may just have been revoked. It makes an unverified dead letter, which only
+// an operator can retry.
 func (s *step) deadLetter(part *partition, cmd *event.Command, outcome *event.Outcome) {
 	signer := &s.scratch.sender
+	outcome.Unverified = cmd.Cause.Reactor != "" && !signer.reactor
 	if cmd.Cause.Reactor == "" || errors.Is(signer.verifyErr, errCopiedRecord) {
 		return
 	}
 
-	letter := record.DeadLetter{Cause: cmd.Cause, CommandID: cmd.ID, Aggregate: part.typ.Name, Partition: part.number}
-	switch {
-	case shouldDeadLetter(outcome):
-		letter.Cause.Failures++
-		letter.Stream = cmd.Address().Key()
-		letter.Command = outcome.Command
-		letter.Offset = outcome.CommandOffset
-		letter.DeadLetteredAt = outcome.RecordedTime
-		letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
-		isFinal := outcome.Code == producer.CodeRejectedByOperator || outcome.Code == producer.CodeStreamDeleted
-		letter.Automatic = signer.reactor && !isFinal
-		if !signer.reactor {
-			letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason
+	letter := record.DeadLetter{
+		Cause:      cmd.Cause,
+		CommandID:  cmd.ID,
+		Aggregate:  part.typ.Name,
+		Partition:  part.number,
+		Stream:     cmd.Address().Key(),
+		Unverified: outcome.Unverified,
+	}
+	if !shouldDeadLetter(outcome) {
+		mayHaveDeadLetter := cmd.Cause.Failures > 0 || cmd.Replay != 0
+		if mayHaveDeadLetter && !letter.Unverified {
+			s.emit(letter.Tombstone(part.topics.DeadLetters))
 		}
 
-		outcome.DeadLettered = true
-		s.emit(letter.Record(part.topics.DeadLetters))
-	case cmd.Cause.Failures > 0 && signer.reactor:
-		s.emit(letter.Tombstone(part.topics.DeadLetters))
+		return
 	}
+
+	letter.Cause.Failures++
+	letter.Command = outcome.Command
+	letter.Offset = outcome.CommandOffset
+	letter.DeadLetteredAt = outcome.RecordedTime
+	letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
+	letter.Replay = cmd.Replay
+	switch {
+	case letter.Unverified:
+		letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason
+		letter.Replay = event.Replayed.Release(event.HoldMissing)
+	case outcome.Code == producer.CodeHeld:
+		letter.Hold = outcome.Hold
+	default:
+		letter.Automatic = outcome.Code != producer.CodeRejectedByOperator && outcome.Code != producer.CodeStreamDeleted
+		if s.scratch.isReleased { // This failure must not hold the retries of the released command.
+			letter.Replay = letter.Replay.Release(event.HoldFailed)
+		}
+	}
+
+	outcome.DeadLettered = true
+	s.emit(letter.Record(part.topics.DeadLetters))
 }

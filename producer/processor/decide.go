@@ -39,8 +39,9 @@ type step struct {
 	auth authChecker
 	// cipher encrypts the personal fields of events. It is nil in a program without personal data.
 	cipher personal.Cipher
-	// lostErasures is Config.LostErasures.
-	lostErasures personal.LostErasures
+	// lostErasures is Config.LostErasures. findErasures calls Config.FindErasures for the current transaction.
+	lostErasures personal.Erasures
+	findErasures func([]personal.Key) (personal.Erasures, error)
 	// reject lists the commands that an operator has rejected.
 	reject rejectList
 	// isSigned reports whether a signature covers the command's variant. If nil, no variant counts as signed.
@@ -71,6 +72,8 @@ type scratch struct {
 	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
+	// isReleased is true if the command belongs to a replay, and an operator has released its hold.
+	isReleased bool
 	// singleTypeLists caches the type lists of commands that append one event, by event type.
 	singleTypeLists map[string][]string
 }
@@ -127,11 +130,14 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 	outcome.Origin = cmd.Origin
 	s.warnOfSkew(rec, now)
 	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
+	outcome.Received = delayedSince(s.clock, rec, outcome.RecordedTime)
+	s.scratch.isReleased = false
 	if err := s.decide(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
 	}
 
-	s.rememberSignature(part, rec, outcome)
+	s.rememberSignature(part, outcome)
+	s.rememberAttempt(part, cmd, outcome)
 	if part.overlay.lastAppend >= 0 {
 		outcome.Position = event.Position{
 			Aggregate: part.typ.Name,
@@ -238,7 +244,7 @@ func (s *step) decide(
 	outcome.Version = subject.Version
 	// Temporal queries require that recorded times never decrease within a stream, even after a clock was wrong.
 	outcome.RecordedTime = latest(outcome.RecordedTime, subject.RecordedTime)
-	s.scratch.digest = s.scratch.digestOf(cmd.Type, senderInput(&commandType, body), rec.Value)
+	s.scratch.digest = s.scratch.digestOf(cmd, senderInput(&commandType, body), rec.Value)
 	outcome.Digest = s.scratch.digest[:]
 
 	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
@@ -247,11 +253,19 @@ func (s *step) decide(
 		return err
 	}
 
+	if previous == nil && s.scratch.sender.wasRepetition {
+		s.scratch.sender = sender{verifyErr: errCopiedRecord}
+	}
+
 	// 3. Check permission. This comes before step 4, because a caller who has lost the permission must not get the
-	// outcome of a repeated command. A deleted stream is the exception: it has no state to reveal, and no owner who
-	// could be permitted, but its former owner must be able to repeat the command that deleted it.
+	// state. A deleted stream is the exception: it has no state to reveal, and no owner who could be permitted.
 	repeatsOnDeleted := previous != nil && s.scratch.sender.verifyErr == nil && aggregates.IsDeleted(subject.State)
 	if !repeatsOnDeleted && !s.isPermitted(part, rec, cmd, &commandType, body, subject) {
+		if s.isOwnRepetition(cmd, previous) {
+			setOwnRepetition(outcome, previous)
+			return nil
+		}
+
 		denial := &s.scratch.denial
 		outcome.Kind = event.Denied
 		outcome.Code = denial.Code
@@ -259,8 +273,21 @@ func (s *step) decide(
 		return nil
 	}
 
-	// 4. Answer a repeated command.
-	if previous != nil {
+	// 4. Hold a command of a replay, and answer a repeated command.
+	if cmd.Replay != 0 {
+		hold, err := s.holdOf(part, cmd, key, previous, now)
+		if err != nil {
+			return err
+		}
+
+		s.scratch.isReleased = isReleased(cmd, hold, previous)
+		if hold != 0 && !s.scratch.isReleased {
+			setHeld(outcome, hold, previous)
+			return nil
+		}
+	}
+
+	if previous != nil && !s.scratch.isReleased {
 		if previous.HasDigest && previous.Digest != s.scratch.digest {
 			return invalid(producer.CodeCommandIDReused,
 				fmt.Sprintf("the command ID %s was used for another command of %s", cmd.ID, cmd.Stream), nil)
@@ -330,6 +357,7 @@ func (s *step) decide(
 		return err
 	default:
 		// 7. Append.
+		outcome.Correction = previous != nil || cmd.Replay.Releases(event.HoldDifferent)
 		subject = s.append(part, rec, key, claims, now, outcome)
 	}
 
@@ -401,13 +429,8 @@ func (s *step) append(
 		}
 	}
 
-	accepted := store.Accepted{
-		Offset:    rec.Offset,
-		Recorded:  outcome.RecordedTime.UnixNano(),
-		Version:   subject.Version,
-		Digest:    s.scratch.digest,
-		HasDigest: true,
-	}
+	accepted := store.Accepted{Offset: rec.Offset, Version: subject.Version}
+	completeEntry(&accepted, outcome)
 	if s.scratch.attempt.transaction {
 		accepted.Steps = slices.Clone(outcome.Events)
 	} else {

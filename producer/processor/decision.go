@@ -106,7 +106,7 @@ func (s *step) run(part *partition, att *attempt) (err error) {
 		return err
 	}
 
-	if err := s.repeatLostErasures(part, att); err != nil {
+	if err := s.repeatErasures(part, att); err != nil {
 		return err
 	}
 

@@ -64,7 +64,7 @@ func (l *loader) event(env *event.Envelope, outcome *event.Outcome) error {
 		Steps:    l.steps,
 	}
 	if outcome != nil && outcome.CommandID == env.CausationID {
-		accepted.SetDigest(outcome.Digest)
+		completeEntry(&accepted, outcome)
 	}
 
 	l.eventTypes = l.eventTypes[:0]
@@ -87,12 +87,14 @@ func (l *loader) outcome(o *event.Outcome) error {
 		l.Checkpoint.NextCommand = max(l.Checkpoint.NextCommand, o.CommandOffset+1)
 	}
 
-	// An outcome with a signature belongs to a signed command that was not accepted (see step.rememberSignature).
 	if len(o.Signature) == len(store.CommandKey{}) {
-		return l.Remember(store.CommandKey(o.Signature), &store.Accepted{
-			Offset:   o.CommandOffset,
-			Recorded: o.RecordedTime.UnixNano(),
-		})
+		if err := l.Remember(store.CommandKey(o.Signature), new(signatureEntryOf(o))); err != nil {
+			return err
+		}
+	}
+
+	if key, entry, ok := attemptEntryOf(o); ok {
+		return l.Remember(key, &entry)
 	}
 
 	if commandLost && l.part.isOffsetDerivedID(o.CommandID, o.CommandOffset) {
@@ -103,8 +105,8 @@ func (l *loader) outcome(o *event.Outcome) error {
 		return nil
 	}
 
-	accepted := store.Accepted{Offset: o.CommandOffset, Recorded: o.RecordedTime.UnixNano(), Version: o.Version}
-	accepted.SetDigest(o.Digest)
+	accepted := store.Accepted{Offset: o.CommandOffset, Version: o.Version}
+	completeEntry(&accepted, o)
 	return l.Remember(commandKeyOf(o.Address().Key(), o.Principal, o.CommandID), &accepted)
 }
 

@@ -317,8 +317,13 @@ func (p *partition) lookup(key store.CommandKey) (*store.Accepted, error) {
 	return new(accepted), nil
 }
 
-// remember adds an accepted command to the overlay.
+// remember adds an entry of the window to the overlay. It replaces an entry with the same key.
 func (p *partition) remember(key store.CommandKey, accepted store.Accepted) {
+	if i, ok := p.overlay.index[key]; ok {
+		p.overlay.accepted[i].Accepted = accepted
+		return
+	}
+
 	p.overlay.index[key] = len(p.overlay.accepted)
 	p.overlay.accepted = append(p.overlay.accepted, acceptedEntry{key, accepted})
 }

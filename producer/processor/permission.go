@@ -108,6 +108,9 @@ type sender struct {
 	reactor bool
 	// serviceKey is true if the command claims to be signed with a service key, and not by the application.
 	serviceKey bool
+	// wasRepetition is true if an earlier record with this signature has repeated an accepted command. The signature
+	// can outlast that command in the deduplication window.
+	wasRepetition bool
 }
 
 // errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
@@ -145,7 +148,9 @@ func (s *step) verifySender(
 		if err != nil {
 			return err
 		}
-		if previous != nil && previous.Offset != rec.Offset {
+		isCopy := previous != nil && previous.Offset != rec.Offset
+		signer.wasRepetition = isCopy && previous.Hold != 0
+		if isCopy && !signer.wasRepetition {
 			*signer = sender{verifyErr: errCopiedRecord}
 		}
 	}
@@ -193,13 +198,39 @@ func (s *step) isUnsigned() bool {
 	return !s.scratch.sender.signed && s.auth.keys != nil && s.auth.authorize != nil
 }
 
-// rememberSignature adds the signature of a command that was not accepted to the deduplication window. An accepted
-// command is remembered by its ID instead.
-func (s *step) rememberSignature(part *partition, rec *kgo.Record, outcome *event.Outcome) {
+// rememberSignature adds the signature of a command to the deduplication window, unless the command has just been
+// accepted. Such a command is remembered by its ID instead.
+func (s *step) rememberSignature(part *partition, outcome *event.Outcome) {
 	signer := &s.scratch.sender
-	if signer.signed && outcome.Kind != event.Accepted {
+	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed) {
 		outcome.Signature = signer.signature[:]
-		part.remember(signer.signature, store.Accepted{Offset: rec.Offset, Recorded: outcome.RecordedTime.UnixNano()})
+		part.remember(signer.signature, signatureEntryOf(outcome))
+	}
+}
+
+// isOwnRepetition reports whether a command that a policy has denied repeats a command of the same sender that was
+// accepted. That command may have ended the permission itself, for example by creating or handing over the stream.
+// Anonymous senders cannot be distinguished, so none of them has commands of its own.
+func (s *step) isOwnRepetition(cmd *event.Command, previous *store.Accepted) bool {
+	isDeniedByPolicy := s.scratch.denial.Code == producer.CodePermissionDenied && s.scratch.denial.Reason == ""
+	if !isDeniedByPolicy || cmd.Principal == "" || previous == nil {
+		return false
+	}
+
+	return !previous.HasDigest || previous.Digest == s.scratch.digest
+}
+
+// setOwnRepetition sets the outcome for isOwnRepetition. It reveals only what the command did to its subject.
+func setOwnRepetition(outcome *event.Outcome, previous *store.Accepted) {
+	outcome.Kind = event.Accepted
+	outcome.Replayed = previous.Offset != outcome.CommandOffset
+	outcome.Restricted = true
+	outcome.Version = previous.Version
+	for _, ref := range previous.Refs() {
+		if outcome.AddressOf(ref) == outcome.Address() {
+			outcome.Events = append(outcome.Events, ref)
+			outcome.Version = ref.Version
+		}
 	}
 }
 

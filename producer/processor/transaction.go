@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 const (
@@ -101,6 +102,7 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 		w.output.bytes += len(r.Value)
 		kafka.Produce(r)
 	}
+	w.step.findErasures = func(keys []personal.Key) (personal.Erasures, error) { return w.findErasures(ctx, keys) }
 	return &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock.Now()}, nil
 }
 

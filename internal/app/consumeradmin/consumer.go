@@ -51,6 +51,8 @@ type Consumer interface {
 	// Retry and Drop act on the selected dead letters, and return their number.
 	Retry(context.Context, DeadLetterRequest) (int, error)
 	Drop(context.Context, DeadLetterRequest) (int, error)
+	// Apply is like Retry for the selected dead letters with the request's Hold, and releases that hold.
+	Apply(context.Context, DeadLetterRequest) (int, error)
 	// Seek moves the consumer's position, or only plans that.
 	Seek(context.Context, seek.Request) (seek.Plan, error)
 	// Forget deletes the state of a consumer that was removed from the program, except for its Groups. No process runs
@@ -63,8 +65,6 @@ type RecordConsumer interface {
 	Consumer
 	// Record returns a dead letter or a waiting record. The error wraps event.ErrNotFound if there is none.
 	Record(ctx context.Context, number int64) (RecordCopy, error)
-	// Apply is like Retry, but sends each command in addition to a different one that was accepted for its record.
-	Apply(context.Context, DeadLetterRequest) (int, error)
 }
 
 // RecordCopy is the stored copy of a record of an inbound topic.
@@ -131,6 +131,9 @@ type DeadLetter struct {
 	// Reason is the error message, and Attempts is the number of failed attempts.
 	Reason   string `json:"reason"`
 	Attempts int    `json:"attempts"`
+	// Hold is set if a command of a replay is held. Unverified is true for a reactor's command that may be forged.
+	Hold       event.Hold `json:"hold,omitempty"`
+	Unverified bool       `json:"unverified,omitempty"`
 	// Retry is true if the event is marked for a retry. The worker of the event's partition runs the retry.
 	Retry          bool      `json:"retry"`
 	DeadLetteredAt time.Time `json:"deadLetteredAt"`
@@ -141,9 +144,14 @@ type DeadLetterRequest struct {
 	Consumer  string          `json:"consumer"`
 	Aggregate string          `json:"aggregate"`
 	Stream    event.StreamKey `json:"stream"`
-	// Record selects one record of an inbound topic. AllRecords confirms that all its dead letters are meant.
-	Record     int64 `json:"record,omitempty"`
-	AllRecords bool  `json:"allRecords,omitempty"`
+	// Record selects one record of an inbound topic.
+	Record int64 `json:"record,omitempty"`
+	// All confirms that all dead letters are meant. The remaining fields need it. Hold and Unverified select only the
+	// dead letters that have the same value. Waiting also drops all waiting events or records.
+	All        bool       `json:"all,omitempty"`
+	Hold       event.Hold `json:"hold,omitempty"`
+	Unverified bool       `json:"unverified,omitempty"`
+	Waiting    bool       `json:"waiting,omitempty"`
 }
 
 // NoDeadLetters implements the methods of Consumer for dead letters, for a kind that has none.
@@ -157,3 +165,6 @@ func (NoDeadLetters) Retry(context.Context, DeadLetterRequest) (int, error) { re
 
 // Drop implements Consumer.
 func (NoDeadLetters) Drop(context.Context, DeadLetterRequest) (int, error) { return 0, nil }
+
+// Apply implements Consumer.
+func (NoDeadLetters) Apply(context.Context, DeadLetterRequest) (int, error) { return 0, nil }

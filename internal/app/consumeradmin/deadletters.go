@@ -1,9 +1,12 @@
 package consumeradmin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -81,11 +84,19 @@ func (a *Admin) consumerOf(ctx context.Context, request DeadLetterRequest) (_ Co
 func checkSelection(consumer Consumer, request DeadLetterRequest) error {
 	_, hasRecords := consumer.(RecordConsumer)
 	switch {
-	case !hasRecords && (request.Record != 0 || request.AllRecords):
+	case !hasRecords && request.Record != 0:
 		return fmt.Errorf("%w: the dead letters of %[2]s are events, which are selected by stream: write "+
 			"AGGREGATE/ID as `dead-letters list %[2]s` shows it", event.ErrInvalid, request.Consumer)
 	case hasRecords && (request.Aggregate != "" || request.Stream != ""):
 		return fmt.Errorf("%w: the dead letters of %s are records, not streams", event.ErrInvalid, request.Consumer)
+	case request.All && (request.Stream != "" || request.Record != 0):
+		return fmt.Errorf("%w: select either all dead letters, or one stream or record", event.ErrInvalid)
+	case !request.All && (request.Hold != 0 || request.Unverified || request.Waiting):
+		return fmt.Errorf("%w: --held, --unverified and --waiting need the argument all", event.ErrInvalid)
+	case (request.Hold != 0 && request.Unverified) || (request.Waiting && (request.Hold != 0 || request.Unverified)):
+		return fmt.Errorf("%w: --held, --unverified and --waiting exclude each other", event.ErrInvalid)
+	case request.Unverified && consumer.Kind() != Reactor:
+		return fmt.Errorf("%w: only a reactor can have unverified dead letters", event.ErrInvalid)
 	}
 
 	return nil
@@ -109,17 +120,38 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 	return newDeadLetterResult(consumer.Retry(ctx, request))
 }
 
-// applyDeadLetters is RetryDeadLetters for RecordConsumer.Apply.
+// applyDeadLetters releases the hold of the selected dead letters, and retries them. The error wraps event.ErrNotFound if
+// none of them is held.
 func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
-	consumer, isRemoved, err := a.recordConsumerOf(ctx, request)
+	consumer, isRemoved, err := a.consumerOf(ctx, request)
 	if err != nil {
 		return DeadLetterResult{}, err
 	}
+
 	if isRemoved {
 		return DeadLetterResult{}, errNothingRetries(request.Consumer)
 	}
 
-	return newDeadLetterResult(consumer.Apply(ctx, request))
+	if request.Unverified || request.Waiting {
+		return DeadLetterResult{}, fmt.Errorf("%w: only held dead letters can be applied", event.ErrInvalid)
+	}
+
+	if request.Hold, err = selectHold(ctx, consumer, request); err != nil {
+		return DeadLetterResult{}, err
+	}
+
+	if request.Hold == 0 {
+		return DeadLetterResult{}, fmt.Errorf("%w: there is no such held dead letter; use `dead-letters retry` for "+
+			"other dead letters", event.ErrNotFound)
+	}
+
+	result, err := newDeadLetterResult(consumer.Apply(ctx, request))
+	if result.Events > 0 {
+		a.Log.Warn("an operator has applied held dead letters", "consumer", request.Consumer,
+			"hold", request.Hold.String(), "count", result.Events)
+	}
+
+	return result, err
 }
 
 // dropDeadLetters discards the selected dead letters. The error wraps event.ErrNotFound if there are none.
@@ -128,49 +160,81 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 	if err != nil {
 		return DeadLetterResult{}, err
 	}
-	if request.Stream == "" && request.Record == 0 && !request.AllRecords {
-		return DeadLetterResult{}, fmt.Errorf("%w: a stream or a record is required", event.ErrInvalid)
+
+	// New events can wait behind a held one, and must not be dropped with it.
+	if !request.Unverified {
+		hold, err := selectHold(ctx, consumer, request)
+		if err != nil {
+			return DeadLetterResult{}, err
+		}
+
+		if request.All && request.Hold != hold {
+			return DeadLetterResult{}, fmt.Errorf("%w: nothing was changed, because some dead letters are held; drop "+
+				"these first, with --held %s", event.ErrInvalid, hold)
+		}
 	}
 
 	return newDeadLetterResult(consumer.Drop(ctx, request))
 }
 
-// showRecord returns the copy of the record that a request selects.
-func (a *Admin) showRecord(ctx context.Context, request DeadLetterRequest) (RecordCopy, error) {
-	consumer, _, err := a.recordConsumerOf(ctx, request)
-	if err != nil {
-		return RecordCopy{}, err
-	}
-	if request.Record == 0 {
-		return RecordCopy{}, fmt.Errorf("%w: the number of one record is required", event.ErrInvalid)
+// selectHold returns the hold that a request concerns, or 0 if no selected dead letter is held. For one stream or record,
+// that is the first hold. For all dead letters, the request must name the hold unless there is only one, because holds
+// differ in what their release can do.
+func selectHold(ctx context.Context, consumer Consumer, request DeadLetterRequest) (event.Hold, error) {
+	if request.Stream == "" && request.Record == 0 && !request.All {
+		return 0, fmt.Errorf("%w: a stream, a record or all is required", event.ErrInvalid)
 	}
 
-	return consumer.Record(ctx, request.Record)
+	if request.Hold != 0 {
+		return request.Hold, nil
+	}
+
+	letters, err := consumer.DeadLetters(ctx)
+	counts := map[event.Hold]int{}
+	for _, letter := range letters {
+		isNamed := letter.Record == request.Record && letter.Aggregate == request.Aggregate &&
+			letter.Stream == request.Stream
+		if letter.Hold != 0 && isNamed {
+			return letter.Hold, nil
+		}
+
+		if letter.Hold != 0 && request.All {
+			counts[letter.Hold]++
+		}
+	}
+
+	holds := slices.Sorted(maps.Keys(counts))
+	if len(holds) <= 1 {
+		return cmp.Or(holds...), err
+	}
+
+	var parts []string
+	for _, hold := range holds {
+		parts = append(parts, fmt.Sprintf("%d %s", counts[hold], hold))
+	}
+
+	return 0, fmt.Errorf("%w: nothing was changed, because the dead letters are held for different reasons (%s); "+
+		"choose one with --held", event.ErrInvalid, strings.Join(parts, ", "))
 }
 
-// recordConsumerOf is consumerOf for a request that must select records.
-func (a *Admin) recordConsumerOf(
-	ctx context.Context, request DeadLetterRequest,
-) (_ RecordConsumer, isRemoved bool, err error) {
-	consumer, isRemoved, err := a.find(ctx, request.Consumer)
+// showRecord returns the copy of the record that a request selects.
+func (a *Admin) showRecord(ctx context.Context, request DeadLetterRequest) (RecordCopy, error) {
+	consumer, _, err := a.find(ctx, request.Consumer)
 	if err != nil {
-		return nil, false, err
+		return RecordCopy{}, err
 	}
 
 	withRecords, hasRecords := consumer.(RecordConsumer)
 	if !hasRecords {
-		return nil, false, fmt.Errorf("%w: %s is not an inbound topic; use `dead-letters show` or `dead-letters "+
-			"retry` with AGGREGATE/ID for it", event.ErrInvalid, request.Consumer)
+		return RecordCopy{}, fmt.Errorf("%w: %s is not an inbound topic; use `dead-letters show` with AGGREGATE/ID "+
+			"for it", event.ErrInvalid, request.Consumer)
 	}
 
-	if err := checkSelection(consumer, request); err != nil {
-		return nil, false, err
-	}
-	if request.Record == 0 && !request.AllRecords {
-		return nil, false, fmt.Errorf("%w: a record of an inbound topic is required", event.ErrInvalid)
+	if request.Record == 0 {
+		return RecordCopy{}, fmt.Errorf("%w: the number of one record is required", event.ErrInvalid)
 	}
 
-	return withRecords, isRemoved, nil
+	return withRecords.Record(ctx, request.Record)
 }
 
 // newDeadLetterResult returns the result of a retry or a drop. It is an error if no event was affected.

@@ -121,63 +121,6 @@ func (a *Admin) pauseOf(ctx context.Context, name string) (_ consumerstate.Pause
 	return pause, isPaused, nil
 }
 
-// Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
-func (a *Admin) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, error) {
-	consumer, isRemoved, err := a.find(ctx, request.Consumer)
-	if err != nil {
-		return seek.Plan{}, err
-	}
-	if isRemoved {
-		return seek.Plan{}, fmt.Errorf("%w: %s has been removed from the program", event.ErrInvalid, request.Consumer)
-	}
-
-	target, err := seek.ParseTarget(request.To, a.Now())
-	if err != nil {
-		return seek.Plan{}, err
-	}
-
-	// The plan comes first, so that a consumer that cannot be moved is not paused in vain.
-	planned := seek.Request{To: target, All: request.All}
-	plan, err := consumer.Seek(ctx, planned)
-	if !target.Time.IsZero() { // This reveals a wrong date or time zone.
-		plan.Note("The time is %s, which was %v ago.",
-			target.Time.UTC().Format(time.RFC3339), a.Now().Sub(target.Time).Round(time.Second))
-	}
-
-	if err != nil {
-		return plan, err
-	}
-
-	warning, err := a.warnOfLostCorrections(ctx, consumer.Kind(), target, plan)
-	if err != nil {
-		return seek.Plan{}, err
-	}
-	if warning != "" {
-		plan.MayLoseCorrections = true
-		plan.Note("Warning: %s.", warning)
-	}
-
-	if !request.Yes {
-		return plan, nil
-	}
-	if plan.MayLoseCorrections && !request.AcceptLostCorrections {
-		return seek.Plan{}, fmt.Errorf("%w: nothing was changed: %s", event.ErrInvalid, warning)
-	}
-
-	if err := a.requireStopped(ctx, request.Consumer); err != nil {
-		return seek.Plan{}, err
-	}
-
-	planned.Execute = true
-	plan, err = consumer.Seek(ctx, planned)
-	if plan.Executed {
-		a.Log.Warn("an operator has moved a consumer", "consumer", request.Consumer, "to", request.To,
-			"partitions", len(plan.Moves), "repeats", plan.Repeats, "skips", plan.Skips)
-	}
-
-	return plan, err
-}
-
 // requireStopped returns an error unless a consumer is paused, and no process runs it any more.
 func (a *Admin) requireStopped(ctx context.Context, name string) error {
 	statuses, err := a.List(ctx, name)

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
 const (
@@ -162,6 +163,8 @@ func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, 
 		if !row.Dropped {
 			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
 			letter.Version = EffectVersion
+			letter.Hold = row.Hold
+			letter.Unverified = row.Unverified
 			letters = append(letters, letter)
 		}
 	}
@@ -178,22 +181,32 @@ func (t *Transactional) Retry(ctx context.Context, request DeadLetterRequest) (i
 // Drop implements Consumer.
 func (t *Transactional) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
 	defer t.expire()
-	return t.reactor.Drop(ctx, request.Aggregate, request.Stream)
+	switch {
+	case !request.All:
+		return t.reactor.Drop(ctx, request.Aggregate, request.Stream)
+	case request.Hold != 0 || request.Unverified:
+		return t.reactor.DropCommands(ctx, func(c record.DeadLetter) bool {
+			return c.Hold == request.Hold && c.Unverified == request.Unverified
+		})
+	default:
+		return t.reactor.DropAll(ctx)
+	}
+}
+
+// Apply implements Consumer.
+func (t *Transactional) Apply(ctx context.Context, request DeadLetterRequest) (int, error) {
+	defer t.expire()
+	return t.reactor.Apply(ctx, request.Aggregate, request.Stream, request.Hold)
 }
 
 // Seek implements Consumer.
 func (t *Transactional) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
 	defer t.expire()
 	plan, err := t.reactor.Seek(ctx, request)
-	switch {
-	case plan.Repeats == 0:
-	case t.Kind() == Outbound:
+	if plan.Repeats > 0 && t.Kind() == Outbound {
 		plan.Note("The records are published again to %s, after the existing ones. CloudEvents keep their IDs, so a "+
 			"reader that removes duplicates by ID ignores the new records, even if the data has been corrected.",
 			t.reactor.Topic())
-	default:
-		plan.Note("The commands are sent again, with the same IDs. Within the deduplication window, the same command " +
-			"has no second effect, and a different one becomes a dead letter. Older commands have their effect again.")
 	}
 
 	return plan, err

@@ -226,6 +226,7 @@ func (s *Stored) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	for i, row := range rows {
 		letters[i] = newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
 		letters[i].Version = row.Version
+		letters[i].Hold = row.Hold
 	}
 
 	return letters, err
@@ -238,7 +239,22 @@ func (s *Stored) Retry(ctx context.Context, request DeadLetterRequest) (int, err
 
 // Drop implements Consumer.
 func (s *Stored) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
-	return s.admin.Store.Drop(ctx, s.selectionOf(request))
+	switch {
+	case !request.All:
+		return s.admin.Store.Drop(ctx, s.selectionOf(request))
+	case s.kind != Subscriber:
+		return 0, fmt.Errorf("%w: %[2]s is a read model, whose rows would lack the dropped events; drop them one at a "+
+			"time, or fix the cause and run `cqrsflow dead-letters retry %[2]s`", event.ErrInvalid, s.Name())
+	case request.Hold != 0:
+		return s.admin.Store.DropHeld(ctx, s.Name(), request.Hold)
+	default:
+		return s.admin.Store.DropAll(ctx, s.Name(), request.Waiting)
+	}
+}
+
+// Apply implements Consumer.
+func (s *Stored) Apply(ctx context.Context, request DeadLetterRequest) (int, error) {
+	return s.admin.Store.Apply(ctx, s.selectionOf(request), request.Hold)
 }
 
 func (s *Stored) selectionOf(request DeadLetterRequest) pgstore.Selection {
@@ -265,10 +281,8 @@ func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 
 	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)
 	if plan.Repeats > 0 {
-		plan.Note("The handlers are called again. A system that recognizes their idempotency keys ignores these " +
-			"calls, even if the data has been corrected.")
-		plan.Note("If the handlers send commands: within the deduplication window, the same command has no second " +
-			"effect, and a different one makes its event a dead letter. Older commands have their effect again.")
+		plan.Note("The handlers are called again, and repeat their calls to other systems. A system that recognizes " +
+			"their idempotency keys ignores these calls, even if the data has been corrected.")
 	}
 
 	return plan, err

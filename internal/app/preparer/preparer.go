@@ -86,7 +86,7 @@ func (p *Preparer) Prepare(
 	command *event.Command,
 	body event.Body,
 ) (event.Body, error) {
-	command.Prepared = "" // a producer.CommandOption can set any field
+	command.Prepared = "" // only this function may set the field
 	if p == nil || p.functions[command.Type] == nil {
 		return body, nil
 	}

@@ -5,6 +5,7 @@ package cause
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -18,12 +19,17 @@ import (
 type Cause struct {
 	Subscriber string
 	Event      *event.Envelope
-	// IsReplay is true if an operator has made the subscriber handle the event again.
-	IsReplay bool
+	// Replay is the mark of the commands. It is set if an operator has made the subscriber handle the event again.
+	Replay event.Replay
+	// CanWait is true if the subscriber has RetryFor, so that the event can be retried without stopping the others.
+	CanWait bool
 
 	mu sync.Mutex
 	// claims contains, by stream, the type and body of the command that uses the derived ID in this call, or usedUp.
 	claims map[event.Address]string
+	// hold and holdErr describe the first command that was held.
+	hold    event.Hold
+	holdErr error
 }
 
 // usedUp differs from the content of every command.
@@ -52,6 +58,25 @@ func (c *Cause) Link(command *event.Command) {
 	command.Awaited = c.Event.Awaited
 	command.After = c.Event.RecordedTime
 	command.Reactions = c.Event.Reactions + 1
+	command.Replay = c.Replay
+}
+
+// Hold records that the processor has held a command, with the error that the handler gets.
+func (c *Cause) Hold(hold event.Hold, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.holdErr == nil {
+		c.hold = hold
+		c.holdErr = err
+	}
+}
+
+// Held returns the arguments of the first call of Hold, or 0 and nil. A handler must send no command after a hold,
+// because it might take the hold for a failure, and compensate for a command that has had its effect.
+func (c *Cause) Held() (event.Hold, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hold, c.holdErr
 }
 
 // namespace is the namespace of the derived IDs (UUIDv5, RFC 9562). It must never change.
@@ -89,3 +114,15 @@ func (c *Cause) Accepted(address event.Address) {
 	defer c.mu.Unlock()
 	c.claims[address] = usedUp
 }
+
+// finalError is the result of Final.
+type finalError struct{ error }
+
+func (e finalError) Unwrap() error { return e.error }
+
+// Final marks the error of a command that would fail again. Unlike consumers.DeadLetter, the mark gives way to
+// consumers.Later.
+func Final(err error) error { return finalError{err} }
+
+// IsFinal reports whether err wraps a result of Final.
+func IsFinal(err error) bool { return errors.As(err, new(finalError)) }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // After a restore, a partition can contain events from several partitions of the source system. A subscriber had made
@@ -28,6 +30,16 @@ type backlog struct {
 	markers map[eventKey]*marker
 	// resumed contains the partitions that already have a marker of the kind resumeHere.
 	resumed map[event.Position]bool
+	// replayBounds contains the first and the last unfinished event of a replay, by new partition.
+	replayBounds map[event.Position]*replayBounds
+}
+
+// replayBounds are the first and the last event of a partition that belong to an unfinished replay. If the partition has
+// events of several former partitions, other unread events can lie between them. Their commands are then held, too.
+type replayBounds struct {
+	first, last eventKey
+	// seek gets the offsets of these events when the restore reads the topics back.
+	seek topology.Seek
 }
 
 // eventKey identifies a restored event.
@@ -58,6 +70,8 @@ const (
 	unreadEarlier
 	// deadLetteredEarlier is an event that was in the subscriber's dead-letter queue.
 	deadLetteredEarlier
+	// droppedEarlier is an event that an operator had dropped.
+	droppedEarlier
 )
 
 // marker records the new position of an event that becomes a checkpoint or a dead letter.
@@ -72,6 +86,7 @@ func newBacklog(progress *consumerProgress) *backlog {
 		lastHandled:      map[event.Position]eventIndex{},
 		markers:          map[eventKey]*marker{},
 		resumed:          map[event.Position]bool{},
+		replayBounds:     map[event.Position]*replayBounds{},
 	}
 }
 
@@ -98,12 +113,22 @@ func (b *backlog) mark(cmd *command, placed []event.Envelope) {
 	for i := range placed {
 		envelope := &placed[i]
 		unread, deadLettered, _ := b.statusOf(cmd.log, &cmd.events[i], envelope)
+		original := positionOf(cmd.log, &cmd.events[i])
+		key := eventKey{envelope.Address(), envelope.Version}
 		if !unread && !deadLettered {
+			if b.dropped[original] {
+				b.markers[key] = &marker{kind: droppedEarlier}
+			}
+
 			continue
 		}
 
-		key := eventKey{envelope.Address(), envelope.Version}
 		partition := partitionOf(envelope)
+		if b.isReplayed(original) {
+			b.replayBounds[partition] = cmp.Or(b.replayBounds[partition], &replayBounds{first: key})
+			b.replayBounds[partition].last = key
+		}
+
 		switch {
 		case deadLettered:
 			b.markers[key] = &marker{kind: deadLetteredEarlier}
@@ -118,14 +143,24 @@ func (b *backlog) mark(cmd *command, placed []event.Envelope) {
 
 // locate notes the offset of an event that was read back. It may be called concurrently for different events.
 func (b *backlog) locate(e *event.Envelope) {
-	if m := b.markers[eventKey{e.Address(), e.Version}]; m != nil {
+	key := eventKey{e.Address(), e.Version}
+	if m := b.markers[key]; m != nil {
 		m.at = partitionOf(e)
 		m.at.Offset = e.Offset
 	}
+
+	bounds := b.replayBounds[partitionOf(e)]
+	if bounds != nil && key == bounds.first {
+		bounds.seek.First = e.Offset
+	}
+
+	if bounds != nil && key == bounds.last {
+		bounds.seek.From = e.Offset + 1
+	}
 }
 
-// fillBatch sets the checkpoint and the dead letters in the batch of a partition. The checkpoint stays at the end of
-// the partition if no unread event follows the last handled event.
+// fillBatch sets the checkpoint, the dead letters and the replay in the batch of a partition. The checkpoint stays at
+// the end of the partition if no unread event follows the last handled event.
 func (b *backlog) fillBatch(batch *runner.Batch) {
 	for key, marked := range b.markers {
 		if marked.at.Aggregate != batch.Partition.Aggregate || marked.at.Partition != batch.Partition.Number {
@@ -143,9 +178,18 @@ func (b *backlog) fillBatch(batch *runner.Batch) {
 		case deadLetteredEarlier:
 			letter.Reason = "it was dead-lettered at the time of the backup"
 			letter.Attempts = 1
+		case droppedEarlier:
+			letter.Reason = "it had been dropped at the time of the backup"
+			batch.Dropped = append(batch.Dropped, letter)
+			continue
 		}
 
 		batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
+	}
+
+	partition := event.Position{Aggregate: batch.Partition.Aggregate, Partition: batch.Partition.Number}
+	if bounds := b.replayBounds[partition]; bounds != nil {
+		batch.To.Seek = topology.Seek{Number: 1, First: bounds.seek.First, From: bounds.seek.From, To: batch.To.Next}
 	}
 }
 

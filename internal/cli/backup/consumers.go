@@ -295,7 +295,7 @@ func (t *incrementWriter) subscriberProgress(
 	isSubscriber = len(checkpoints) > 0
 	for _, p := range t.Partitions {
 		stored, isStored := checkpoints[p.at(0)]
-		progress.WasMoved = progress.WasMoved || stored.Seek > 0
+		progress.AddReplay(p.Log, p.Partition, topology.Seek{First: stored.ReplayFirst, From: stored.ReplayEnd})
 		next := stored.Next
 		offset, isCommitted := committed.Lookup(t.topics(p.Log).Events, p.Partition)
 		if isCommitted && offset.At >= 0 {
@@ -343,7 +343,7 @@ func (t *incrementWriter) resumeOffset(
 	}
 
 	repeatFrom := max(checkpoint, state.FirstDeadLetter)
-	isRecent, err := runner.IsRecentOffset(ctx, t.admin, committed.Topic, p.Partition, repeatFrom)
+	isRecent, err := runner.IsRecentOffset(ctx, t.client, committed.Topic, p.Partition, repeatFrom)
 	if err != nil || (hasCheckpoint && isRecent) {
 		return repeatFrom, err
 	}

@@ -309,11 +309,6 @@ func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscr
 				}
 				w.backlogs[backlogIndex].fillBatch(batch)
 
-				// All events count as replays, so that no correction is discarded.
-				if w.backlogs[backlogIndex].wasMoved {
-					batch.To.Seek = topology.Seek{Number: 1, From: ends.of(topic, partition), To: batch.To.Next}
-				}
-
 				session, err := sink.Open(ctx, batch.Partition)
 				if err != nil {
 					return err

@@ -244,10 +244,6 @@ func (r *Restorer) checkKeys(ctx context.Context) (err error) {
 	}
 
 	r.Encrypted, r.Notes = r.keys.Summary()
-	if r.lastManifest != nil {
-		r.Notes = append(r.Notes, "If a replay was unfinished at the time of the backup, send its remaining "+
-			"corrections to aggregates with personal fields yourself, because they now count as duplicates.")
-	}
 	if unreadable != nil { // That is no reason to fail, because the damage may be why an earlier increment is restored.
 		r.Notes = append(r.Notes, fmt.Sprintf("Warning: the later increments cannot be searched for erasures. Repeat "+
 			"the erasures since this increment, unless the key file is the latest one and their data was "+

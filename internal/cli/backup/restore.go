@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -80,8 +79,6 @@ type restoreState struct {
 	// Written contains the tallies of the written events, but only if the restore encrypts events. The new keys are
 	// random, so the first pass cannot predict these tallies.
 	Written map[event.Position]tally `json:"written,omitempty"`
-	// WithoutDigestsUntil is the latest recorded time of the commands in logs with personal fields. A seek reads it.
-	WithoutDigestsUntil time.Time `json:"withoutDigestsUntil,omitzero"`
 }
 
 // addWritten adds the events of the next transaction to s.Written.

@@ -49,9 +49,12 @@ type consumerProgress struct {
 	deadLetters map[event.Position][]runner.PendingCommand
 	// due contains the events that were read, but count as unread, because they needed no operator.
 	due map[event.Position]bool
-	// dropped and wasMoved are those of runner.Pending.
-	dropped  map[event.Position]bool
-	wasMoved bool
+	// dropped, deadCommands and replays are those of runner.Pending. replayedLetters contains the deadLetters that
+	// belong to a replay, even if they are outside these ranges.
+	dropped         map[event.Position]bool
+	deadCommands    map[event.Position][]runner.DeadCommand
+	replays         []runner.ReplayRange
+	replayedLetters map[event.Position]bool
 	// wants contains the event types that the consumer needs, by log.
 	wants map[string][]string
 }
@@ -70,13 +73,15 @@ func newConsumerProgress(
 	wants map[string][]string,
 ) *consumerProgress {
 	progress := &consumerProgress{
-		name:        name,
-		offsets:     map[event.Position]int64{},
-		deadLetters: map[event.Position][]runner.PendingCommand{},
-		due:         map[event.Position]bool{},
-		dropped:     map[event.Position]bool{},
-		wasMoved:    pending.WasMoved,
-		wants:       wants,
+		name:            name,
+		offsets:         map[event.Position]int64{},
+		deadLetters:     map[event.Position][]runner.PendingCommand{},
+		due:             map[event.Position]bool{},
+		dropped:         map[event.Position]bool{},
+		deadCommands:    map[event.Position][]runner.DeadCommand{},
+		replays:         pending.Replays,
+		replayedLetters: map[event.Position]bool{},
+		wants:           wants,
 	}
 	if !fromStart {
 		progress.defaultOffset = math.MaxInt64
@@ -90,7 +95,12 @@ func newConsumerProgress(
 		progress.dropped[at] = true
 	}
 
+	for _, command := range pending.DeadCommands {
+		progress.deadCommands[command.Event] = append(progress.deadCommands[command.Event], command)
+	}
+
 	for _, e := range pending.Events {
+		progress.replayedLetters[e.Event] = e.IsReplay
 		if e.IsDue {
 			progress.due[e.Event] = true
 		} else {
@@ -99,6 +109,17 @@ func newConsumerProgress(
 	}
 
 	return progress
+}
+
+// isReplayed reports whether the commands for an event of the source system are marked as a replay.
+func (p *consumerProgress) isReplayed(at event.Position) bool {
+	isInRange := func(r runner.ReplayRange) bool { return r.Contains(at) }
+	return p.replayedLetters[at] || slices.ContainsFunc(p.replays, isInRange)
+}
+
+// positionOf returns the position of an event in its former log.
+func positionOf(log string, original *event.Envelope) event.Position {
+	return event.Position{Aggregate: log, Partition: original.Partition, Offset: original.Offset}
 }
 
 // wantsEvent reports whether the consumer needs events of this type.
@@ -124,13 +145,13 @@ func (p *consumerProgress) statusOf(
 	}
 
 	at.Offset = original.Offset
-	if original.Offset >= next || p.due[at] {
-		return true, false, nil
+	if p.dropped[at] {
+		// A dropped erasure becomes a dead letter again. If it counted as handled, its receipt would be complete.
+		return false, placed.Type == personal.ForgottenType, nil
 	}
 
-	// A dropped erasure becomes a dead letter again. If it counted as handled, its receipt would be complete.
-	if p.dropped[at] && placed.Type == personal.ForgottenType {
-		return false, true, nil
+	if original.Offset >= next || p.due[at] {
+		return true, false, nil
 	}
 
 	commands, deadLettered = p.deadLetters[at]
@@ -329,9 +350,6 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 	last := &placed[len(placed)-1]
 	if w.hasPersonalData(last.Aggregate) { // The backup may be older than the personal fields.
 		cmd.digest = nil
-		if last.RecordedTime.After(w.state.WithoutDigestsUntil) {
-			w.state.WithoutDigestsUntil = last.RecordedTime
-		}
 	}
 
 	topics := w.topics(last.Address().Log())
@@ -426,14 +444,35 @@ func (w *writer) pendingReactionRecords() (records []*kgo.Record) {
 	for _, e := range w.batchEvents {
 		e.placed.Offset = e.record.Offset
 		for _, progress := range w.reactors {
-			unread, deadLettered, commands := progress.statusOf(e.log, e.original, e.placed)
-			if !unread && !deadLettered {
-				continue
-			}
-
-			records = append(records, reactors.PendingRecord(w.prefix, progress.name, e.original, e.placed, commands))
-			w.state.PendingReactions[progress.name]++
+			records = append(records, w.reactionRecords(progress, e)...)
 		}
+	}
+
+	return records
+}
+
+// reactionRecords returns the records that restore what a reactor had not finished for an event, or had dropped.
+func (w *writer) reactionRecords(progress *consumerProgress, e batchEvent) (records []*kgo.Record) {
+	at := positionOf(e.log, e.original)
+	restored := reactors.RestoredEvent{Prefix: w.prefix, Reactor: progress.name, Original: e.original, Restored: e.placed}
+	if progress.dropped[at] {
+		return []*kgo.Record{reactors.DroppedRecord(w.prefix, progress.name, e.placed)}
+	}
+
+	unread, deadLettered, commands := progress.statusOf(e.log, e.original, e.placed)
+	if unread || deadLettered {
+		records = append(records, restored.PendingRecord(commands, progress.isReplayed(at)))
+		w.state.PendingReactions[progress.name]++
+	}
+
+	for _, command := range progress.deadCommands[at] {
+		to, err := w.address(event.Address{Tenant: command.Tenant, Aggregate: command.Aggregate, Stream: command.Stream})
+		if err != nil { // The application has no such stream, but the operator must still see the dead letter.
+			to = e.placed.Address()
+		}
+
+		partition := topology.PartitionOf(to.RecordKey(), w.partitions[to.Log()])
+		records = append(records, restored.DeadCommandRecord(command, to, partition))
 	}
 
 	return records

@@ -186,7 +186,7 @@ func (s *survey) countPartition(ctx context.Context, loss topology.Loss, end kad
 			}
 
 			c.events++
-			c.eventsByHour[rec.Timestamp.Truncate(time.Hour).Unix()]++
+			c.eventsByHour[recorded.Truncate(time.Hour).Unix()]++
 			committed, _ := c.committed.Lookup(end.Topic, end.Partition)
 			if rec.Offset >= min(committed.At, intactEnd) {
 				c.unread++

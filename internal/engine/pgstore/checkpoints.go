@@ -18,13 +18,15 @@ type EventCheckpoint struct {
 	Next int64
 	// Seek is the number of the last seek, or 0.
 	Seek int64
+	// ReplayFirst and ReplayEnd are the fields First and From of that seek (see topology.Seek).
+	ReplayFirst, ReplayEnd int64
 }
 
 // EventCheckpoints returns the checkpoints of a version of a projection. There are none if the database has never
 // been migrated.
 func (s *Store) EventCheckpoints(ctx context.Context, projection string, version int) ([]EventCheckpoint, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, topic_id, next_offset, seek[1] FROM {meta}.checkpoints
-		WHERE consumer = $1 AND version = $2 AND source = 'events'`, projection, version)
+	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, topic_id, next_offset, seek[1], replay_first, seek[2]
+		FROM {meta}.checkpoints WHERE consumer = $1 AND version = $2 AND source = 'events'`, projection, version)
 	checkpoints, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EventCheckpoint])
 	if pgerror.Code(err) == codeUndefinedTable {
 		return nil, nil

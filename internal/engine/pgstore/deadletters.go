@@ -27,11 +27,19 @@ type DeadLetter struct {
 	Source    runner.Source
 	Partition int32
 	runner.DeadLetter
+	// Hold is set if a command of the event is held.
+	Hold event.Hold
 }
+
+// eventColumns identify an event in the tables dead_letters, dropped and holds.
+const eventColumns = `consumer, version, aggregate, source, partition, "offset"`
 
 // whereSelected is the WHERE clause for a Selection.
 const whereSelected = ` WHERE ($1 = '' OR consumer = $1) AND ($2 = 0 OR version = $2)
 	AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
+
+// markSelected marks the selected dead letters for a retry.
+const markSelected = `UPDATE {meta}.dead_letters SET retry = true` + whereSelected
 
 // args returns the parameters of whereSelected.
 func (s Selection) args() []any {
@@ -42,15 +50,16 @@ func (s Selection) args() []any {
 // a rejected event.
 func (s *Store) DeadLetters(ctx context.Context, selection Selection) ([]DeadLetter, error) {
 	rows, _ := s.pool.Query(ctx,
-		`SELECT consumer, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, dead_lettered_at
-		FROM {meta}.dead_letters`+whereSelected+
+		`SELECT consumer, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, dead_lettered_at,
+			coalesce(hold, 0)
+		FROM {meta}.dead_letters LEFT JOIN {meta}.holds USING (`+eventColumns+`)`+whereSelected+
 			` ORDER BY consumer, version, aggregate, source, partition, stream, "offset"`,
 		selection.args()...)
 	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
 		var letter DeadLetter
 		err := row.Scan(&letter.Consumer, &letter.Version, &letter.Aggregate, &letter.Source, &letter.Partition,
 			&letter.Stream, &letter.Offset,
-			&letter.Reason, &letter.Attempts, &letter.Retry, &letter.DeadLetteredAt)
+			&letter.Reason, &letter.Attempts, &letter.Retry, &letter.DeadLetteredAt, (*uint8)(&letter.Hold))
 		return letter, err
 	})
 	if err != nil {
@@ -63,7 +72,7 @@ func (s *Store) DeadLetters(ctx context.Context, selection Selection) ([]DeadLet
 // Retry marks dead letters, so that the workers of their partitions retry them in order. It also makes the waiting
 // events that have failed due. It returns the number of these events.
 func (s *Store) Retry(ctx context.Context, selection Selection) (int, error) {
-	marked, err := s.pool.Exec(ctx, `UPDATE {meta}.dead_letters SET retry = true`+whereSelected, selection.args()...)
+	marked, err := s.pool.Exec(ctx, markSelected, selection.args()...)
 	if err != nil {
 		return 0, s.wrapError("mark dead letters", err)
 	}
@@ -85,35 +94,41 @@ func (s *Store) Drop(ctx context.Context, selection Selection) (int, error) {
 		return 0, fmt.Errorf("%w: dropping dead letters needs a consumer and a stream", event.ErrInvalid)
 	}
 
-	var dropped int
-	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
+	const firstLetters = `SELECT DISTINCT ON (consumer, version, aggregate, source, partition, stream) ` + eventColumns +
+		` FROM {meta}.dead_letters` + whereSelected +
+		` ORDER BY consumer, version, aggregate, source, partition, stream, "offset"`
+
+	return s.dropInTransaction(ctx, func(tx pgx.Tx) (int, error) {
 		if err := s.dropWaiting(ctx, tx, selection); err != nil {
-			return err
+			return 0, err
 		}
 
-		// Move each stream's first dead letter to the "dropped" table, where it permits a gap in the stream's versions.
-		tag, err := tx.Exec(ctx, s.SQL(`WITH first AS (
-				SELECT DISTINCT ON (consumer, version, aggregate, source, partition, stream) *
-				FROM {meta}.dead_letters`+whereSelected+`
-				ORDER BY consumer, version, aggregate, source, partition, stream, "offset"
-			), gone AS (
-				DELETE FROM {meta}.dead_letters p USING first f
-				WHERE (p.consumer, p.version, p.aggregate, p.source, p.partition, p."offset")
-					= (f.consumer, f.version, f.aggregate, f.source, f.partition, f."offset")
-				RETURNING p.*
-			)
-			INSERT INTO {meta}.dropped
-				(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts)
-			SELECT consumer, version, aggregate, source, partition, "offset", stream, reason, attempts FROM gone
-			ON CONFLICT (consumer, version, aggregate, source, partition, "offset")
-			DO UPDATE SET stream = excluded.stream, reason = excluded.reason, passed = false`),
-			selection.args()...)
-		if err != nil {
-			return err
+		if _, err := tx.Exec(ctx, s.SQL(markSelected), selection.args()...); err != nil {
+			return 0, err
 		}
 
-		dropped = int(tag.RowsAffected())
-		_, err = tx.Exec(ctx, s.SQL(`UPDATE {meta}.dead_letters SET retry = true`+whereSelected), selection.args()...)
+		return s.dropLetters(ctx, tx, firstLetters, selection.args())
+	})
+}
+
+// DropAll drops all dead letters of a subscriber, including the events behind the rejected ones. If withWaiting is set,
+// it also drops all waiting events. It returns the number of dropped events.
+func (s *Store) DropAll(ctx context.Context, consumer string, withWaiting bool) (int, error) {
+	selection := Selection{Consumer: consumer}
+	return s.dropInTransaction(ctx, func(tx pgx.Tx) (int, error) {
+		if withWaiting {
+			if err := s.dropWaiting(ctx, tx, selection); err != nil {
+				return 0, err
+			}
+		}
+
+		return s.dropLetters(ctx, tx, `SELECT `+eventColumns+` FROM {meta}.dead_letters`+whereSelected, selection.args())
+	})
+}
+
+func (s *Store) dropInTransaction(ctx context.Context, drop func(pgx.Tx) (int, error)) (dropped int, err error) {
+	err = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) (err error) {
+		dropped, err = drop(tx)
 		return err
 	})
 	if err != nil {
@@ -121,6 +136,24 @@ func (s *Store) Drop(ctx context.Context, selection Selection) (int, error) {
 	}
 
 	return dropped, nil
+}
+
+// dropLetters moves the dead letters whose eventColumns a query selects to the table "dropped", where they permit a gap
+// in the versions of their streams. A held event that may have had its effect is only deleted: the operator has
+// declined its replay, but has not given up the event.
+func (s *Store) dropLetters(ctx context.Context, tx pgx.Tx, query string, args []any) (dropped int, err error) {
+	err = tx.QueryRow(ctx, s.SQL(`WITH gone AS (
+			DELETE FROM {meta}.dead_letters WHERE (`+eventColumns+`) IN (`+query+`) RETURNING *
+		), held AS (
+			DELETE FROM {meta}.holds WHERE (`+eventColumns+`) IN (SELECT `+eventColumns+` FROM gone) RETURNING *
+		), recorded AS (
+			INSERT INTO {meta}.dropped (`+eventColumns+`, stream, reason, attempts)
+			SELECT `+eventColumns+`, stream, reason, attempts FROM gone LEFT JOIN held USING (`+eventColumns+`)
+			WHERE coalesce(hold, 0) NOT IN `+holdsWithEffect+`
+			ON CONFLICT (`+eventColumns+`) DO UPDATE SET stream = excluded.stream, reason = excluded.reason, passed = false
+		)
+		SELECT count(*) FROM gone`), args...).Scan(&dropped)
+	return dropped, err
 }
 
 // wrapError adds the operation to an error. Temporary failures wrap event.ErrUnavailable. A missing

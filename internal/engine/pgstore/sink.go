@@ -54,10 +54,13 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	var topic *[16]byte
 	var next, command *int64
 	var seek []int64
-	err := s.store.pool.QueryRow(ctx, `SELECT v.state, c.topic_id, c.next_offset, c.command_offset, c.seek
+	var last topology.Seek
+	err := s.store.pool.QueryRow(ctx, `SELECT v.state, c.topic_id, c.next_offset, c.command_offset, c.seek,
+			coalesce(c.replay_first, 0), coalesce(c.sends_missing, false), coalesce(c.skips_waiting, false)
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.consumer = v.consumer AND c.version = v.version
 			AND c.aggregate = $3 AND c.source = $4 AND c.partition = $5
-		WHERE v.consumer = $1 AND v.version = $2`, session.key()...).Scan(&state, &topic, &next, &command, &seek)
+		WHERE v.consumer = $1 AND v.version = $2`, session.key()...).
+		Scan(&state, &topic, &next, &command, &seek, &last.First, &last.SendsMissing, &last.SkipsWaiting)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, fmt.Errorf("%w: there is no version %d of %s", event.ErrUnavailable, s.version, s.model.Name())
@@ -70,7 +73,10 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	session.found = topic != nil
 	if session.found {
 		session.checkpoint = runner.Checkpoint{TopicID: *topic, Next: *next, CommandOffset: *command}
-		session.checkpoint.Seek = topology.Seek{Number: seek[0], From: seek[1], To: seek[2]}
+		last.Number = seek[0]
+		last.From = seek[1]
+		last.To = seek[2]
+		session.checkpoint.Seek = last
 	}
 
 	return session, nil
@@ -319,7 +325,15 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 		}
 
 		if batch.FirstValid != nil {
-			owner.queueDiscard(&statements, *batch.FirstValid, batch.To.Next)
+			owner.queueDiscard(&statements, batch)
+		}
+
+		if batch.To.Seek != batch.From.Seek {
+			owner.queueSeek(&statements, batch.To.Seek)
+		}
+
+		if len(batch.Dropped) > 0 {
+			owner.queueDropped(&statements, batch.Dropped)
 		}
 	}
 

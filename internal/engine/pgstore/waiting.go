@@ -92,19 +92,6 @@ func (s *session) queueWaiting(statements *pgx.Batch, events []runner.WaitingEve
 	s.queue(statements, promoteStreams, streams)
 }
 
-// queueDiscard queues the statements that delete the dead letters and waiting events outside the offsets [from, to).
-func (s *session) queueDiscard(statements *pgx.Batch, from, to int64) {
-	for _, table := range []string{"dead_letters", "waiting"} {
-		s.queue(statements, `DELETE FROM {meta}.`+table+` WHERE`+inPartition+`AND ("offset" < $6 OR "offset" >= $7)`,
-			from, to)
-	}
-
-	// An event stays dropped unless it is read again. Erasures rely on that.
-	s.queue(statements, `DELETE FROM {meta}.dropped WHERE`+inPartition+`AND "offset" >= $6`, to)
-	s.queue(statements, promoteStreams, nil)
-	s.queue(statements, releaseKeys, nil)
-}
-
 // queue queues a statement whose first parameters are the primary key of the partition's checkpoint.
 func (s *session) queue(statements *pgx.Batch, sql string, args ...any) *pgx.QueuedQuery {
 	return statements.Queue(s.sink.store.SQL(sql), append(s.key(), args...)...)
@@ -191,16 +178,31 @@ func (q Queue) Backlog(ctx context.Context) (backlog runner.Backlog, err error) 
 	return backlog, nil
 }
 
-// Unfinished returns the offsets of the partition's waiting events and dead letters.
-func (q Queue) Unfinished(ctx context.Context) ([]int64, error) {
-	rows, _ := q.session.sink.store.pool.Query(ctx, `SELECT "offset" FROM {meta}.waiting WHERE`+inPartition+
-		`UNION ALL SELECT "offset" FROM {meta}.dead_letters WHERE`+inPartition, q.session.key()...)
-	offsets, err := pgx.CollectRows(rows, pgx.RowTo[int64])
+// isDueLetter is a condition on a row of dead_letters, in a query with the window ofStream. It is true if the event is
+// retried without an operator.
+const (
+	isDueLetter = `bool_or(retry) OVER of_stream OR first_value(attempts) OVER of_stream = 0`
+	ofStream    = ` WINDOW of_stream AS (PARTITION BY aggregate, stream ORDER BY "offset"
+		ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)`
+	// lettersWithDue selects the offsets of a partition's dead letters, and isDueLetter.
+	lettersWithDue = `SELECT "offset", ` + isDueLetter + ` AS due FROM {meta}.dead_letters WHERE` + inPartition + ofStream
+)
+
+// Unhandled returns the partition's waiting events, dead letters and dropped events.
+func (q Queue) Unhandled(ctx context.Context) (unhandled runner.Unhandled, err error) {
+	const read = `WITH letters AS (` + lettersWithDue + `)
+		SELECT ARRAY(SELECT "offset" FROM {meta}.waiting WHERE` + inPartition + `
+				UNION SELECT "offset" FROM letters WHERE due ORDER BY 1),
+			ARRAY(SELECT "offset" FROM letters WHERE NOT due ORDER BY 1),
+			ARRAY(SELECT "offset" FROM {meta}.dropped WHERE` + inPartition + `ORDER BY 1)`
+
+	err = q.session.sink.store.pool.QueryRow(ctx, read, q.session.key()...).
+		Scan(&unhandled.Waiting, &unhandled.DeadLetters, &unhandled.Dropped)
 	if err != nil {
-		return nil, q.session.sink.wrapError(ctx, "list the unfinished events", err)
+		return unhandled, q.session.sink.wrapError(ctx, "list the unhandled events", err)
 	}
 
-	return offsets, nil
+	return unhandled, nil
 }
 
 // Attempt is the result of a call for a waiting event.
@@ -303,12 +305,18 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 }
 
 // dropWaiting turns the selected streams into dead letters if their first waiting event has failed, so that an operator
-// can drop that event.
+// can drop that event. If the selection has no stream, it turns all waiting events into dead letters.
 func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection) error {
+	var streams []string
+	if selection.Stream != "" {
+		streams = []string{string(selection.Stream)}
+	}
+
 	rows, _ := tx.Query(ctx, s.SQL(`SELECT consumer, version, aggregate, source, partition FROM {meta}.checkpoints
 		WHERE (consumer, version, aggregate, source, partition) IN (
-			SELECT consumer, version, aggregate, source, partition FROM {meta}.waiting`+whereSelected+` AND attempts > 0)
-		ORDER BY aggregate FOR UPDATE`), selection.args()...)
+			SELECT consumer, version, aggregate, source, partition FROM {meta}.waiting`+whereSelected+`
+				AND (attempts > 0 OR $4 = ''))
+		ORDER BY aggregate, partition FOR UPDATE`), selection.args()...)
 	keys, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]any, error) { return row.Values() })
 	if err != nil {
 		return err
@@ -317,7 +325,7 @@ func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection)
 	for _, key := range keys {
 		var statements pgx.Batch
 		key = key[:len(key):len(key)]
-		statements.Queue(s.SQL(deadLetterStreams), append(key, []string{string(selection.Stream)}, false)...)
+		statements.Queue(s.SQL(deadLetterStreams), append(key, streams, false)...)
 		statements.Queue(s.SQL(releaseKeys), append(key, nil)...)
 		if err := tx.SendBatch(ctx, &statements).Close(); err != nil {
 			return err
@@ -385,11 +393,8 @@ func (s *Store) CountWaiting(ctx context.Context) (map[string]int, error) {
 // events move between them in both directions.
 func (s *Store) Unfinished(ctx context.Context, consumer string) ([]runner.PendingEvent, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, "offset", true FROM {meta}.waiting WHERE consumer = $1
-		UNION ALL SELECT aggregate, partition, "offset",
-			bool_or(retry) OVER of_stream OR first_value(attempts) OVER of_stream = 0
-		FROM {meta}.dead_letters WHERE consumer = $1
-		WINDOW of_stream AS (PARTITION BY aggregate, stream ORDER BY "offset"
-			ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)
+		UNION ALL SELECT aggregate, partition, "offset", `+isDueLetter+`
+		FROM {meta}.dead_letters WHERE consumer = $1`+ofStream+`
 		ORDER BY 1, 2, 3`, consumer)
 	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (pending runner.PendingEvent, err error) {
 		err = row.Scan(&pending.Event.Aggregate, &pending.Event.Partition, &pending.Event.Offset, &pending.IsDue)

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
@@ -39,6 +38,8 @@ type change struct {
 	put []pointer
 	// remove contains the event offsets of the dead letters to remove.
 	remove []int64
+	// dropped contains the removed dead letters that an operator has dropped.
+	dropped []pointer
 	// unmark contains the streams for which an operator's request (a mark) has been carried out.
 	unmark []event.StreamKey
 	// newlyBlocked are the streams that this transaction dead-letters, with the offset of their first dead letter.
@@ -146,25 +147,33 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 		}()
 	}
 
+	replay := assigned.deadLetters.seek.Replay(recorded.Offset)
+	if replay != 0 && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset), recorded) {
+		return nil
+	}
+
 	firstOffset, blocked := changes.newlyBlocked[recorded.Key()]
 	if !blocked {
 		firstOffset, blocked = assigned.deadLetters.firstOffset(recorded.Key())
 	}
 
 	if blocked {
-		changes.put = append(changes.put,
-			blockedPointer(recorded.Key(), recorded.Offset, recorded.Version, firstOffset))
+		waiting := blockedPointer(recorded.Key(), recorded.Offset, recorded.Version, firstOffset)
+		waiting.replay = replay
+		changes.put = append(changes.put, waiting)
 		tx.deadLettered++
 		return nil
 	}
 
-	records, err := t.recordsFor(assigned, recorded, nil)
+	records, err := t.recordsFor(assigned, recorded, selection{replay: replay})
 	if mustWait(err) {
 		return fmt.Errorf("event %s of %s waits: %w", recorded.ID(), assigned.aggregate, err)
 	}
 	if err != nil {
 		changes.newlyBlocked[recorded.Key()] = recorded.Offset
-		changes.put = append(changes.put, failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1))
+		failed := failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1)
+		failed.replay = replay
+		changes.put = append(changes.put, failed)
 		tx.deadLettered++
 		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is dead-lettered",
 			"aggregate", assigned.aggregate, "stream", recorded.Key(),
@@ -209,18 +218,17 @@ func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, record
 }
 
 // recordsFor returns the records that an event causes, or the reason to dead-letter the event. See target.records.
-func (t *transactor) recordsFor(
-	assigned *assignment, e *event.Recorded, only []runner.PendingCommand,
-) ([]*kgo.Record, error) {
+func (t *transactor) recordsFor(assigned *assignment, e *event.Recorded, wanted selection) ([]*kgo.Record, error) {
 	if err := assigned.rejected[e.Offset]; err != nil {
 		return nil, err
 	}
 
-	if err := t.reactor.checkErased(e, only != nil); err != nil {
+	if err := t.reactor.checkErased(e, wanted.only != nil); err != nil {
 		return nil, err
 	}
 
-	records, err := t.target.records(&t.enc, e, only)
+	wanted.dropped = assigned.deadLetters.dropped
+	records, err := t.target.records(&t.enc, e, wanted)
 	return records, t.reactor.cfg.Aggregates[assigned.aggregate].Redact(err)
 }
 
@@ -250,6 +258,10 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 
 		for _, offset := range changes.remove {
 			tx.kafka.Produce(assigned.deadLetterPartition.record(pointerKey(name, offset), nil))
+		}
+
+		for _, ptr := range changes.dropped {
+			tx.kafka.Produce(assigned.deadLetterPartition.drop(name, droppedEvent(ptr.Offset)))
 		}
 
 		for _, stream := range changes.unmark {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -68,23 +68,48 @@ func (c *commandTarget) await(context.Context) error { return nil }
 // rejection returns nil. The topics accept every command that deriveCommands returns, unless they are misconfigured.
 func (c *commandTarget) rejection(error) error { return nil }
 
-func (c *commandTarget) records(
-	enc *record.Encoder, e *event.Recorded, only []runner.PendingCommand,
-) ([]*kgo.Record, error) {
+func (c *commandTarget) records(enc *record.Encoder, e *event.Recorded, wanted selection) ([]*kgo.Record, error) {
 	caused, err := c.reactor.deriveCommands(e)
-	if err == nil && only != nil {
-		caused, err = selectPending(caused, only, e)
+	if err == nil && wanted.only != nil {
+		caused, err = selectPending(caused, wanted.only, e)
 	}
 
-	out := make([]*kgo.Record, len(caused))
+	if err != nil {
+		return nil, err
+	}
+
+	out := make([]*kgo.Record, 0, len(caused))
 	for i := range caused {
-		out[i] = caused[i].record(enc, c.reactor.cfg.Prefix, c.partitionCounts)
+		command := &caused[i]
+		if wanted.replay != 0 && wanted.dropped.contains(droppedCommand(command.ID, command.Address()), e) {
+			continue
+		}
+
+		command.Replay = wanted.replay
+		if err := c.reactor.sign(command); err != nil {
+			return nil, err
+		}
+
+		out = append(out, command.record(enc, c.reactor.cfg.Prefix, c.partitionCounts))
 	}
 
-	return out, err
+	return out, nil
 }
 
-// outgoing is a signed command with its body.
+// sign signs a command, which must not change afterwards.
+func (r *Reactor) sign(command *outgoing) error {
+	if r.cfg.Sign == nil {
+		return nil
+	}
+
+	if err := r.cfg.Sign(&command.Command, command.body.ContentType, command.body.Data); err != nil {
+		return fmt.Errorf("it caused a %s: %w", command.Type, err)
+	}
+
+	return nil
+}
+
+// outgoing is a command with its body.
 type outgoing struct {
 	event.Command
 	body Command
@@ -96,7 +121,7 @@ func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[str
 		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
-// deriveCommands returns the commands that an event causes.
+// deriveCommands returns the commands that an event causes, without their signatures.
 func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 	caused, err := decodeAndCall(&r.cfg, defaultTimeout, *recorded, r.cfg.React)
 	if err != nil {
@@ -115,7 +140,11 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 	}
 
 	out := make([]outgoing, 0, len(caused))
-	for i, command := range caused {
+	// An ID needs to be unique only in its stream. So it does not depend on the commands to other streams, and stays the
+	// same if a new release adds or removes such a command.
+	firstID := CommandID(r.cfg.Name, &recorded.Envelope, 0)
+	earlier := map[event.Address]int{}
+	for _, command := range caused {
 		switch {
 		case !slices.Contains(r.cfg.Targets, command.To.Log()):
 			return nil, fmt.Errorf("%w: it caused a command for %q, which is not one of the targets",
@@ -130,7 +159,7 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 		}
 
 		envelope := event.Command{
-			ID:            CommandID(r.cfg.Name, &recorded.Envelope, i),
+			ID:            cause.IndexedID(firstID, earlier[command.To]),
 			Type:          command.Type,
 			Time:          recorded.Time,
 			After:         recorded.RecordedTime,
@@ -153,12 +182,7 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 			},
 		}
 		envelope.SendTo(command.To)
-		if r.cfg.Sign != nil {
-			if err := r.cfg.Sign(&envelope, command.ContentType, command.Data); err != nil {
-				return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
-			}
-		}
-
+		earlier[command.To]++
 		out = append(out, outgoing{envelope, command})
 	}
 

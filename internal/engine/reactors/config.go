@@ -211,11 +211,12 @@ func (c Config) validate() error {
 // namespace is the UUID namespace of command IDs (RFC 9562, section 5.5).
 var namespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
 
-// CommandID returns the ID of one of the commands that an event causes. n is the index of the command, starting at 0.
-// The ID is the same every time the reactor processes the event.
+// CommandID returns the ID of a command that an event causes. The ID is the same every time the event is processed. n
+// counts the attempts of a deadline. For a reactor, it is 0, and the result is the ID of the first command to each
+// stream (see cause.IndexedID).
 //
 // The ID is a UUIDv5 of these values, separated by zero bytes: the reactor's name, the event's source, the event's ID,
-// and n. The index is omitted if it is 0.
+// and n, which is omitted if it is 0.
 func CommandID(reactor string, e *event.Envelope, n int) string {
 	source := e.Aggregate
 	if e.Tenant != "" {

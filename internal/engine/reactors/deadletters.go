@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // deadLetterIndex contains the dead letters of a partition. It is built by applying the reactor's records in the same
@@ -23,6 +24,9 @@ type deadLetterIndex struct {
 	streams map[int64]event.StreamKey
 	// marks contains the latest request of an operator for each stream.
 	marks map[event.StreamKey]mark
+	// seek is an operator's last seek, and dropped contains what operators have dropped.
+	seek    topology.Seek
+	dropped droppedSet
 	// next is the offset in the dead-letter topic of the next record to read.
 	next int64
 }
@@ -36,6 +40,7 @@ func newDeadLetterIndex(reactor string) *deadLetterIndex {
 		queues:  map[event.StreamKey]*streamQueue{},
 		streams: map[int64]event.StreamKey{},
 		marks:   map[event.StreamKey]mark{},
+		dropped: droppedSet{},
 	}
 }
 
@@ -64,6 +69,15 @@ func (d *deadLetterIndex) apply(rec *kgo.Record) error {
 		}
 
 		return nil
+	}
+
+	if name, ok := strings.CutPrefix(rest, droppedSeparator); ok {
+		d.dropped.apply(name, rec.Value)
+		return nil
+	}
+
+	if rest == seekSuffix && rec.Attrs.IsTransactional() {
+		return d.applySeek(rec)
 	}
 
 	offset, ok := strings.CutPrefix(rest, pointerSeparator)
@@ -169,7 +183,9 @@ func (d *deadLetterIndex) requestedAction(stream event.StreamKey) action {
 	}
 
 	first := (*queue)[0]
-	if m, ok := d.marks[stream]; ok && m.offset == first.Offset && m.attempts == first.Attempts {
+	m, isMarked := d.marks[stream]
+	isForFirst := m.offset == first.Offset && m.attempts == first.Attempts
+	if isMarked && (isForFirst || d.isDropped(first)) {
 		return m.action
 	}
 	if slices.ContainsFunc(*queue, func(q pointer) bool { return q.Retry }) {
@@ -179,20 +195,36 @@ func (d *deadLetterIndex) requestedAction(stream event.StreamKey) action {
 	return ""
 }
 
+// isDropped reports whether an operator has requested to drop a dead letter.
+func (d *deadLetterIndex) isDropped(ptr pointer) bool {
+	m := d.marks[ptr.Stream]
+	first := (*d.queues[ptr.Stream])[0]
+	switch m.action {
+	case drop:
+		return ptr.Offset == first.Offset && m.offset == first.Offset && m.attempts == first.Attempts
+	case dropAll:
+		return ptr.Offset <= m.offset
+	default:
+		return false
+	}
+}
+
 // due returns up to limit pointers, in offset order, of the streams for which an operator has requested an action. To
-// keep the order, it returns the first pointers of each stream. If the action is drop, the stream's first pointer has
-// Dropped set.
+// keep the order, it returns the first pointers of each stream. Dropped is set as requested.
 func (d *deadLetterIndex) due(limit int) []pointer {
 	var out []pointer
 	for stream, queue := range d.queues {
-		if requested := d.requestedAction(stream); requested != "" {
-			first := len(out)
-			out = append(out, *queue...)
-			out[first].Dropped = requested == drop
+		if d.requestedAction(stream) == "" {
+			continue
+		}
+
+		for _, ptr := range *queue {
+			ptr.Dropped = d.isDropped(ptr)
+			out = append(out, ptr)
 		}
 	}
 
-	slices.SortFunc(out, func(requested, b pointer) int { return cmp.Compare(requested.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out[:min(limit, len(out))]
 }
 
@@ -201,13 +233,13 @@ func (d *deadLetterIndex) list() []pointer {
 	var out []pointer
 	for stream, queue := range d.queues {
 		requested := d.requestedAction(stream)
-		for i, ptr := range *queue {
-			ptr.Retry = requested == retry || (requested == drop && i > 0)
-			ptr.Dropped = requested == drop && i == 0
+		for _, ptr := range *queue {
+			ptr.Dropped = d.isDropped(ptr)
+			ptr.Retry = requested != "" && !ptr.Dropped
 			out = append(out, ptr)
 		}
 	}
 
-	slices.SortFunc(out, func(requested, b pointer) int { return cmp.Compare(requested.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out
 }

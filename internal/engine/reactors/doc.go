@@ -35,11 +35,13 @@
 // be registered in the processor yet. The processor then writes the command to the dead-letter topic of the command's
 // aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
 // (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
-// Later commands do not wait for a dead-lettered command.
+// Later commands do not wait for a dead-lettered command. Only an operator can send a command again that the processor
+// has held, or whose signature it could not verify.
 //
 // # Where a reactor starts
 //
 // Reading old events again must not cause commands or public records by accident. So a reactor records that it has
 // run, and never uses Config.First a second time (state.go). If it loses its offsets, it waits until an operator sets
-// new ones (seek.go), without stopping the process.
+// new ones (seek.go), without stopping the process. A seek records the events that are read again. Their commands are
+// marked as a replay (event.Replay), and what an operator has dropped is left out (dropped.go).
 package reactors

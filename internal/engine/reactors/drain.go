@@ -110,12 +110,14 @@ func (t *transactor) retryEvents(
 			blocked.Attempts = ptr.Attempts
 			blocked.DeadLetteredAt = ptr.DeadLetteredAt
 			blocked.commands = ptr.commands
+			blocked.replay = ptr.replay
 			changes.put = append(changes.put, blocked)
 			continue
 		}
 
 		if ptr.Dropped {
 			changes.remove = append(changes.remove, ptr.Offset)
+			changes.dropped = append(changes.dropped, ptr)
 			t.reactor.cfg.Logger.Warn("a dead letter was dropped by an operator",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
 			continue
@@ -127,6 +129,7 @@ func (t *transactor) retryEvents(
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
 			failed.DeadLetteredAt = ptr.DeadLetteredAt
 			failed.commands = ptr.commands
+			failed.replay = ptr.replay
 			changes.put = append(changes.put, failed)
 			t.reactor.cfg.Logger.Error("reacting to a dead letter failed again",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
@@ -166,7 +169,7 @@ func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, recorded *ev
 		return nil, runner.ErrNoHandler
 	}
 
-	return t.recordsFor(assigned, recorded, ptr.commands)
+	return t.recordsFor(assigned, recorded, selection{only: ptr.commands, replay: ptr.replay})
 }
 
 // continueRetry removes the operator's mark from a stream that was retried up to lastOffset. If the stream has more
@@ -174,7 +177,12 @@ func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, recorded *ev
 // even after a restart. Retry is not set if the stream has failed again, so that a stream is retried once for each
 // mark, and not forever.
 func (c *change) continueRetry(index *deadLetterIndex, stream event.StreamKey, lastOffset int64) {
-	if _, marked := index.marks[stream]; marked {
+	request, marked := index.marks[stream]
+	if marked && request.action == dropAll && request.offset > lastOffset {
+		return // the next transaction drops more
+	}
+
+	if marked {
 		c.unmark = append(c.unmark, stream)
 	}
 

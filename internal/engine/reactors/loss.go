@@ -30,13 +30,8 @@ type logState struct {
 // readLogState returns the logState of the topics, without the fields truncated and started. It also checks that the
 // topics have not been recreated.
 func (r *Reactor) readLogState(ctx context.Context, topics []string) (state logState, err error) {
-	recoveries, err := topology.ReadRecoveries(ctx, r.cfg.Admin, r.cfg.Prefix)
-	if err != nil {
+	if state.recovered, err = r.wasRecovered(ctx); err != nil {
 		return state, err
-	}
-
-	for _, recovery := range recoveries {
-		state.recovered = state.recovered || len(recovery.Lost) > 0 // Lost is empty for a restored backup
 	}
 
 	unavailable := func(err error) error {
@@ -71,6 +66,18 @@ func (r *Reactor) readLogState(ctx context.Context, topics []string) (state logS
 	}
 
 	return state, nil
+}
+
+// wasRecovered reports whether the log was ever recovered from a loss.
+func (r *Reactor) wasRecovered(ctx context.Context) (bool, error) {
+	recoveries, err := topology.ReadRecoveries(ctx, r.cfg.Admin, r.cfg.Prefix)
+	for _, recovery := range recoveries {
+		if len(recovery.Lost) > 0 { // Lost is empty for a restored backup
+			return true, nil
+		}
+	}
+
+	return false, err
 }
 
 // checkCommittedOffset returns an error that wraps event.ErrCorrupt if the log no longer contains all records before a

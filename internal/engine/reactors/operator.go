@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -28,6 +29,9 @@ type DeadLetter struct {
 	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
 	// processed the mark yet.
 	runner.DeadLetter
+	// Hold and Unverified are those of a command (see record.DeadLetter).
+	Hold       event.Hold
+	Unverified bool
 }
 
 // Name returns the reactor's name.
@@ -68,6 +72,8 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 			Partition:  c.Partition,
 			Source:     Commands,
 			DeadLetter: letter,
+			Hold:       c.Hold,
+			Unverified: c.Unverified,
 		})
 	}
 
@@ -119,8 +125,73 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 		return 0, err
 	}
 
-	tombstone := commands[0].Tombstone(topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters)
-	return 1, r.write(ctx, []*kgo.Record{tombstone})
+	return 1, r.dropCommands(ctx, commands[:1])
+}
+
+// DropAll drops all dead-lettered events and commands, and returns their number.
+func (r *Reactor) DropAll(ctx context.Context) (int, error) {
+	const anyAggregate, anyStream = "", ""
+	events, err := r.writeMarks(ctx, dropAll, anyAggregate, anyStream)
+	if err != nil {
+		return 0, err
+	}
+
+	commands, err := r.DropCommands(ctx, func(record.DeadLetter) bool { return true })
+	return events + commands, err
+}
+
+// DropCommands drops the dead-lettered commands for which isSelected returns true, and returns their number.
+func (r *Reactor) DropCommands(ctx context.Context, isSelected func(record.DeadLetter) bool) (int, error) {
+	const anyAggregate, anyStream = "", ""
+	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
+	if err != nil {
+		return 0, err
+	}
+
+	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return !isSelected(c) })
+	return len(commands), r.dropCommands(ctx, commands)
+}
+
+// dropCommands removes dead-lettered commands, and records that they stay dropped. That does not apply to a command that
+// may be forged, or whose replay the operator declines because the event may have had its effect.
+func (r *Reactor) dropCommands(ctx context.Context, commands []record.DeadLetter) error {
+	var drops, tombstones []*kgo.Record
+	for _, c := range commands {
+		tombstones = append(tombstones, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).DeadLetters))
+		source := c.Cause.Event
+		if c.Unverified || c.Hold.MayHaveHadEffect() || r.wants[source.Aggregate] == nil {
+			continue
+		}
+
+		partition := topicPartition{topology.TopicsOf(r.cfg.Prefix, source.Aggregate).DeadLetters, source.Partition}
+		drops = append(drops, partition.drop(r.cfg.Name, droppedCommand(c.CommandID, c.Stream.In(c.Aggregate))))
+	}
+
+	if err := r.write(ctx, drops); err != nil {
+		return err
+	}
+
+	return r.write(ctx, tombstones)
+}
+
+// Apply releases a hold of the commands that have it, and sends them again. If a stream is given, that concerns only
+// the first such command to the stream. It returns the number of commands.
+func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold) (int, error) {
+	commands, err := r.commandsTo(ctx, aggregate, stream)
+	if err != nil {
+		return 0, err
+	}
+
+	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return c.Hold != hold })
+	if stream != "" && len(commands) > 0 {
+		commands = commands[:1]
+	}
+
+	for i := range commands {
+		commands[i].Replay = commands[i].Replay.Release(hold)
+	}
+
+	return len(commands), r.resend(ctx, commands, byOperator)
 }
 
 // writeMarks writes an operator's request (a mark) for each selected stream, and returns the number of affected events.
@@ -145,14 +216,19 @@ func (r *Reactor) writeMarks(
 				continue
 			}
 
-			// The first event stays dropped, and the events behind it are retried anyway.
-			if requested == retry && index.requestedAction(key) == drop {
-				eventCount += len(*queue) - 1
+			// Dropped events stay dropped, and the events behind them are retried anyway.
+			pending := index.requestedAction(key)
+			if (pending == drop && requested == retry) || (pending == dropAll && requested != dropAll) {
+				eventCount += len(slices.DeleteFunc(slices.Clone(*queue), index.isDropped))
 				continue
 			}
 
-			first := (*queue)[0]
-			request := mark{action: requested, offset: first.Offset, attempts: first.Attempts}
+			marked := (*queue)[0]
+			if requested == dropAll {
+				marked = (*queue)[len(*queue)-1]
+			}
+
+			request := mark{action: requested, offset: marked.Offset, attempts: marked.Attempts}
 			rec, err := partition.mark(r.cfg.Name, key, request)
 			if err != nil {
 				encodeErr = err

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
@@ -178,7 +177,7 @@ func (o *outboundTarget) checkUnchanged(ctx context.Context) error {
 }
 
 func (o *outboundTarget) records(
-	_ *record.Encoder, e *event.Recorded, _ []runner.PendingCommand,
+	_ *record.Encoder, e *event.Recorded, _ selection,
 ) ([]*kgo.Record, error) {
 	cfg := &o.reactor.cfg
 	records, err := decodeAndCall(cfg, cmp.Or(cfg.Outbound.Timeout, defaultTimeout), *e, o.recordsOf)

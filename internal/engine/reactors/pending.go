@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,8 +26,17 @@ import (
 // reactor may be running.
 //
 // Work moves from the events topics to the dead-letter topics, and from both to the commands topics. Pending reads them
-// in that order, so it misses no work that moves meanwhile. It never reads outcomes, because they expire.
-func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (pending runner.Pending, err error) {
+// in that order, so it misses no work that moves meanwhile. It reads no old outcomes, which expire.
+func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (runner.Pending, error) {
+	return r.readPending(ctx, decided, r.findUnverified)
+}
+
+// readPending implements Pending. verify is findUnverified, or does nothing.
+func (r *Reactor) readPending(
+	ctx context.Context,
+	decided map[event.Position]int64,
+	verify func(context.Context, event.Position, []record.DeadLetter) error,
+) (pending runner.Pending, err error) {
 	partitions := slices.SortedFunc(maps.Keys(decided), comparePositions)
 	keepWaiting := func(context.Context) error { return nil }
 	for _, position := range partitions {
@@ -48,13 +56,21 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		}
 	}
 
-	// commands maps each pending event to its pending commands. nil stands for all its commands.
-	commands := map[event.Position][]runner.PendingCommand{}
+	work := pendingWork{events: map[event.Position]*runner.PendingEvent{}}
 	addEvents := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
+		at := func(offset int64) event.Position {
+			return event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: offset}
+		}
+		pending.AddReplay(aggregate, partition.partition, index.seek)
+		for _, offset := range index.dropped.eventOffsets() {
+			pending.Dropped = append(pending.Dropped, at(offset))
+		}
+
 		for _, ptr := range index.list() {
-			if !ptr.Dropped { // an operator has not dropped the event
-				position := event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: ptr.Offset}
-				commands[position] = ptr.commands
+			if ptr.Dropped {
+				pending.Dropped = append(pending.Dropped, at(ptr.Offset))
+			} else {
+				work.addEvent(at(ptr.Offset), &ptr)
 			}
 		}
 	}
@@ -62,22 +78,13 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 		return pending, err
 	}
 
-	addCommand := func(cause event.Cause, command runner.PendingCommand) {
-		known, found := commands[cause.Event]
-		allPending := found && known == nil
-		if cause.Reactor == r.cfg.Name && !allPending && !slices.Contains(known, command) {
-			commands[cause.Event] = append(known, command)
-		}
-	}
 	letters := r.newDeadLetteredCommands()
 	if err := letters.read(ctx, (*kadm.Client).ListEndOffsets); err != nil {
 		return pending, err
 	}
 
-	for _, c := range letters.commands {
-		addCommand(c.Cause, runner.PendingCommand{
-			ID: c.CommandID, Type: c.Command, Stream: c.Stream.In(c.Aggregate).Stream, Count: c.Cause.Count,
-		})
+	for _, letter := range letters.list(func(record.DeadLetter) bool { return true }) {
+		work.addCommand(letter)
 	}
 
 	for _, position := range partitions {
@@ -85,19 +92,64 @@ func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64)
 			continue
 		}
 
-		if err := r.readUndecided(ctx, position, decided[position], addCommand); err != nil {
+		undecided, err := r.readUndecided(ctx, position, decided[position])
+		if err == nil && len(undecided) > 0 {
+			err = verify(ctx, position, undecided)
+		}
+
+		if err != nil {
 			return pending, fmt.Errorf("%s: read its undecided commands: %w", r, err)
+		}
+
+		for _, command := range undecided {
+			work.addCommand(command)
 		}
 	}
 
-	for _, position := range slices.SortedFunc(maps.Keys(commands), comparePositions) {
-		pending.Events = append(pending.Events, runner.PendingEvent{Event: position, Commands: commands[position]})
+	for _, position := range slices.SortedFunc(maps.Keys(work.events), comparePositions) {
+		pending.Events = append(pending.Events, *work.events[position])
 	}
 
+	pending.DeadCommands = work.dead
 	return pending, nil
 }
 
-// Unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it.
+// pendingWork collects the events and commands that a reactor has not finished.
+type pendingWork struct {
+	events map[event.Position]*runner.PendingEvent
+	dead   []runner.DeadCommand
+}
+
+func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
+	w.events[at] = &runner.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.replay != 0}
+}
+
+// addCommand adds a dead-lettered or undecided command.
+func (w *pendingWork) addCommand(c record.DeadLetter) {
+	to := c.Stream.In(c.Aggregate)
+	command := runner.PendingCommand{ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count}
+	if !c.Automatic {
+		w.dead = append(w.dead, runner.DeadCommand{
+			Event: c.Cause.Event, PendingCommand: command, Tenant: to.Tenant, Aggregate: to.Aggregate,
+			Replay: c.Replay, Hold: c.Hold, Unverified: c.Unverified,
+		})
+		return
+	}
+
+	known := w.events[c.Cause.Event]
+	switch {
+	case known == nil:
+		known = &runner.PendingEvent{Event: c.Cause.Event, Commands: []runner.PendingCommand{command}}
+		w.events[c.Cause.Event] = known
+	case known.Commands != nil && !slices.Contains(known.Commands, command):
+		known.Commands = append(known.Commands, command)
+	}
+
+	known.IsReplay = known.IsReplay || c.Replay != 0
+}
+
+// Unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
+// events of DeadCommands are among the result's Events, unless anybody may have named them as a cause.
 func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 	logs := map[string]string{} // by commands topic
 	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
@@ -122,18 +174,69 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 		offset, _ := committed.Lookup(p.Topic, p.Partition) // without an offset, all commands are undecided
 		decided[event.Position{Aggregate: logs[p.Topic], Partition: p.Partition}] = max(offset.At, 0)
 	})
-	return r.Pending(ctx, decided)
+	// None of these commands has an outcome yet.
+	withoutOutcomes := func(context.Context, event.Position, []record.DeadLetter) error { return nil }
+	pending, err := r.readPending(ctx, decided, withoutOutcomes)
+	for _, command := range pending.DeadCommands {
+		if !command.Unverified {
+			pending.Events = append(pending.Events, runner.PendingEvent{Event: command.Event})
+		}
+	}
+
+	return pending, err
 }
 
-// readUndecided calls visit for each command in a partition of a commands topic, starting at firstOffset.
+// readUndecided returns the reactor's commands in a partition of a commands topic, starting at firstOffset. They have the
+// form of dead letters, whose time is that of the record.
+//
+// Only the reactor's own transactions count as verified here. A command that is sent again is not in a transaction, but
+// its dead letter remains until it has been decided.
 func (r *Reactor) readUndecided(
-	ctx context.Context,
-	partition event.Position,
-	firstOffset int64,
-	visit func(event.Cause, runner.PendingCommand),
-) error {
+	ctx context.Context, partition event.Position, firstOffset int64,
+) (commands []record.DeadLetter, err error) {
 	topic := topology.TopicsOf(r.cfg.Prefix, partition.Aggregate).Commands
 	starts, err := partitionlog.Starts(ctx, r.admin, partition.Partition, topic)
+	if err != nil {
+		return nil, err
+	}
+
+	ends, err := partitionlog.Ends(ctx, r.admin, partition.Partition, topic)
+	if err != nil {
+		return nil, err
+	}
+
+	firstOffset = max(firstOffset, starts[topic]) // the commands of an idle log may have expired
+	span := partitionlog.Span{Topic: topic, Partition: partition.Partition, From: firstOffset, To: ends[topic]}
+	isBoundary := r.cfg.Aggregates[partition.Aggregate].Members != nil
+	err = partitionlog.Read(ctx, r.cfg.Admin, span, nil, func(rec *kgo.Record) error {
+		c, _, err := record.ParseCommand(rec, partition.Aggregate, isBoundary, nil)
+		if err != nil || c.Cause.Reactor != r.cfg.Name {
+			return nil //nolint:nilerr // a malformed record is no command of the reactor
+		}
+
+		commands = append(commands, record.DeadLetter{
+			Cause:          c.Cause,
+			CommandID:      c.ID,
+			Aggregate:      partition.Aggregate,
+			Stream:         c.Address().Key(),
+			Command:        c.Type,
+			Offset:         rec.Offset,
+			DeadLetteredAt: rec.Timestamp,
+			Replay:         c.Replay,
+			Automatic:      rec.Attrs.IsTransactional(),
+			Unverified:     !rec.Attrs.IsTransactional(),
+		})
+		return nil
+	})
+	return commands, err
+}
+
+// findUnverified corrects the result of readUndecided for the commands that the processor has decided by now. A backup
+// has no keys to verify signatures, so it uses the processor's result.
+func (r *Reactor) findUnverified(ctx context.Context, partition event.Position, commands []record.DeadLetter) error {
+	topic := topology.TopicsOf(r.cfg.Prefix, partition.Aggregate).Outcomes
+	since := commands[0].DeadLetteredAt.Add(-event.MaxClockSkew).UnixMilli()
+	firsts, err := partitionlog.Since(ctx, r.admin, partition.Partition, since, topic)
 	if err != nil {
 		return err
 	}
@@ -143,12 +246,15 @@ func (r *Reactor) readUndecided(
 		return err
 	}
 
-	firstOffset = max(firstOffset, starts[topic]) // the commands of an idle log may have expired
-	span := partitionlog.Span{Topic: topic, Partition: partition.Partition, From: firstOffset, To: ends[topic]}
+	var names record.Names
+	hasOffset := func(c record.DeadLetter, offset int64) int { return cmp.Compare(c.Offset, offset) }
+	span := partitionlog.Span{Topic: topic, Partition: partition.Partition, From: firsts[topic], To: ends[topic]}
 	return partitionlog.Read(ctx, r.cfg.Admin, span, nil, func(rec *kgo.Record) error {
-		isBoundary := r.cfg.Aggregates[partition.Aggregate].Members != nil
-		if c, _, err := record.ParseCommand(rec, partition.Aggregate, isBoundary, nil); err == nil {
-			visit(c.Cause, pendingFormOf(&c))
+		outcome, err := record.ParseOutcome(rec, partition.Aggregate, &names)
+		i, found := slices.BinarySearchFunc(commands, outcome.CommandOffset, hasOffset)
+		if err == nil && found {
+			commands[i].Unverified = outcome.Unverified
+			commands[i].Automatic = !outcome.Unverified
 		}
 
 		return nil
@@ -190,45 +296,4 @@ func selectPending(caused []outgoing, pending []runner.PendingCommand, e *event.
 func comparePositions(a, b event.Position) int {
 	return cmp.Or(strings.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 		cmp.Compare(a.Offset, b.Offset))
-}
-
-// maxCaused limits how many command IDs of one event PendingRecord computes. No event causes that many commands in
-// practice.
-const maxCaused = 100_000
-
-// PendingRecord returns a dead letter that is marked to be retried. It makes a reactor react to a restored event,
-// although the reactor's offset is beyond the event. The record must be written in a transaction. original is the event
-// in the backup, and commands are those of its runner.PendingEvent.
-func PendingRecord(
-	prefix, reactor string, original, restored *event.Envelope, commands []runner.PendingCommand,
-) *kgo.Record {
-	ptr := pointer{
-		version:  restored.Version,
-		commands: commands,
-		DeadLetter: runner.DeadLetter{
-			Stream:         restored.Key(),
-			Offset:         restored.Offset,
-			Reason:         "its reactions had not happened at the time of the backup",
-			Retry:          true,
-			DeadLetteredAt: time.Now(),
-		},
-	}
-	if commands != nil && CommandID(reactor, original, 0) != CommandID(reactor, restored, 0) {
-		// The event has a new tenant, aggregate type or version, on which command IDs depend. An ID does not reveal the
-		// index of its command, so the loop tries the indexes in turn.
-		ptr.commands = slices.Clone(commands)
-		for n, left := 0, len(commands); n < maxCaused && left > 0; n++ {
-			formerID := CommandID(reactor, original, n)
-			hasFormerID := func(command runner.PendingCommand) bool { return command.ID == formerID }
-			if i := slices.IndexFunc(commands, hasFormerID); i >= 0 {
-				ptr.commands[i].ID = CommandID(reactor, restored, n)
-				left--
-			}
-		}
-	}
-
-	topic := topology.TopicsOf(prefix, restored.Address().Log()).DeadLetters
-	partition := topicPartition{topic, restored.Partition}
-	rec, _ := partition.put(reactor, &ptr) // only an invalid time can fail to encode, and this is the current time
-	return rec
 }

@@ -3,6 +3,7 @@ package reactors
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,21 +25,25 @@ type pointer struct {
 	// commands contains the commands that remain to be sent. It is set after a backup was restored in
 	// which the event's other commands had been decided. nil means all commands.
 	commands []runner.PendingCommand
+	// replay is the mark for the event's commands.
+	replay event.Replay
 }
 
 // action is what an operator requests for a dead-lettered stream.
 type action string
 
 const (
-	retry action = "retry" // react to the stream's dead letters again
-	drop  action = "drop"  // skip the first dead letter, and retry the others
+	retry   action = "retry"    // react to the stream's dead letters again
+	drop    action = "drop"     // skip the first dead letter, and retry the others
+	dropAll action = "drop-all" // skip the dead letters up to the mark's offset, and retry the others
 )
 
 // mark is an operator's request for the first dead letter of a stream. It has no effect if that event has been retried
 // or dropped since.
 type mark struct {
 	action action
-	// offset and attempts are those of the dead letter at the time of the request.
+	// offset and attempts are those of the dead letter at the time of the request. For dropAll, that is the stream's
+	// last dead letter, and the mark has an effect until it is gone.
 	offset   int64
 	attempts int
 }
@@ -56,6 +61,7 @@ type pointerValue struct {
 	Retry          bool                    `json:"retry,omitempty"`
 	DeadLetteredAt time.Time               `json:"deadLetteredAt"`
 	Commands       []runner.PendingCommand `json:"commands,omitempty"`
+	Replay         event.Replay            `json:"replay,omitempty"`
 }
 
 // markValue is the JSON value of a mark's record.
@@ -110,6 +116,7 @@ func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 		Retry:          ptr.Retry,
 		DeadLetteredAt: ptr.DeadLetteredAt.UTC(),
 		Commands:       ptr.commands,
+		Replay:         ptr.replay,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
@@ -142,6 +149,7 @@ func parsePointer(eventOffset int64, value []byte) (pointer, error) {
 	return pointer{
 		version:  decoded.Version,
 		commands: decoded.Commands,
+		replay:   decoded.Replay,
 		DeadLetter: runner.DeadLetter{
 			Stream: decoded.Stream, Offset: eventOffset, Reason: decoded.Reason, Attempts: decoded.Attempts,
 			Retry: decoded.Retry, DeadLetteredAt: decoded.DeadLetteredAt,
@@ -156,7 +164,7 @@ func parseMark(value []byte) (mark, error) {
 		return mark{}, err
 	}
 
-	if v.Action != retry && v.Action != drop {
+	if !slices.Contains([]action{retry, drop, dropAll}, v.Action) {
 		return mark{}, fmt.Errorf("its action is %q", v.Action)
 	}
 

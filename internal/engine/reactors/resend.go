@@ -228,8 +228,8 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter, by in
 			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
 			// Normally, the processor removes the dead letter when it decides the command. If the current code sends
 			// the command to another stream, the processor may look in the wrong partition, so the dead letter is
-			// removed here.
-			if command.body.To != letter.Stream.In(letter.Aggregate) {
+			// removed here. The same applies to an unverified dead letter, whose key the processor does not know.
+			if letter.Unverified || command.body.To != letter.Stream.In(letter.Aggregate) {
 				tombstones = append(tombstones,
 					letter.Tombstone(topology.TopicsOf(r.cfg.Prefix, letter.Aggregate).DeadLetters))
 			}
@@ -313,21 +313,22 @@ func (r *Reactor) deriveAgain(
 		return nil, err
 	}
 
-	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.ID == letter.CommandID })
-	if i < 0 || !caused[i].replaces(letter, by) {
+	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.replaces(letter, by) })
+	if i < 0 {
 		return nil, fmt.Errorf("in this release of the program, event %s does not cause the same commands; retry it "+
 			"with the release that sent it, or drop the command", recorded.ID())
 	}
 
 	caused[i].Cause.Failures = letter.Cause.Failures
-	return &caused[i], nil
+	caused[i].Replay = letter.Replay
+	return &caused[i], r.sign(&caused[i])
 }
 
-// replaces reports whether a command that has been derived again takes the place of the dead-lettered command with the
-// same ID. The ID alone does not show that: it names only a position among the event's commands, and another release
-// may put a command there that has been decided already.
+// replaces reports whether a command that has been derived again takes the place of a dead-lettered command. The ID
+// alone does not show that: it names only a position among the event's commands to a stream, and another release may
+// put a command there that has been decided already.
 func (o *outgoing) replaces(letter record.DeadLetter, by initiator) bool {
-	if o.Type != letter.Command || o.Cause.Count != letter.Cause.Count {
+	if o.ID != letter.CommandID || o.Type != letter.Command || o.Cause.Count != letter.Cause.Count {
 		return false
 	}
 	if o.body.To == letter.Stream.In(letter.Aggregate) {

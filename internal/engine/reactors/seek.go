@@ -2,6 +2,7 @@ package reactors
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,32 +18,89 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
+// seekSuffix follows the reactor's name in the key of the record with the last seek in a partition.
+const seekSuffix = "=seek"
+
+// seekValue is the JSON value of that record.
+type seekValue struct {
+	Format int `json:"format"`
+	topology.Seek
+}
+
+// applySeek applies that record. An unreadable record causes event.ErrCorrupt, because the commands of a replay would
+// otherwise lack their marks.
+func (d *deadLetterIndex) applySeek(rec *kgo.Record) error {
+	var decoded seekValue
+	if rec.Value != nil {
+		if err := parse(rec.Value, &decoded, &decoded.Format); err != nil {
+			return unreadablePointerError(rec, err)
+		}
+	}
+
+	d.seek = decoded.Seek
+	return nil
+}
+
+// seeker is a partition during a seek.
+type seeker struct {
+	position seek.Position
+	// isNew is true if the reactor has never read the partition.
+	isNew bool
+	// deadLetterPartition contains the records of index.
+	deadLetterPartition topicPartition
+	index               *deadLetterIndex
+}
+
 // Seek moves the offsets of the reactor's group, or only plans that. No process may run the reactor. A former owner
 // cannot undo the seek, because the group no longer has it as a member, and so rejects its transactions.
 func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
-	log := seek.Log{Client: r.cfg.Admin}
-	positions, err := r.positions(ctx)
+	seekers, err := r.openForSeek(ctx)
 	if err != nil {
 		return seek.Plan{}, err
 	}
 
+	var positions []seek.Position
+	for _, s := range seekers {
+		positions = append(positions, s.position)
+	}
+
+	log := seek.Log{Client: r.cfg.Admin}
 	plan, err := log.Plan(ctx, request, positions)
 	if err != nil {
 		return plan, err
 	}
 
 	var offsets kadm.Offsets
+	var seeks, tombstones []*kgo.Record
 	for _, move := range plan.Moves {
+		s := seekers[slices.IndexFunc(positions, move.IsOf)]
 		offsets.AddOffset(move.Topic, move.Partition, move.To, unknownEpoch)
+		seeks = append(seeks, s.seekRecord(request, move.To))
+		for _, ptr := range s.index.list() {
+			isRepeated := ptr.Offset >= move.To
+			if isRepeated {
+				plan.DeadLetters++
+			}
+
+			if isRepeated || (ptr.Retry && s.position.SkipsWaiting(request)) {
+				tombstones = append(tombstones, s.deadLetterPartition.record(pointerKey(r.cfg.Name, ptr.Offset), nil))
+			}
+
+			if isRepeated && ptr.Dropped { // The paused reactor has not carried out the drop yet.
+				seeks = append(seeks, s.deadLetterPartition.drop(r.cfg.Name, droppedEvent(ptr.Offset)))
+			}
+		}
 	}
 
-	tombstones, err := r.tombstonesFrom(ctx, offsets)
-	plan.DeadLetters = len(tombstones)
-	if err != nil || !request.Execute {
+	if !request.Execute {
+		return plan, nil
+	}
+
+	// If the seek is interrupted, no event is repeated without its mark, and no dead letter is lost.
+	if err := r.writeInTransaction(ctx, seeks); err != nil {
 		return plan, err
 	}
 
-	// The offsets come first. If the seek is interrupted, dead letters remain, but none is lost.
 	if err := log.Commit(ctx, r.group, offsets); err != nil {
 		return plan, err
 	}
@@ -53,6 +111,59 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 	}
 
 	return plan, nil
+}
+
+// seekRecord returns the record of a seek to an offset.
+func (s seeker) seekRecord(request seek.Request, to int64) *kgo.Record {
+	unread := s.position.Latest
+	if s.isNew {
+		unread = 0
+	}
+
+	// The record is written before the offset is moved. If that fails, the rest of an earlier replay must stay marked.
+	last := s.index.seek
+	next := last.Next(to, unread, s.position.End, []int64{s.position.Earliest})
+	next.SendsMissing = request.SendMissing
+
+	value, _ := json.Marshal(seekValue{Format: format, Seek: next}) // numbers and booleans cannot fail
+	return s.deadLetterPartition.record([]byte(s.index.reactor+seekSuffix), value)
+}
+
+// openForSeek returns all partitions.
+func (r *Reactor) openForSeek(ctx context.Context) ([]seeker, error) {
+	positions, err := r.positions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	states, err := r.readStates(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	recovered, err := r.wasRecovered(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	seekers := make([]seeker, len(positions))
+	open := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
+		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).Events
+		i := slices.IndexFunc(positions, seek.Move{Topic: topic, Partition: partition.partition}.IsOf)
+		position := positions[i]
+		position.Dropped = index.dropped.eventOffsets()
+		for _, ptr := range index.list() {
+			if ptr.Retry {
+				position.Waiting = append(position.Waiting, ptr.Offset)
+			}
+		}
+
+		_, hasRun := states[topic]
+		isNew := position.Doubt != "" && !hasRun && !recovered
+		seekers[i] = seeker{position: position, isNew: isNew, deadLetterPartition: partition, index: index}
+	}
+
+	return seekers, r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, open)
 }
 
 // positions returns the reactor's position in each partition. It waits for the transactions that commit offsets.
@@ -97,20 +208,6 @@ func (r *Reactor) wantsRecord(rec *kgo.Record) bool {
 	return isEvent && r.wants[r.topics[rec.Topic]][typ]
 }
 
-// tombstonesFrom returns the records that remove the dead-lettered events from the given offsets on.
-func (r *Reactor) tombstonesFrom(ctx context.Context, offsets kadm.Offsets) (tombstones []*kgo.Record, err error) {
-	addTombstones := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
-		from, isMoved := offsets.Lookup(topology.TopicsOf(r.cfg.Prefix, aggregate).Events, partition.partition)
-		for _, ptr := range index.list() {
-			if isMoved && ptr.Offset >= from.At {
-				tombstones = append(tombstones, partition.record(pointerKey(r.cfg.Name, ptr.Offset), nil))
-			}
-		}
-	}
-	err = r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addTombstones)
-	return tombstones, err
-}
-
 // writeInTransaction writes records as an operator. Readers ignore pointers that are not part of a transaction.
 func (r *Reactor) writeInTransaction(ctx context.Context, records []*kgo.Record) error {
 	if len(records) == 0 {
@@ -135,18 +232,26 @@ func (r *Reactor) writeInTransaction(ctx context.Context, records []*kgo.Record)
 		err = client.EndTransaction(ctx, kgo.TryCommit)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s: remove dead letters: %w", event.ErrUnavailable, r, err)
+		return fmt.Errorf("%w: %s: write to its dead-letter topics: %w", event.ErrUnavailable, r, err)
 	}
 
 	return nil
 }
 
-// Forget deletes the reactor's dead letters and its state records. No process may run the reactor.
+// Forget deletes the reactor's dead letters, drops, seeks and state records. No process may run the reactor.
 func (r *Reactor) Forget(ctx context.Context) error {
 	var tombstones []*kgo.Record
 	addTombstones := func(_ string, partition topicPartition, index *deadLetterIndex) {
 		for _, ptr := range index.list() {
 			tombstones = append(tombstones, partition.record(pointerKey(r.cfg.Name, ptr.Offset), nil))
+		}
+
+		for name := range index.dropped {
+			tombstones = append(tombstones, partition.record([]byte(r.cfg.Name+droppedSeparator+name), nil))
+		}
+
+		if index.seek != (topology.Seek{}) {
+			tombstones = append(tombstones, partition.record([]byte(r.cfg.Name+seekSuffix), nil))
 		}
 
 		if partition.partition == statePartition {

@@ -23,11 +23,21 @@ type target interface {
 	// errTargetChanged if the topics are no longer as the target describes them.
 	await(ctx context.Context) error
 	// records decodes an event and returns its records, with their topics and partitions. The records may use the
-	// memory of enc. If only is not nil, only these commands are returned. An error dead-letters the event.
-	records(enc *record.Encoder, e *event.Recorded, only []runner.PendingCommand) ([]*kgo.Record, error)
+	// memory of enc. An error dead-letters the event.
+	records(enc *record.Encoder, e *event.Recorded, wanted selection) ([]*kgo.Record, error)
 	// rejection returns the reason for a dead letter if err, which a write has returned, is caused by the content of a
 	// record. Otherwise it returns nil.
 	rejection(err error) error
+}
+
+// selection says which commands of an event are sent, and how.
+type selection struct {
+	// only contains the commands to send. nil means all commands.
+	only []runner.PendingCommand
+	// replay is the mark of the commands.
+	replay event.Replay
+	// dropped contains the commands that an operator has dropped.
+	dropped droppedSet
 }
 
 // errTargetChanged ends a session without counting as a failure. The next session begins at once.

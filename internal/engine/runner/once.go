@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -28,8 +29,16 @@ type OnceSession interface {
 	// Backlog describes the waiting events at the last call of Apply or DeadLetters. It does no I/O. While there
 	// are any, the session may add dead letters by itself.
 	Backlog() Backlog
-	// Unfinished returns the offsets of the dead letters and of the waiting events.
-	Unfinished(ctx context.Context) ([]int64, error)
+	// Unhandled returns the events that have been read, but not handled.
+	Unhandled(ctx context.Context) (Unhandled, error)
+}
+
+// Unhandled contains the sorted offsets of the events of a partition that have been read, but not handled.
+type Unhandled struct {
+	// Waiting are the events that will be handled without an operator, including dead letters whose retry is due.
+	Waiting     []int64
+	DeadLetters []int64
+	Dropped     []int64
 }
 
 // Backlog describes the waiting events of a partition.
@@ -150,21 +159,31 @@ func (r *Runner) findResumePoint(ctx context.Context, session Session, p Partiti
 	case hasLostProgress:
 		point.next = max(point.next, log.start)
 		err = r.afterLostProgress(ctx, p, &point, found, state)
-	case hasState:
-		point.warning = recoveredWarning
-		point.next = state.Checkpoint
 	default:
-		// The recovery has left no committed offset. The records that were written after it are new.
-		var afterRecovery map[string]int64
-		afterRecovery, err = partitionlog.Since(ctx, r.kafka.adm, p.Number, log.recoveredAt, p.Topic)
-		point.warning = recoveredWarning
-		point.next = min(stored.Next, afterRecovery[p.Topic])
+		err = r.afterRecovery(ctx, p, &point, log, state, hasState)
 	}
 
 	return point, err
 }
 
-const recoveredWarning = "the log was recovered after a loss; continuing with the later records"
+// afterRecovery completes a point whose stored checkpoint refers to the log as it was before a loss. hasState is false
+// if the recovery has left no committed offset.
+func (r *Runner) afterRecovery(
+	ctx context.Context, p Partition, point *resumePoint, log logRange, state topology.SubscriberState, hasState bool,
+) error {
+	// The records that were written after the recovery are new, although they may have the offsets of lost ones.
+	since, err := partitionlog.Since(ctx, r.kafka.adm, p.Number, log.recoveredAt, p.Topic)
+	firstNew := since[p.Topic]
+
+	point.warning = "the log was recovered after a loss; continuing with the later records"
+	point.seek.From = min(point.seek.From, firstNew)
+	point.next = min(point.next, firstNew)
+	if hasState {
+		point.next = state.Checkpoint
+	}
+
+	return err
+}
 
 // afterLostProgress completes a point if the store has lost the progress from point.next on. The consumer group has
 // that progress, except for the dead letters. hasCheckpoint is true if the store still has an older checkpoint.
@@ -182,7 +201,7 @@ func (r *Runner) afterLostProgress(
 
 	point.firstValid = state.FirstDeadLetter
 	point.next = max(point.next, state.FirstDeadLetter)
-	isRecent, err := IsRecentOffset(ctx, r.kafka.adm, p.Topic, p.Number, point.next)
+	isRecent, err := IsRecentOffset(ctx, r.client, p.Topic, p.Number, point.next)
 	if err != nil {
 		return err
 	}
@@ -199,10 +218,15 @@ func (r *Runner) afterLostProgress(
 }
 
 // IsRecentOffset reports whether a subscriber may handle the events from an offset on again without an operator.
-func IsRecentOffset(ctx context.Context, adm *kadm.Client, topic string, partition int32, offset int64) (bool, error) {
-	oldest := time.Now().Add(-maxRepeatAge).UnixMilli()
-	recent, err := partitionlog.Since(ctx, adm, partition, oldest, topic)
-	return offset >= recent[topic], err
+func IsRecentOffset(ctx context.Context, client *kgo.Client, topic string, partition int32, offset int64) (bool, error) {
+	ends, err := partitionlog.Ends(ctx, kadm.NewClient(client), partition, topic)
+	if err != nil {
+		return false, err
+	}
+
+	span := partitionlog.Span{Topic: topic, Partition: partition, From: offset, To: ends[topic]}
+	first, found, err := seek.FirstEvent(ctx, client, span)
+	return !found || time.Since(first.Recorded) <= maxRepeatAge, err
 }
 
 // errWanted ends the search of markDoubt.

@@ -22,6 +22,8 @@ type seeker struct {
 	point resumePoint
 	// position is the same for package seek.
 	position seek.Position
+	// unhandled are the stored events that the subscriber has read, but not handled.
+	unhandled Unhandled
 }
 
 // Seek moves the checkpoints of a sink with Config.Once, or only plans that. No process may run the sink.
@@ -56,14 +58,8 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 	var offsets kadm.Offsets
 	var moved []*seeker
 	for _, move := range plan.Moves {
-		i := slices.IndexFunc(positions, func(p seek.Position) bool {
-			return p.Topic == move.Topic && p.Partition == move.Partition
-		})
-		offset, removed, err := seekers[i].moveTo(ctx, move.To)
-		if err != nil {
-			return plan, err
-		}
-
+		i := slices.IndexFunc(positions, move.IsOf)
+		offset, removed := seekers[i].moveTo(request, move.To)
 		plan.DeadLetters += removed
 		offsets.Add(offset)
 		moved = append(moved, seekers[i])
@@ -147,6 +143,12 @@ func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topolog
 			event.ErrInvalid, p)
 	}
 
+	once := session.(OnceSession)
+	unhandled, err := once.Unhandled(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	position := seek.Position{
 		Topic:     p.Topic,
 		Partition: p.Number,
@@ -154,9 +156,11 @@ func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topolog
 		Earliest:  point.next,
 		Latest:    max(point.next, point.doubtEnd),
 		Doubt:     point.doubt,
+		Waiting:   unhandled.Waiting,
+		Dropped:   unhandled.Dropped,
 		Wants:     newReader(&r.cfg, p).wantsRecord,
 	}
-	return &seeker{partition: p, session: session.(OnceSession), point: point, position: position}, nil
+	return &seeker{partition: p, session: once, point: point, position: position, unhandled: unhandled}, nil
 }
 
 // readRange returns the current range of a partition.
@@ -172,22 +176,20 @@ func (r *Runner) readRange(ctx context.Context, p Partition, recoveredAt int64) 
 
 // moveTo changes s.point. It returns the offset to commit, and the number of dead letters and waiting events that are
 // read again.
-func (s *seeker) moveTo(ctx context.Context, next int64) (_ kadm.Offset, removed int, err error) {
-	unfinished, err := s.session.Unfinished(ctx)
-	if err != nil {
-		return kadm.Offset{}, 0, err
-	}
-
-	// If an earlier replay has not ended, its remaining events are still replays.
-	from := max(s.position.Earliest, s.point.seek.From)
-	s.point.seek = topology.Seek{Number: s.point.seek.Number + 1, From: from, To: next}
+func (s *seeker) moveTo(request seek.Request, next int64) (_ kadm.Offset, removed int) {
+	unfinished := slices.Concat(s.unhandled.DeadLetters, s.unhandled.Waiting)
+	s.point.seek = s.point.seek.Next(next, s.position.Latest, s.position.End, unfinished)
+	s.point.seek.SendsMissing = request.SendMissing
+	s.point.seek.SkipsWaiting = s.position.SkipsWaiting(request)
 	s.point.next = next
 
 	state := topology.SubscriberState{Checkpoint: next, Seek: s.point.seek}
 	for _, offset := range unfinished {
+		_, isWaiting := slices.BinarySearch(s.unhandled.Waiting, offset)
+		isSkipped := isWaiting && s.point.seek.SkipsWaiting
 		if offset >= next {
 			removed++
-		} else if offset >= s.point.firstValid {
+		} else if offset >= s.point.firstValid && !isSkipped {
 			state.AddDeadLetter(offset)
 		}
 	}
@@ -199,5 +201,5 @@ func (s *seeker) moveTo(ctx context.Context, next int64) (_ kadm.Offset, removed
 		LeaderEpoch: unknownEpoch,
 		Metadata:    state.Metadata(),
 	}
-	return offset, removed, nil
+	return offset, removed
 }

@@ -84,6 +84,8 @@ type Batch struct {
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamKey]bool
+	// Dropped are events to record as dropped. Only a restore sets the field.
+	Dropped []DeadLetter
 	// Waiting are the waiting events to add (see OnceSession).
 	Waiting []WaitingEvent
 	// FirstValid is set if the batch moves the checkpoint without reading events. The dead letters and the waiting

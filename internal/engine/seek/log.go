@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,6 +25,9 @@ type Position struct {
 	Earliest, Latest int64
 	// Doubt is the reason why the consumer waits for an operator, or "".
 	Doubt string
+	// Waiting contains the offsets of the events that have been read, and that would be handled without an operator.
+	// Dropped contains those of the events that an operator has dropped. Both are sorted.
+	Waiting, Dropped []int64
 	// Wants reports whether the consumer handles a record.
 	Wants func(*kgo.Record) bool
 }
@@ -71,13 +75,17 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (P
 			to = min(max(to, position.Earliest), position.Latest)
 		}
 
-		if err := l.addMove(ctx, &plan, position, to); err != nil {
+		if err := l.addMove(ctx, &plan, request, position, to); err != nil {
 			return Plan{}, err
 		}
 	}
 
 	return plan, nil
 }
+
+// SkipsWaiting reports whether a seek skips the waiting events before the new position. It does not if it decides only
+// about the events in doubt.
+func (p Position) SkipsWaiting(request Request) bool { return p.Doubt == "" || request.All }
 
 func (l Log) offsetOf(ctx context.Context, target Target, position Position) (int64, error) {
 	switch target.Name {
@@ -87,41 +95,77 @@ func (l Log) offsetOf(ctx context.Context, target Target, position Position) (in
 		return position.End, nil
 	}
 
-	admin := kadm.NewClient(l.Client)
-	since, err := partitionlog.Since(ctx, admin, position.Partition, target.Time.UnixMilli(), position.Topic)
-	// Kafka also searches behind open transactions, whose events would then be skipped.
-	return min(since[position.Topic], position.End), err
+	return OffsetAt(ctx, l.Client, position.span(position.Start, position.End), target.Time)
+}
+
+func (p Position) span(from, to int64) partitionlog.Span {
+	return partitionlog.Span{Topic: p.Topic, Partition: p.Partition, From: from, To: to}
 }
 
 // addMove adds the move of a partition to an offset, with the numbers of the events that it repeats and skips.
-func (l Log) addMove(ctx context.Context, plan *Plan, position Position, to int64) error {
-	count := func(from, end int64) (events int64, err error) {
+func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position Position, to int64) error {
+	var errs []error
+	count := func(from, end int64, isCounted func(offset int64) bool) (events int64) {
 		if end-from > maxCountedOffsets {
 			plan.UpperBound = true
-			return end - from, nil
+			return countOffsets(from, end, isCounted)
 		}
 
-		span := partitionlog.Span{Topic: position.Topic, Partition: position.Partition, From: from, To: end}
-		err = partitionlog.Read(ctx, l.Client, span, nil, func(record *kgo.Record) error {
-			if position.Wants(record) {
+		err := partitionlog.Read(ctx, l.Client, position.span(from, end), nil, func(record *kgo.Record) error {
+			if position.Wants(record) && isCounted(record.Offset) {
 				events++
 			}
 
 			return nil
 		})
-		return events, err
+		errs = append(errs, err)
+		return events
 	}
+	isKept := func(offset int64) bool { return !contains(position.Dropped, offset) }
 
 	move := Move{Topic: position.Topic, Partition: position.Partition, To: to}
 	if position.Doubt == "" {
 		move.From = &position.Latest
 	}
 
-	var repeatsErr, skipsErr error
-	move.Repeats, repeatsErr = count(to, position.Latest)
-	move.Skips, skipsErr = count(position.Earliest, to)
+	move.Repeats = count(to, position.Latest, isKept)
+	move.Skips = count(position.Earliest, to, isKept)
+	if len(position.Waiting) > 0 && position.SkipsWaiting(request) {
+		isWaiting := func(offset int64) bool { return contains(position.Waiting, offset) }
+		skipped := count(position.Waiting[0], min(to, position.Earliest), isWaiting)
+		move.Skips += skipped
+		plan.SkipsWaiting += skipped
+	}
+
+	earlier, _ := slices.BinarySearch(position.Dropped, to)
+	plan.Dropped += int64(len(position.Dropped) - earlier)
+
+	if move.Repeats > 0 && !request.KnownSince.IsZero() {
+		firstKnown, err := OffsetAt(ctx, l.Client, position.span(to, position.Latest), request.KnownSince)
+		if err != nil {
+			return err
+		}
+
+		plan.Old += count(to, firstKnown, isKept)
+	}
+
 	plan.Add(move)
-	return errors.Join(repeatsErr, skipsErr)
+	return errors.Join(errs...)
+}
+
+func countOffsets(from, end int64, isCounted func(offset int64) bool) (count int64) {
+	for offset := from; offset < end; offset++ {
+		if isCounted(offset) {
+			count++
+		}
+	}
+
+	return count
+}
+
+func contains(sorted []int64, offset int64) bool {
+	_, found := slices.BinarySearch(sorted, offset)
+	return found
 }
 
 // Commit sets the offsets of a consumer group. Kafka accepts that only while the group has no members, so no former

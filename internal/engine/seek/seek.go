@@ -16,6 +16,11 @@ import (
 type Request struct {
 	To  Target
 	All bool
+	// SendMissing releases event.HoldMissing for the commands of the repeated events or records.
+	SendMissing bool
+	// KnownSince is the time before which the processors may not know the commands of an event or record any more. It
+	// is zero for a consumer that sends no commands.
+	KnownSince time.Time
 	// Execute is false if only the plan is wanted. If it is true, the consumer has been paused.
 	Execute bool
 }
@@ -94,7 +99,9 @@ type Plan struct {
 	Notes       []string `json:"notes,omitempty" doc:"Further consequences, as sentences for the operator."`
 	Executed    bool     `json:"executed" doc:"False if nothing has been changed."`
 
-	MayLoseCorrections bool `json:"mayLoseCorrections,omitempty" doc:"True if executing this plan requires acceptLostCorrections."`
+	Old          int64 `json:"old" doc:"Number of repeated events or records that are older than the deduplication window or the last restore. Their commands can become dead letters, so maxDeadLetters must allow for them."`
+	SkipsWaiting int64 `json:"skipsWaiting" doc:"Number of the skipped events or records that were waiting for a retry."`
+	Dropped      int64 `json:"dropped" doc:"Number of events or records after the new position that stay dropped."`
 }
 
 // Move is the change of a consumer's position in one partition.
@@ -106,6 +113,9 @@ type Move struct {
 	Repeats   int64  `json:"repeats"`
 	Skips     int64  `json:"skips"`
 }
+
+// IsOf reports whether the move concerns the partition of a position.
+func (m Move) IsOf(p Position) bool { return p.Topic == m.Topic && p.Partition == m.Partition }
 
 // Add adds a move to the plan and to its totals.
 func (p *Plan) Add(move Move) {

@@ -56,9 +56,9 @@ func readDeadLetters(ctx context.Context, stored runner.Session) ([]runner.DeadL
 	return letters, pgstore.QueueOf(stored).CheckProgress(ctx, checkpoint.Next)
 }
 
-// Unfinished implements runner.OnceSession.
-func (s *directSession) Unfinished(ctx context.Context) ([]int64, error) {
-	return pgstore.QueueOf(s.Session).Unfinished(ctx)
+// Unhandled implements runner.OnceSession.
+func (s *directSession) Unhandled(ctx context.Context) (runner.Unhandled, error) {
+	return pgstore.QueueOf(s.Session).Unhandled(ctx)
 }
 
 // Apply implements runner.Session.
@@ -119,7 +119,7 @@ func (s *directSession) handleAll(ctx context.Context, batch *runner.Batch, even
 			continue
 		}
 
-		err := s.subscriber.handle(ctx, e, batch.From.Seek.Replays(e.Offset))
+		err := s.subscriber.handle(ctx, pgstore.QueueOf(s.Session), batch.From.Seek, e)
 		if usercode.ResultOf(err) == usercode.DeadLetter {
 			// That includes a handler that hangs, because each retry would leave another goroutine behind.
 			return runner.Reject(e, err)

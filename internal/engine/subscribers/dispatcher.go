@@ -337,7 +337,7 @@ func (d *dispatcher) decodeAndHandle(ctx context.Context, waiting runner.Waiting
 		return consumers.DeadLetter(runner.ErrNoHandler)
 	}
 
-	return d.subscriber.handle(ctx, recorded, d.seek.Replays(waiting.Offset))
+	return d.subscriber.handle(ctx, d.queue, d.seek, recorded)
 }
 
 // attemptOf returns what becomes of a waiting event after a call.

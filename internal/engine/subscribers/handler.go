@@ -18,9 +18,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // defaultTimeout limits the handlers of an event if the subscriber sets no timeout.
@@ -42,9 +44,18 @@ type Subscriber struct {
 // errErased dead-letters an event whose personal fields have been erased.
 var errErased = consumers.DeadLetter(personal.ErrErased)
 
-// handle calls the handlers for the event's type. usercode.ResultOf gives the meaning of the error, which is nil for a
-// skipped event. isReplay is cause.Cause.IsReplay.
-func (s *Subscriber) handle(ctx context.Context, recorded *event.Recorded, isReplay bool) error {
+// handle calls the handlers for an event of the partition with the given queue and last seek. usercode.ResultOf gives
+// the meaning of the error, which is nil for a skipped event.
+func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topology.Seek, e *event.Recorded) error {
+	if mark := seek.Replay(e.Offset); mark != 0 {
+		return s.replay(ctx, queue, e, mark)
+	}
+
+	return s.call(ctx, e, &cause.Cause{})
+}
+
+// call calls the handlers for the event's type, and completes caused for them.
+func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, caused *cause.Cause) error {
 	body, ok := recorded.Body.(proto.Message)
 	if !ok { // The application no longer uses the event's type.
 		return nil
@@ -55,6 +66,10 @@ func (s *Subscriber) handle(ctx context.Context, recorded *event.Recorded, isRep
 
 	copied := *recorded // the batch's memory is reused, and the handler may outlive it
 	copied.Data = bytes.Clone(recorded.Data)
+	caused.Subscriber = s.Name
+	caused.Event = &copied.Envelope
+	caused.CanWait = s.RetryFor > 0
+
 	callHandlers := func(ctx context.Context) (struct{}, error) {
 		for _, handler := range s.On {
 			if handler.Event != schemas.Name(body) {
@@ -69,7 +84,7 @@ func (s *Subscriber) handle(ctx context.Context, recorded *event.Recorded, isRep
 		return struct{}{}, nil
 	}
 
-	_, err := usercode.Call(s.contextFor(ctx, &copied, isReplay), cmp.Or(s.Timeout, defaultTimeout), callHandlers)
+	_, err := usercode.Call(s.contextFor(ctx, &copied, caused), cmp.Or(s.Timeout, defaultTimeout), callHandlers)
 	if usercode.IsPanic(err) {
 		s.Log.Error("a subscriber panicked", "consumer", s.Name, "event", copied.ID(), "error", err,
 			usercode.Stack(err))
@@ -78,11 +93,15 @@ func (s *Subscriber) handle(ctx context.Context, recorded *event.Recorded, isRep
 		return errErased
 	}
 
+	if usercode.ResultOf(err) == usercode.Failed && cause.IsFinal(err) {
+		return consumers.DeadLetter(err)
+	}
+
 	return err
 }
 
 // contextFor returns the context of the handlers of an event.
-func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, isReplay bool) context.Context {
+func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, caused *cause.Cause) context.Context {
 	ctx = principal.WithTenant(s.HandlerContext(ctx), e.Tenant)
 	ctx = personal.WithSourceTime(ctx, e.RecordedTime)
 	ctx = personal.WithHandling(ctx, personal.Handling{Subscriber: s.Name, AcceptErased: s.AcceptErased})
@@ -91,5 +110,5 @@ func (s *Subscriber) contextFor(ctx context.Context, e *event.Recorded, isReplay
 		ctx = trace.ContextWithRemoteSpanContext(ctx, parent)
 	}
 
-	return cause.NewContext(ctx, &cause.Cause{Subscriber: s.Name, Event: &e.Envelope, IsReplay: isReplay})
+	return cause.NewContext(ctx, caused)
 }

@@ -72,9 +72,9 @@ func (s *queuedSession) Backlog() runner.Backlog {
 	return backlog
 }
 
-// Unfinished implements runner.OnceSession.
-func (s *queuedSession) Unfinished(ctx context.Context) ([]int64, error) {
-	return pgstore.QueueOf(s.Session).Unfinished(ctx)
+// Unhandled implements runner.OnceSession.
+func (s *queuedSession) Unhandled(ctx context.Context) (runner.Unhandled, error) {
+	return pgstore.QueueOf(s.Session).Unhandled(ctx)
 }
 
 // DeadLetters implements runner.Session. It counts the waiting events first, so an event that becomes a dead letter in

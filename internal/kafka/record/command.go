@@ -19,7 +19,7 @@ func (e *Encoder) Command(
 	mediaType string,
 	data []byte,
 ) *kgo.Record {
-	const maxHeaders = 23
+	const maxHeaders = 24
 	e.reserve(maxHeaders, 2*maxNumber+2*maxTime)
 	firstHeader := len(e.headers.cur)
 	e.addText(hID, command.ID)
@@ -46,7 +46,7 @@ func (e *Encoder) Command(
 
 	e.addText(hOrigin, command.Origin)
 	if command.Cause.Reactor != "" {
-		e.addText(hCause, causeText(command.Cause))
+		e.addText(hCause, command.Cause.String())
 	}
 	if !command.After.IsZero() {
 		e.addTime(hAfter, command.After)
@@ -54,6 +54,7 @@ func (e *Encoder) Command(
 	if !command.SourceTime.IsZero() {
 		e.addTime(hSourceTime, command.SourceTime)
 	}
+	e.addText(hReplay, command.Replay.String())
 	if command.ReturnState {
 		e.add(hReturn, returnState)
 	}
@@ -183,6 +184,8 @@ func ParseCommand(
 			if !ok {
 				malformed(hSourceTime, hdr.Value, "left to cqrsflow")
 			}
+		case hReplay:
+			_ = command.Replay.UnmarshalText(hdr.Value) // it never fails
 		case hAuth:
 			command.Auth = string(hdr.Value) // its length is checked when it is verified
 		case hVariant:

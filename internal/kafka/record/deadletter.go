@@ -13,16 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// causeText returns the value of the cqrs-cause header. It consists of the reactor, the position of the event, the
-// number of failed attempts and the number of commands, such as "purchases;order/3@17;0;1".
-func causeText(c event.Cause) string {
-	return c.Reactor + ";" + c.Event.String() + ";" + strconv.Itoa(c.Failures) + ";" + strconv.Itoa(c.Count)
-}
-
-// causePattern matches the result of causeText.
+// causePattern matches the result of event.Cause.String.
 var causePattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,40});([^;]{1,100});([0-9]{1,9});([0-9]{1,9})$`)
 
-// parseCause parses the result of causeText, and reports whether the text is valid.
+// parseCause parses the result of event.Cause.String, and reports whether the text is valid.
 func parseCause(text []byte) (event.Cause, bool) {
 	parts := causePattern.FindSubmatch(text)
 	if parts == nil {
@@ -56,6 +50,12 @@ type DeadLetter struct {
 	Reason  string `json:"reason"`
 	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
+	// Replay is the mark with which the command is sent again. Hold is set if the processor has held the command.
+	Replay event.Replay `json:"replay,omitempty"`
+	Hold   event.Hold   `json:"hold,omitempty"`
+	// Unverified is true if the command had no valid signature, so that anybody may have named its cause. It is stored
+	// in the key, together with Offset, so that such a dead letter replaces no other.
+	Unverified bool `json:"-"`
 	// DeadLetteredAt is when the last attempt failed.
 	DeadLetteredAt time.Time `json:"deadLetteredAt"`
 }
@@ -74,16 +74,19 @@ const (
 	// keySeparator separates the parts of a key. It also distinguishes these keys from the other keys in the topic, in
 	// which a different character follows the reactor's name.
 	keySeparator = "#"
+	// unverifiedPrefix and the command's offset follow the reactor's name in the key of an unverified dead letter.
+	unverifiedPrefix = "?"
 )
 
 // Tombstone returns the record that removes the command from the topic.
 func (letter *DeadLetter) Tombstone(topic string) *kgo.Record {
-	return &kgo.Record{
-		Topic:     topic,
-		Partition: letter.Partition,
-		Key: []byte(
-			letter.Cause.Reactor + keySeparator + letter.Cause.Event.String() + keySeparator + letter.CommandID),
+	parts := []string{letter.Cause.Reactor}
+	if letter.Unverified {
+		parts = append(parts, unverifiedPrefix+strconv.FormatInt(letter.Offset, 10))
 	}
+
+	parts = append(parts, letter.Cause.Event.String(), letter.CommandID, string(letter.Stream))
+	return &kgo.Record{Topic: topic, Partition: letter.Partition, Key: []byte(strings.Join(parts, keySeparator))}
 }
 
 // Record returns the record that adds the command to the dead-letter queue.
@@ -114,11 +117,16 @@ func ParseDeadLetter(rec *kgo.Record, aggregate string) (DeadLetter, error) {
 
 	// The parts of the key are returned even if the value is corrupt.
 	reactor, rest, _ := strings.Cut(string(rec.Key), keySeparator)
+	letter.Unverified = strings.HasPrefix(rest, unverifiedPrefix)
+	if letter.Unverified {
+		_, rest, _ = strings.Cut(rest, keySeparator)
+	}
+
 	position, commandID, _ := strings.Cut(rest, keySeparator)
 	letter.Cause.Reactor = reactor
 	letter.Cause.Failures = value.Attempts
 	letter.Cause.Count = value.Count
-	letter.CommandID = commandID
+	letter.CommandID = strings.TrimSuffix(commandID, keySeparator+string(letter.Stream))
 
 	corrupt := func(err error) error {
 		return fmt.Errorf("%w: the dead letter %q at %s/%d@%d cannot be read: %w",

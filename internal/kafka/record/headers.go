@@ -38,6 +38,7 @@ const (
 	hOrigin          = "cqrs-origin"
 	hCause           = "cqrs-cause"
 	hSourceTime      = "cqrs-source-time"
+	hReplay          = "cqrs-replay"
 	hAfter           = "cqrs-after"
 	hDeadline        = "cqrs-deadline"
 	hAwaited         = "cqrs-awaited"

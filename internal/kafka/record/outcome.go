@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -28,6 +29,11 @@ const (
 	outcomeSignatureNum    = 13
 	outcomeDeadLetteredNum = 14
 	outcomeStreamsNum      = 15
+	outcomeUnverifiedNum   = 16
+	outcomeHoldNum         = 17
+	outcomeCorrectionNum   = 18
+	outcomeReceivedNum     = 19
+	outcomeRestrictedNum   = 20
 
 	fieldErrorFieldNum   = 1
 	fieldErrorMessageNum = 2
@@ -148,6 +154,23 @@ func appendOutcome(buf []byte, outcome *event.Outcome) []byte {
 		nested = appendNumber(nested, streamStateVersionNum, int64(stream.Version))
 		nested = appendOptionalBytes(nested, streamStateStateNum, stream.State)
 		buf = appendBytes(buf, outcomeStreamsNum, nested)
+	}
+
+	if outcome.Unverified {
+		buf = appendNumber(buf, outcomeUnverifiedNum, 1)
+	}
+
+	buf = appendString(buf, outcomeHoldNum, outcome.Hold.String())
+	if outcome.Correction {
+		buf = appendNumber(buf, outcomeCorrectionNum, 1)
+	}
+
+	if !outcome.Received.IsZero() {
+		buf = appendNumber(buf, outcomeReceivedNum, outcome.Received.UnixMicro())
+	}
+
+	if outcome.Restricted {
+		buf = appendNumber(buf, outcomeRestrictedNum, 1)
 	}
 
 	return buf
@@ -305,6 +328,18 @@ func parseOutcome(data []byte, names *Names, outcome *event.Outcome) error {
 			var stream event.StreamState
 			stream, err = parseStreamState(value, names)
 			outcome.Streams = append(outcome.Streams, stream)
+		case outcomeUnverifiedNum:
+			outcome.Unverified = number != 0
+		case outcomeHoldNum:
+			if outcome.Hold.UnmarshalText(value) != nil { // a later release wrote the reason
+				outcome.Hold = event.HoldUnknown
+			}
+		case outcomeCorrectionNum:
+			outcome.Correction = number != 0
+		case outcomeRestrictedNum:
+			outcome.Restricted = number != 0
+		case outcomeReceivedNum:
+			outcome.Received = time.UnixMicro(int64(number)).UTC()
 		}
 
 		return err

@@ -152,20 +152,16 @@ func (s *Service) canSeeOutcome(
 		return false, err
 	}
 
-	// After a deletion, a caller learns only the outcomes of the commands that it has sent to this stream.
-	if isDeleted {
-		isSender := outcome.Principal == stream.Type.Caller(principal.FromContext(ctx)).String()
-		isStep := hasTransactionEvents(outcome) && outcome.Events[0].Aggregate == ""
-		return isSender && !isStep, nil
+	// Senders may see the commands that they have sent to the stream. A transaction is also recorded for the other
+	// streams that it has changed, which its sender may not be allowed to read.
+	isSender := outcome.Principal == stream.Type.Caller(principal.FromContext(ctx)).String()
+	isStep := hasTransactionEvents(outcome) && outcome.Events[0].Aggregate == ""
+	isOwn := isSender && !isStep
+	if isOwn || isDeleted {
+		return isOwn, nil
 	}
 
 	sender := s.senderFilter(ctx, stream.Type)
-
-	// Senders may see their commands. Transactions are an exception: a transaction is recorded for each stream that it
-	// has changed, including streams that its sender may not read.
-	if sender != "" && outcome.Principal == sender && !hasTransactionEvents(outcome) {
-		return true, nil
-	}
 	if sender != "" && len(outcome.Events) == 0 {
 		return false, nil
 	}
@@ -220,7 +216,8 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome event.Outcome, per
 
 // hasState reports whether a command was decided on the state of an existing stream, or has created the stream.
 func hasState(outcome event.Outcome) bool {
-	return outcome.Version > 0 && outcome.Kind != event.Invalid && outcome.Kind != event.Denied
+	isDecided := outcome.Kind != event.Invalid && outcome.Kind != event.Denied
+	return outcome.Version > 0 && isDecided && !outcome.Restricted
 }
 
 // StateOfOutcome returns the state that arrived with an outcome. If the state was too large for that, it is read from

@@ -29,7 +29,7 @@ type Key struct {
 	Address      event.Address
 	Version      event.Version
 	RecordedTime time.Time
-	// ErasedAt is set if the key's data is erased from the start (see LostErasures). The secret is then not stored.
+	// ErasedAt is set if the key's data is erased from the start (see Erasures). The secret is then not stored.
 	ErasedAt time.Time
 }
 

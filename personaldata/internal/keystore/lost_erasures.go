@@ -47,8 +47,8 @@ func RecordLostErasures(
 }
 
 // LostErasures returns the erasures that RecordLostErasures has recorded.
-func (s *Store) LostErasures(ctx context.Context, names pgschema.Names) (personal.LostErasures, error) {
-	erasures := personal.LostErasures{}
+func (s *Store) LostErasures(ctx context.Context, names pgschema.Names) (personal.Erasures, error) {
+	erasures := personal.Erasures{}
 	var scope personal.Scope
 	var erasedAt time.Time
 	rows, _ := s.pool.Query(ctx, `SELECT tenant, aggregate, stream, subject, erased_at FROM `+lostErasuresTable(names))

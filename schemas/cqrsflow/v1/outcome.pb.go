@@ -109,8 +109,8 @@ type Outcome struct {
 	Replayed bool `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	// The aggregate's state after the command, as an encoded state message. Set only if the command requested the state.
 	State []byte `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
-	// Fingerprint of the command's type and body. It distinguishes a repeated command from a different one with the same
-	// ID.
+	// Fingerprint of the command's type, time and body. It distinguishes a repeated command from a different one with the
+	// same ID.
 	Digest []byte `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
 	// The command's type, such as order.v1.ShipOrder, if it appended no events. Otherwise the events show what was
 	// requested.
@@ -118,13 +118,25 @@ type Outcome struct {
 	// The bodies of the events, in the same order. Set only if a caller waits for the effects of the command and the
 	// bodies fit in the record.
 	Bodies []*EventBody `protobuf:"bytes,12,rep,name=bodies,proto3" json:"bodies,omitempty"`
-	// Fingerprint of the signature of a command that was not accepted. It prevents a copy of the command's record from
-	// being decided again.
+	// Fingerprint of the signature of a command that was not accepted, or is a repetition. It prevents a copy of the
+	// command's record from being decided again.
 	Signature []byte `protobuf:"bytes,13,opt,name=signature,proto3" json:"signature,omitempty"`
 	// True if a reactor sent the command and the command was dead-lettered, so that it can be sent again.
 	DeadLettered bool `protobuf:"varint,14,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
 	// The other streams to which a transaction sent commands. Set only if the transaction requested the state.
-	Streams       []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
+	Streams []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
+	// True if the command names a reactor as its cause, but lacks the signature of the reactors.
+	Unverified bool `protobuf:"varint,16,opt,name=unverified,proto3" json:"unverified,omitempty"`
+	// Why a consumer's command was held, or why a replay of it would be held: different, failed, restored, unknown or
+	// missing.
+	Hold string `protobuf:"bytes,17,opt,name=hold,proto3" json:"hold,omitempty"`
+	// True if the command was accepted in addition to a different command with the same ID.
+	Correction bool `protobuf:"varint,18,opt,name=correction,proto3" json:"correction,omitempty"`
+	// When the broker received the command, in microseconds since 1970 UTC. Set only if the command has waited for longer
+	// than a minute.
+	ReceivedUnixMicro int64 `protobuf:"varint,19,opt,name=received_unix_micro,json=receivedUnixMicro,proto3" json:"received_unix_micro,omitempty"`
+	// True for the repetition of a command whose sender is no longer permitted to send it. The outcome has no state.
+	Restricted    bool `protobuf:"varint,20,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -262,6 +274,41 @@ func (x *Outcome) GetStreams() []*StreamState {
 		return x.Streams
 	}
 	return nil
+}
+
+func (x *Outcome) GetUnverified() bool {
+	if x != nil {
+		return x.Unverified
+	}
+	return false
+}
+
+func (x *Outcome) GetHold() string {
+	if x != nil {
+		return x.Hold
+	}
+	return ""
+}
+
+func (x *Outcome) GetCorrection() bool {
+	if x != nil {
+		return x.Correction
+	}
+	return false
+}
+
+func (x *Outcome) GetReceivedUnixMicro() int64 {
+	if x != nil {
+		return x.ReceivedUnixMicro
+	}
+	return 0
+}
+
+func (x *Outcome) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
+	}
+	return false
 }
 
 // StreamState is the state, after a transaction, of a stream that took part in it but is not its subject.
@@ -524,7 +571,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\x81\x05\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xa5\x06\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -541,7 +588,18 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\x06bodies\x18\f \x03(\v2\x16.cqrsflow.v1.EventBodyR\x06bodies\x12\x1c\n" +
 	"\tsignature\x18\r \x01(\fR\tsignature\x12#\n" +
 	"\rdead_lettered\x18\x0e \x01(\bR\fdeadLettered\x122\n" +
-	"\astreams\x18\x0f \x03(\v2\x18.cqrsflow.v1.StreamStateR\astreams\"x\n" +
+	"\astreams\x18\x0f \x03(\v2\x18.cqrsflow.v1.StreamStateR\astreams\x12\x1e\n" +
+	"\n" +
+	"unverified\x18\x10 \x01(\bR\n" +
+	"unverified\x12\x12\n" +
+	"\x04hold\x18\x11 \x01(\tR\x04hold\x12\x1e\n" +
+	"\n" +
+	"correction\x18\x12 \x01(\bR\n" +
+	"correction\x12.\n" +
+	"\x13received_unix_micro\x18\x13 \x01(\x03R\x11receivedUnixMicro\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x14 \x01(\bR\n" +
+	"restricted\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x01\x12\x11\n" +

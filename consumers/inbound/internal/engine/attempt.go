@@ -44,8 +44,10 @@ type result struct {
 	reason error
 	// tenant is the tenant of the record's command, if there is a command.
 	tenant string
-	// differs is true if a different command has been accepted for the record.
-	differs bool
+	// hold is store.Record.Hold.
+	hold event.Hold
+	// isReleased is true if the command belongs to a replay, and has failed after its hold was released.
+	isReleased bool
 }
 
 const (
@@ -63,6 +65,17 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		return result{verdict: dead, reason: err}
 	}
 
+	if record.Replay != 0 {
+		wasDropped, err := e.cfg.Store.WasDropped(ctx, record)
+		if err != nil {
+			return result{verdict: undecided, reason: err}
+		}
+
+		if wasDropped {
+			return result{verdict: skipped}
+		}
+	}
+
 	command, err := e.commandFor(ctx, record, slots)
 	if ctx.Err() != nil {
 		return result{verdict: undecided, reason: ctx.Err()}
@@ -72,10 +85,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	command.ID = commandID(e.cfg.Name, record, command.RecordID)
-	if record.Replay == store.Applied {
-		command.ID = correctionID(command.ID)
-	}
-
+	command.Replay = record.Replay
 	outcome, err := e.send(ctx, command, slots, turn)
 	if errors.Is(err, event.ErrInvalid) { // for example, the command is too large
 		return result{verdict: dead, reason: err, tenant: command.Tenant}
@@ -85,7 +95,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	if outcome.Code == producer.CodeCommandIDReused {
-		return resultOfReusedID(record, command)
+		return resultOfReusedID(command)
 	}
 
 	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn), tenant: command.Tenant}
@@ -93,6 +103,12 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		decided.reason = fmt.Errorf("%s for %s: %s: %s",
 			command.Type, command.Address(), outcome.Code, outcome.Explanation())
 	}
+	if outcome.Code == producer.CodeHeld {
+		decided.hold = outcome.Hold
+	} else {
+		decided.isReleased = record.Replay != 0 && outcome.Hold == event.HoldFailed
+	}
+
 	if outcome.Code == producer.CodeInternal { // Only the log has the cause.
 		decided.reason = fmt.Errorf("%w (for the cause, search the log for the command ID %s)",
 			decided.reason, command.ID)
@@ -123,36 +139,26 @@ func (e *Engine) commandFor(ctx context.Context, record *store.Record, slots cha
 	}
 }
 
-// resultOfReusedID classifies a record whose command differs from an accepted command with the same ID.
-func resultOfReusedID(record *store.Record, command Command) result {
-	if command.RecordID == "" && record.Replay == store.NotReplayed {
+// resultOfReusedID classifies a record outside a replay whose command differs from an accepted command with the same ID.
+func resultOfReusedID(command Command) result {
+	if command.RecordID == "" {
 		// The ID is the record's position, so this very record has been accepted before a crash. Its command differs
 		// because the handler adds the current time or looks something up.
 		return result{verdict: duplicate, tenant: command.Tenant}
 	}
 
 	// The command may be a correction of the earlier one, which must not get lost.
-	explanation := "a different command was accepted for this record before the seek"
-	if command.RecordID != "" {
-		explanation = fmt.Sprintf("a different command was accepted for the ID %q", command.RecordID)
-	}
-
-	advice := "`dead-letters apply` sends this command in addition, at most once and after any later records of " +
-		"its key, and `dead-letters drop` discards it"
-	if record.Replay == store.Applied {
-		explanation = "a different correction of this record has been applied already"
-		advice = "drop the record; a further correction needs another ID, or a command of its own"
-	}
-
-	reason := fmt.Errorf("%s for %s: %s: %s; %s",
-		command.Type, command.Address(), producer.CodeCommandIDReused, explanation, advice)
-	return result{verdict: dead, reason: reason, tenant: command.Tenant, differs: true}
+	reason := fmt.Errorf("%s for %s: %s: a different command was accepted for the ID %q; `dead-letters apply` sends "+
+		"this command in addition, at most once and after any later records of its key, and `dead-letters drop` "+
+		"discards it", command.Type, command.Address(), producer.CodeCommandIDReused, command.RecordID)
+	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: event.HoldDifferent}
 }
 
-// updateReplay records in a record's state that a different command has been accepted for it.
+// updateReplay records the result in a record's hold and mark.
 func (r result) updateReplay(record *store.Record) {
-	if r.differs && record.Replay != store.Applied {
-		record.Replay = store.Differs
+	record.Hold = r.hold
+	if r.isReleased { // This failure must not hold the retries of the released command.
+		record.Replay = record.Replay.Release(event.HoldFailed)
 	}
 }
 
@@ -215,12 +221,6 @@ func commandID(inbound string, record *store.Record, recordID string) string {
 	}
 
 	return uuid.NewSHA1(idNamespace, name).String()
-}
-
-// correctionID returns the ID of the command that an operator applies in addition to the command with another ID. It
-// does not depend on the command's body, so a record is corrected at most once, even if its handler is not pure.
-func correctionID(id string) string {
-	return uuid.NewSHA1(idNamespace, []byte(id+"/correction")).String()
 }
 
 // callHandler calls the handler with a copy of the record.

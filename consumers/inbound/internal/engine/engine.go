@@ -34,8 +34,6 @@ type Config struct {
 	Commands Publisher
 	// RemembersCommands reports whether the processors still recognize every command that is at most this old.
 	RemembersCommands func(ctx context.Context, age time.Duration) (bool, error)
-	// DeduplicationAge is the age up to which the processors recognize a repeated command, at best.
-	DeduplicationAge time.Duration
 	// CheckPause returns an error unless it has just confirmed that no operator has paused the inbound.
 	CheckPause func(context.Context) error
 

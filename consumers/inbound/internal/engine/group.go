@@ -42,6 +42,8 @@ type groupMetadata struct {
 	Dead     int    `json:"dead"`
 	// Interventions is store.Stamp.Interventions.
 	Interventions int64 `json:"interventions,omitempty"`
+	// ReplayEnd is the entry of store.Progress.ReplayEnds for the offset's partition.
+	ReplayEnd int64 `json:"replayEnd,omitempty"`
 }
 
 // newGroup returns the copy of a progress in a topic, for which the store has the given numbers of records.
@@ -54,8 +56,10 @@ func newGroup(name, topic string, progress store.Progress, waiting, dead int) gr
 		Dead:          dead,
 		Interventions: progress.Interventions,
 	}
-	metadata, _ := json.Marshal(g.groupMetadata) // numbers and bytes cannot fail to marshal
 	for partition, at := range progress.Positions {
+		ofPartition := g.groupMetadata
+		ofPartition.ReplayEnd = progress.ReplayEndIn(partition)
+		metadata, _ := json.Marshal(ofPartition) // numbers and bytes cannot fail to marshal
 		g.offsets.Add(kadm.Offset{
 			Topic:       topic,
 			Partition:   int32(partition),
@@ -150,7 +154,12 @@ func (g group) progressIn(topic string) store.Progress {
 	for partition, offset := range g.offsets[topic] {
 		for len(progress.Positions) <= int(partition) {
 			progress.Positions = append(progress.Positions, foreigntopic.Position{Epoch: foreigntopic.NoEpoch})
+			progress.ReplayEnds = append(progress.ReplayEnds, 0)
 		}
+
+		var metadata groupMetadata
+		_ = json.Unmarshal([]byte(offset.Metadata), &metadata) // another program may have written the metadata
+		progress.ReplayEnds[partition] = metadata.ReplayEnd
 
 		progress.Positions[partition] = foreigntopic.Position{Offset: offset.At, Epoch: offset.LeaderEpoch}
 	}

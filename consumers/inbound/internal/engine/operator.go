@@ -122,6 +122,7 @@ func (e *Engine) DeadLetters(ctx context.Context) ([]consumeradmin.DeadLetter, e
 			Partition:      summary.Partition,
 			Offset:         summary.Offset,
 			Reason:         summary.Reason,
+			Hold:           record.Hold,
 			Attempts:       summary.Attempts,
 			DeadLetteredAt: summary.Since,
 		}
@@ -169,23 +170,15 @@ func (e *Engine) Retry(ctx context.Context, request consumeradmin.DeadLetterRequ
 	return e.cfg.Store.Retry(ctx, id, e.cfg.Now())
 }
 
-// Apply implements consumeradmin.RecordConsumer.
+// Apply implements consumeradmin.Consumer.
 func (e *Engine) Apply(ctx context.Context, request consumeradmin.DeadLetterRequest) (int, error) {
-	count, err := e.cfg.Store.Apply(ctx, request.Record, e.cfg.Now())
-	if err == nil && count == 0 {
-		return 0, fmt.Errorf("%w: there is no such dead letter whose command differs from an accepted one; use "+
-			"`dead-letters retry` for other dead letters", event.ErrNotFound)
-	}
-	if err == nil {
-		e.cfg.Log.Warn("an operator has applied corrected records of an inbound topic", "records", count)
-	}
-
-	return count, err
+	return e.cfg.Store.Apply(ctx, request.Record, request.Hold, e.cfg.Now())
 }
 
 // Drop implements consumeradmin.Consumer.
 func (e *Engine) Drop(ctx context.Context, request consumeradmin.DeadLetterRequest) (int, error) {
-	count, err := e.cfg.Store.Drop(ctx, request.Record)
+	selection := store.Selection{ID: request.Record, Hold: request.Hold, Waiting: request.Waiting}
+	count, err := e.cfg.Store.Drop(ctx, selection)
 	if count > 0 && err == nil {
 		e.cfg.Log.Warn("an operator has dropped records of an inbound topic", "records", count)
 	}

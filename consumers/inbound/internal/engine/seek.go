@@ -30,13 +30,18 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 	}
 
 	plan := planOf(found, targets)
-	if err := e.addNotes(ctx, &plan, found); err != nil {
+	if err := e.completePlan(ctx, &plan, found, request); err != nil {
 		return plan, err
 	}
 
 	reread := found.rereadFrom(targets)
 	if found.stored.Positions != nil {
-		plan.DeadLetters, err = e.cfg.Store.CountFrom(ctx, found.extent.TopicID, reread)
+		var counts store.SeekCounts
+		counts, err = e.cfg.Store.CountForSeek(ctx, found.extent.TopicID, reread)
+		plan.DeadLetters = counts.ReadAgain
+		plan.Dropped = counts.Dropped
+		plan.SkipsWaiting = counts.Skipped
+		plan.Skips += counts.Skipped
 	}
 	if err != nil || !request.Execute {
 		return plan, err
@@ -50,7 +55,11 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 		}
 	}
 
-	move := func(current store.Progress) store.Progress { return found.moved(current, targets) }
+	move := func(current store.Progress) store.Progress {
+		moved := found.moved(current, targets)
+		moved.SendsMissing = request.SendMissing
+		return moved
+	}
 	if err := e.cfg.Store.Seek(ctx, move, reread); err != nil {
 		return plan, err
 	}
@@ -89,35 +98,25 @@ func planOf(found *inspection, targets map[int]int64) seek.Plan {
 	return plan
 }
 
-// addNotes explains the losses that the operator accepts, and what becomes of repeated records.
-func (e *Engine) addNotes(ctx context.Context, plan *seek.Plan, found *inspection) error {
+// completePlan explains the losses that the operator accepts, and counts the old records.
+func (e *Engine) completePlan(ctx context.Context, plan *seek.Plan, found *inspection, request seek.Request) error {
 	for _, reason := range found.reasons() {
 		plan.Note("This seek accepts that %s.", reason)
 	}
 
-	if plan.Repeats == 0 {
+	if plan.Repeats == 0 || request.KnownSince.IsZero() {
 		return nil
 	}
 
-	plan.Note("A repeated record whose command is the same has no second effect. If its command to the same stream " +
-		"differs, it becomes a dead letter, which `dead-letters apply` sends in addition. A command to another " +
-		"stream is sent at once. No earlier command is undone.")
-
-	windowStart := e.cfg.Now().Add(-e.cfg.DeduplicationAge)
-	listed, err := kadm.NewClient(e.cfg.Client).ListOffsetsAfterMilli(ctx, windowStart.UnixMilli(), found.extent.Topic)
+	admin := kadm.NewClient(e.cfg.Client)
+	listed, err := admin.ListOffsetsAfterMilli(ctx, request.KnownSince.UnixMilli(), found.extent.Topic)
 	recent, err := byPartition(listed, err, found.extent.Topic, len(found.extent.Starts))
 	if err != nil {
 		return err
 	}
 
-	var old int64
 	for _, move := range plan.Moves {
-		old += min(move.Repeats, max(0, recent[move.Partition].Offset-move.To))
-	}
-
-	if old > 0 {
-		plan.Note("Warning: up to %d of the repeated records are older than the deduplication window of %v, so their "+
-			"commands have their effect again.", old, e.cfg.DeduplicationAge)
+		plan.Old += min(move.Repeats, max(0, recent[move.Partition].Offset-move.To))
 	}
 
 	return nil
@@ -144,11 +143,7 @@ func (i *inspection) moved(current store.Progress, targets map[int]int64) store.
 	moved.LastLoss = i.lastLoss
 	for partition := range i.extent.Starts {
 		position := current.In(partition)
-		var replayEnd int64
-		if i.isIntact(partition) { // After a loss, records are repeated as after a crash.
-			replayEnd = max(position.Offset, current.ReplayEndIn(partition))
-		}
-
+		replayEnd := i.replayEnd(current, partition)
 		if target, moves := targets[partition]; moves {
 			position = i.extent.positionAt(partition, target)
 		}
@@ -158,6 +153,30 @@ func (i *inspection) moved(current store.Progress, targets map[int]int64) store.
 	}
 
 	return moved
+}
+
+// replayEnd returns the offset before which the records of a partition may have been read, also before an earlier seek.
+func (i *inspection) replayEnd(current store.Progress, partition int) int64 {
+	if i.isIntact(partition) {
+		return max(current.In(partition).Offset, current.ReplayEndIn(partition))
+	}
+
+	hasNeverRun := i.committed.Positions == nil && len(i.reasons()) == 0
+	if hasNeverRun {
+		return 0
+	}
+
+	end := i.extent.Ends[partition]
+	unread, err := i.firstUnread(partition)
+	if err != nil {
+		return end
+	}
+
+	if _, hasGap := i.gaps[partition]; hasGap { // The later records are new, or have not been read.
+		return unread
+	}
+
+	return min(max(unread, i.committed.ReplayEndIn(partition)), end)
 }
 
 // targets returns the new offset of each partition that a seek moves.
@@ -258,14 +277,19 @@ func (e *Engine) offsetAtTime(ctx context.Context, extent Extent, partition int,
 	// Kafka also searches behind open transactions, whose records would then be skipped.
 	offset := min(first.Offset, extent.Ends[partition])
 
-	// Kafka passes over records without a timestamp. They are known to be old only if an old record follows them.
+	// Kafka passes over records without a usable timestamp. They are known to be old only if an old record
+	// follows them.
 	start := extent.Starts[partition]
 	previous, err := merge.LastRecord(ctx, e.cfg.Client, extent.Topic, int32(partition), start, offset)
 	if err != nil {
 		return 0, err
 	}
-	if previous != nil && previous.Timestamp.UnixMilli() <= 0 {
+	switch {
+	case previous == nil:
+	case previous.Timestamp.UnixMilli() <= 0:
 		return 0, ambiguous(previous.Offset, "no timestamp")
+	case previous.Timestamp.UTC().Year() == 1970:
+		return 0, ambiguous(previous.Offset, "a timestamp in 1970, which is probably in seconds instead of milliseconds")
 	}
 
 	return offset, nil

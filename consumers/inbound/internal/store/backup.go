@@ -15,16 +15,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Doubt. The line
-// with the offsets of an inbound comes before the lines with its records.
+// line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Dropped, or Doubt.
+// The line with the offsets of an inbound comes before the lines with its records.
 type line struct {
-	Inbound    string       `json:"inbound"`
-	TopicID    []byte       `json:"topicId"`
-	Offsets    []int64      `json:"offsets,omitempty"`
-	Epochs     []int32      `json:"epochs,omitempty"`
-	ReplayEnds []int64      `json:"replayEnds,omitempty"`
-	Saved      time.Time    `json:"saved,omitzero"`
-	Record     *savedRecord `json:"record,omitempty"`
+	Inbound    string         `json:"inbound"`
+	TopicID    []byte         `json:"topicId"`
+	Offsets    []int64        `json:"offsets,omitempty"`
+	Epochs     []int32        `json:"epochs,omitempty"`
+	ReplayEnds []int64        `json:"replayEnds,omitempty"`
+	Saved      time.Time      `json:"saved,omitzero"`
+	Record     *savedRecord   `json:"record,omitempty"`
+	Dropped    *droppedRecord `json:"dropped,omitempty"`
 	// Doubt is the reason why the inbound was waiting for an operator.
 	Doubt string `json:"doubt,omitempty"`
 	// LastNumber accompanies Offsets. It is the highest number that a record of any inbound has had.
@@ -32,21 +33,29 @@ type line struct {
 }
 
 type savedRecord struct {
-	Number    int64     `json:"number"`
-	Topic     string    `json:"topic"`
-	Partition int32     `json:"partition"`
-	Offset    int64     `json:"offset"`
-	Epoch     int32     `json:"epoch,omitempty"`
-	Timestamp int64     `json:"timestamp"`
-	Key       []byte    `json:"key"`
-	Value     []byte    `json:"value"`
-	Headers   []header  `json:"headers,omitempty"`
-	Tenant    string    `json:"tenant,omitempty"`
-	Dead      bool      `json:"dead,omitempty"`
-	Reason    string    `json:"reason,omitempty"`
-	Attempts  int       `json:"attempts,omitempty"`
-	Since     time.Time `json:"since"`
-	Replay    Replay    `json:"replay,omitempty"`
+	Number    int64        `json:"number"`
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	Offset    int64        `json:"offset"`
+	Epoch     int32        `json:"epoch,omitempty"`
+	Timestamp int64        `json:"timestamp"`
+	Key       []byte       `json:"key"`
+	Value     []byte       `json:"value"`
+	Headers   []header     `json:"headers,omitempty"`
+	Tenant    string       `json:"tenant,omitempty"`
+	Dead      bool         `json:"dead,omitempty"`
+	Reason    string       `json:"reason,omitempty"`
+	Attempts  int          `json:"attempts,omitempty"`
+	Since     time.Time    `json:"since"`
+	Replay    event.Replay `json:"replay,omitempty"`
+	Hold      event.Hold   `json:"hold,omitempty"`
+}
+
+// droppedRecord is a row of the table dropped.
+type droppedRecord struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	Timestamp int64 `json:"timestamp"`
 }
 
 func lineOf(inbound string, r Record) line {
@@ -66,6 +75,7 @@ func lineOf(inbound string, r Record) line {
 		Attempts:  r.Attempts,
 		Since:     r.Since.UTC(),
 		Replay:    r.Replay,
+		Hold:      r.Hold,
 	}}
 }
 
@@ -89,7 +99,9 @@ func (l *line) record() Record {
 		Reason:   saved.Reason,
 		Attempts: saved.Attempts,
 		Since:    saved.Since,
-		Replay:   saved.Replay,
+		// No hold stays released: the command may have been decided, and the restored log may not show that any more.
+		Replay: saved.Replay & event.Replayed,
+		Hold:   saved.Hold,
 	}
 }
 
@@ -119,6 +131,10 @@ func Save(ctx context.Context, conn *pgx.Conn, names pgschema.Names, write func(
 			if err := t.saveRecords(ctx, progress.Inbound, write); err != nil {
 				return err
 			}
+
+			if err := t.saveDropped(ctx, progress.Inbound, write); err != nil {
+				return err
+			}
 		}
 
 		return nil
@@ -146,6 +162,15 @@ func (t tables) saveRecords(ctx context.Context, inbound string, write func(any)
 	}
 
 	return rows.Err()
+}
+
+func (t tables) saveDropped(ctx context.Context, inbound string, write func(any) error) error {
+	dropped := line{Inbound: inbound, Dropped: &droppedRecord{}}
+	columns := []any{&dropped.TopicID, &dropped.Dropped.Partition, &dropped.Dropped.Offset, &dropped.Dropped.Timestamp}
+	rows := t.query(ctx, `SELECT topic_id, partition, "offset", timestamp_ms FROM {s}.dropped WHERE inbound = $1
+		ORDER BY 1, 2, 3`, inbound)
+	_, err := pgx.ForEachRow(rows, columns, func() error { return write(dropped) })
+	return err
 }
 
 // Restored describes the restored state of an inbound.
@@ -179,7 +204,7 @@ func Restore(
 	r := &restorer{withoutTenants: withoutTenants, stamp: stamp}
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		r.tables = tablesIn(tx, names)
-		if _, err := r.exec(ctx, `TRUNCATE {s}.inbounds, {s}.records, {s}.waiting_keys`); err != nil {
+		if _, err := r.exec(ctx, `TRUNCATE {s}.inbounds, {s}.records, {s}.waiting_keys, {s}.dropped`); err != nil {
 			return err
 		}
 
@@ -234,6 +259,10 @@ func (r *restorer) add(ctx context.Context, value json.RawMessage) error {
 		return err
 	case len(l.TopicID) != len(Progress{}.TopicID):
 		return fmt.Errorf("%w: a line of the inbound %.100q has no topic ID", event.ErrCorrupt, l.Inbound)
+	case l.Dropped != nil:
+		_, err := r.exec(ctx, `INSERT INTO {s}.dropped VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING`,
+			l.Inbound, l.TopicID, l.Dropped.Partition, l.Dropped.Offset, l.Dropped.Timestamp)
+		return err
 	case l.Record == nil:
 		return r.addInbound(ctx, l)
 	case r.current == nil || r.current.Name != l.Inbound:

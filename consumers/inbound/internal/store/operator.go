@@ -2,9 +2,12 @@ package store
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // AllDeadLetters selects all dead letters, in place of the ID of one record.
@@ -64,15 +67,16 @@ func (s *Store) Retry(ctx context.Context, id int64, now time.Time) (count int, 
 	return s.retry(ctx, `UPDATE {s}.records SET dead = false, since = $3 WHERE `+selected, id, now)
 }
 
-// Apply is like Retry, but selects only the dead letters whose commands differ from accepted ones, and marks them as
-// Applied.
-func (s *Store) Apply(ctx context.Context, id int64, now time.Time) (count int, err error) {
-	return s.retry(ctx, `UPDATE {s}.records SET dead = false, since = $3, replay = '`+string(Applied)+`'
-		WHERE `+selected+` AND dead AND replay = '`+string(Differs)+`'`, id, now)
+// Apply is like Retry, but selects only the dead letters with a hold, and releases that hold.
+func (s *Store) Apply(ctx context.Context, id int64, hold event.Hold, now time.Time) (count int, err error) {
+	// The text of a mark is a list of names, so the texts of two marks can be joined.
+	return s.retry(ctx, `UPDATE {s}.records
+		SET dead = false, since = $3, replay = concat_ws(',', nullif(replay, ''), $6::text)
+		WHERE `+selected+` AND dead AND hold = $5`, id, now, hold.String(), event.Replayed.Release(hold).String())
 }
 
-// retry runs a statement that makes records wait, and makes their keys due.
-func (s *Store) retry(ctx context.Context, update string, id int64, now time.Time) (count int, err error) {
+// retry runs a statement that makes records wait, and makes their keys due. Its further arguments begin with $5.
+func (s *Store) retry(ctx context.Context, update string, id int64, now time.Time, args ...any) (count int, err error) {
 	err = s.transact(ctx, "mark records for a retry", func(t tables) error {
 		if err := s.beginIntervention(ctx, t); err != nil {
 			return err
@@ -83,22 +87,55 @@ func (s *Store) retry(ctx context.Context, update string, id int64, now time.Tim
 				SELECT DISTINCT order_key, $1, $4::timestamptz FROM marked
 				ON CONFLICT (order_key) DO UPDATE SET due_at = excluded.due_at
 			)
-			SELECT count(*) FROM marked`, s.name, id, now, Immediately).Scan(&count)
+			SELECT count(*) FROM marked`, append([]any{s.name, id, now, Immediately}, args...)...).Scan(&count)
 	})
 	return count, err
 }
 
-// Drop deletes the selected records, and returns their number.
-func (s *Store) Drop(ctx context.Context, id int64) (count int, err error) {
+// Selection selects the records to drop.
+type Selection struct {
+	// ID is the ID of one record, or AllDeadLetters. The other fields apply only to the latter.
+	ID int64
+	// Hold selects only the dead letters with this hold, unless it is 0.
+	Hold event.Hold
+	// Waiting also selects all waiting records.
+	Waiting bool
+}
+
+// Drop deletes the selected records, and returns their number. They stay dropped in a replay, except for held records that
+// may have had their effect: the operator has declined their replay, but has not given them up.
+func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err error) {
+	const condition = `(` + selected + ` OR inbound = $1 AND $4) AND ($3 = '' OR hold = $3)`
+	args := []any{selection.ID, selection.Hold.String(), selection.Waiting}
+	withEffect := []string{event.HoldDifferent.String(), event.HoldRestored.String(), event.HoldUnknown.String()}
+
 	err = s.transact(ctx, "drop records", func(t tables) error {
 		if err := s.beginIntervention(ctx, t); err != nil {
 			return err
 		}
 
-		count, err = s.deleteRecords(ctx, t, selected, id)
+		_, err := t.exec(ctx, `INSERT INTO {s}.dropped
+			SELECT inbound, topic_id, partition, "offset", timestamp_ms FROM {s}.records
+			WHERE `+condition+` AND hold <> ALL ($5::text[]) ON CONFLICT DO NOTHING`,
+			slices.Concat([]any{s.name}, args, []any{withEffect})...)
+		if err != nil {
+			return err
+		}
+
+		count, err = s.deleteRecords(ctx, t, condition, args...)
 		return err
 	})
 	return count, err
+}
+
+// WasDropped reports whether an operator has dropped a record before it was read again.
+func (s *Store) WasDropped(ctx context.Context, r *Record) (dropped bool, err error) {
+	err = s.transact(ctx, "look for a dropped record", func(t tables) error {
+		return t.queryRow(ctx, `SELECT EXISTS (SELECT FROM {s}.dropped
+			WHERE (inbound, topic_id, partition, "offset", timestamp_ms) = ($1, $2, $3, $4, $5))`,
+			s.name, r.TopicID[:], r.Kafka.Partition, r.Kafka.Offset, r.Kafka.Timestamp.UnixMilli()).Scan(&dropped)
+	})
+	return dropped, err
 }
 
 // deleteRecords deletes the records that match a condition, whose arguments follow the inbound's name. Records that
@@ -121,19 +158,34 @@ func (s *Store) deleteRecords(ctx context.Context, t tables, condition string, a
 	return count, t.removeIdleKeys(ctx, orderKeys)
 }
 
-// fromOffsets is the condition for the records of the inbound $1 and the topic $2 that are in the partitions $3, at the
-// corresponding offsets in $4 or later.
-const fromOffsets = `inbound = $1 AND topic_id = $2
-	AND "offset" >= ($4::bigint[])[array_position($3::integer[], partition)]`
+// These are conditions on the records of the inbound $1 and the topic $2, for a seek that moves the partitions $3 to the
+// corresponding offsets in $4.
+const (
+	inMoved       = `inbound = $1 AND topic_id = $2 AND partition = ANY ($3::integer[])`
+	isReadAgain   = `"offset" >= ($4::bigint[])[array_position($3::integer[], partition)]`
+	removedBySeek = inMoved + ` AND (` + isReadAgain + ` OR NOT dead)`
+)
 
-// CountFrom returns the number of stored records of a topic from the given offsets on, which are by partition.
-func (s *Store) CountFrom(ctx context.Context, topicID [16]byte, from map[int]int64) (count int, err error) {
-	partitions, offsets := splitOffsets(from)
+// SeekCounts contains the numbers of the records that a seek concerns.
+type SeekCounts struct {
+	// ReadAgain counts the stored records from the new offsets on, and Dropped the dropped ones.
+	ReadAgain int
+	Dropped   int64
+	// Skipped counts the waiting records before the new offsets.
+	Skipped int64
+}
+
+// CountForSeek counts the records for a seek to the given offsets, which are by partition.
+func (s *Store) CountForSeek(ctx context.Context, topicID [16]byte, to map[int]int64) (counts SeekCounts, err error) {
+	partitions, offsets := splitOffsets(to)
 	err = s.transact(ctx, "count the stored records", func(t tables) error {
-		return t.queryRow(ctx, `SELECT count(*) FROM {s}.records WHERE `+fromOffsets,
-			s.name, topicID[:], partitions, offsets).Scan(&count)
+		return t.queryRow(ctx, `SELECT count(*) FILTER (WHERE `+isReadAgain+`),
+				count(*) FILTER (WHERE NOT dead AND NOT `+isReadAgain+`),
+				(SELECT count(*) FROM {s}.dropped WHERE `+inMoved+` AND `+isReadAgain+`)
+			FROM {s}.records WHERE `+inMoved, s.name, topicID[:], partitions, offsets).
+			Scan(&counts.ReadAgain, &counts.Skipped, &counts.Dropped)
 	})
-	return count, err
+	return counts, err
 }
 
 func splitOffsets(byPartition map[int]int64) (partitions []int32, offsets []int64) {

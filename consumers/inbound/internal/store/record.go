@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // Record is a record of an inbound topic, with the state of its processing.
@@ -27,24 +30,12 @@ type Record struct {
 	Reason   string
 	Attempts int
 	// Since is when the record began to wait, or became a dead letter.
-	Since  time.Time
-	Replay Replay
+	Since time.Time
+	// Replay is the mark of the record's command. Hold is set if the command is held, or if it differs from an accepted
+	// command with the same ID.
+	Replay event.Replay
+	Hold   event.Hold
 }
-
-// Replay says how a record relates to a command that may have been accepted for it before.
-type Replay string
-
-// The values of Replay. They are stored.
-const (
-	// NotReplayed is an ordinary record. It can be repeated only after a crash or a loss.
-	NotReplayed Replay = ""
-	// Replayed is a record that an operator has made the inbound read again.
-	Replayed Replay = "replayed"
-	// Differs is a record whose command differs from the accepted one.
-	Differs Replay = "differs"
-	// Applied is such a record whose command an operator wants in addition.
-	Applied Replay = "applied"
-)
 
 // Identity distinguishes the record from all other records. The offset is not enough, because a partition that has lost
 // records gives their offsets to new ones. These have a later leader epoch or, without an election, another timestamp.
@@ -114,7 +105,7 @@ func printable(message string) string {
 // key.
 const (
 	stateColumns = `id, topic, topic_id, partition, "offset", leader_epoch, timestamp_ms, tenant, dead, reason,
-		attempts, since, replay`
+		attempts, since, replay, hold`
 	recordColumns  = stateColumns + `, key, value, headers`
 	summaryColumns = stateColumns + `, substring(key FOR 200), NULL::bytea, '[]'`
 )
@@ -123,9 +114,9 @@ func scanRecord(row pgx.CollectableRow) (Record, error) {
 	r := Record{Kafka: &kgo.Record{}}
 	var topicID []byte
 	var timestamp int64
-	var encodedHeaders string
+	var encodedHeaders, replay, hold string
 	err := row.Scan(&r.ID, &r.Kafka.Topic, &topicID, &r.Kafka.Partition, &r.Kafka.Offset, &r.Kafka.LeaderEpoch,
-		&timestamp, &r.Tenant, &r.Dead, &r.Reason, &r.Attempts, &r.Since, &r.Replay,
+		&timestamp, &r.Tenant, &r.Dead, &r.Reason, &r.Attempts, &r.Since, &replay, &hold,
 		&r.Kafka.Key, &r.Kafka.Value, &encodedHeaders)
 	if err != nil {
 		return Record{}, err
@@ -134,6 +125,10 @@ func scanRecord(row pgx.CollectableRow) (Record, error) {
 	var headers []header
 	if err := json.Unmarshal([]byte(encodedHeaders), &headers); err != nil {
 		return Record{}, fmt.Errorf("headers of record %d: %w", r.ID, err)
+	}
+
+	if err := errors.Join(r.Replay.UnmarshalText([]byte(replay)), r.Hold.UnmarshalText([]byte(hold))); err != nil {
+		return Record{}, fmt.Errorf("hold of record %d: %w", r.ID, err)
 	}
 
 	copy(r.TopicID[:], topicID)
@@ -179,7 +174,7 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		ids, offsets, timestamps          []int64
 		dead                              []bool
 		since                             []time.Time
-		replays                           []string
+		replays, holds                    []string
 	)
 	for _, r := range records {
 		orderKey := r.OrderKey(inbound)
@@ -200,17 +195,18 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		reasons = append(reasons, printable(r.Reason))
 		attempts = append(attempts, int32(r.Attempts))
 		since = append(since, r.Since)
-		replays = append(replays, string(r.Replay))
+		replays = append(replays, r.Replay.String())
+		holds = append(holds, r.Hold.String())
 	}
 
 	const columns = `order_key, topic, topic_id, partition, "offset", timestamp_ms, key, value, headers, tenant, dead,
-		reason, attempts, since, leader_epoch, replay`
+		reason, attempts, since, leader_epoch, replay, hold`
 	_, err := t.exec(ctx, `WITH inserted AS (
 			INSERT INTO {s}.records (id, inbound, `+columns+`) OVERRIDING SYSTEM VALUE
 			SELECT coalesce(nullif(id, 0), nextval('{s}.records_id_seq')), $1, `+columns+`
 			FROM unnest($4::bytea[], $5::text[], $6::bytea[], $7::integer[], $8::bigint[], $9::bigint[], $10::bytea[],
 				$11::bytea[], $12::text[], $13::text[], $14::boolean[], $15::text[], $16::integer[], $17::timestamptz[],
-				$18::integer[], $19::text[], $20::bigint[]) WITH ORDINALITY AS given (`+columns+`, id, number)
+				$18::integer[], $19::text[], $20::text[], $21::bigint[]) WITH ORDINALITY AS given (`+columns+`, id, number)
 			ORDER BY number
 			ON CONFLICT ("offset", partition, topic_id, inbound, leader_epoch, timestamp_ms) DO NOTHING
 			RETURNING id, order_key, dead, attempts
@@ -220,6 +216,6 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		FROM inserted WHERE NOT dead ORDER BY order_key, id
 		ON CONFLICT DO NOTHING`,
 		inbound, retryAt, Immediately, orderKeys, topics, topicIDs, partitions, offsets, timestamps, keys, values,
-		headers, tenants, dead, reasons, attempts, since, epochs, replays, ids)
+		headers, tenants, dead, reasons, attempts, since, epochs, replays, holds, ids)
 	return err
 }

@@ -39,6 +39,8 @@ func (s *Store) Forget(ctx context.Context) (forgotten bool, err error) {
 				DELETE FROM {s}.inbounds WHERE name = $1 AND lease_until <= now() RETURNING name
 			), records AS (
 				DELETE FROM {s}.records WHERE inbound IN (SELECT name FROM forgotten)
+			), dropped AS (
+				DELETE FROM {s}.dropped WHERE inbound IN (SELECT name FROM forgotten)
 			), keys AS (
 				DELETE FROM {s}.waiting_keys WHERE inbound IN (SELECT name FROM forgotten)
 			)

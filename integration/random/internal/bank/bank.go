@@ -84,7 +84,7 @@ type Deposit struct {
 	PersonID string `json:"personId"`
 	Name     string `json:"name"`
 	// Old marks a record that stands for those from before the deduplication window, also in the runs whose window is
-	// long. An old record takes effect each time that it is read.
+	// long. The processor never recognizes the command of an old record.
 	Old bool `json:"old"`
 }
 

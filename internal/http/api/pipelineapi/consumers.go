@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -22,7 +23,8 @@ type SeekRequest struct {
 	All      bool   `json:"all,omitempty"`
 	Yes      bool   `json:"yes,omitempty"`
 
-	AcceptLostCorrections bool `json:"acceptLostCorrections,omitempty"`
+	SendMissing    bool  `json:"sendMissing,omitempty"`
+	MaxDeadLetters int64 `json:"maxDeadLetters,omitempty"`
 }
 
 // ForgetRequest asks to delete the state of a removed consumer. Yes is the confirmation.
@@ -54,8 +56,10 @@ var (
 			"offsets such as 0=17,2=40. Required."),
 		apicore.TextParam("all", "true moves all partitions, even if only some of them wait for an operator."),
 		apicore.TextParam("yes", "true executes the seek, which requires a pause. Otherwise nothing is changed."),
-		apicore.TextParam("acceptLostCorrections", "true allows a replay of restored commands to aggregates with "+
-			"personal fields, although corrections of these commands count as duplicates."),
+		apicore.TextParam("sendMissing", "true lets the repeated events or records send the commands that they have "+
+			"never sent. Otherwise these commands are held as dead letters."),
+		apicore.TextParam("maxDeadLetters", "The seek is executed only if the field old of its plan is at most this "+
+			"number. Default 0."),
 	}
 )
 
@@ -122,7 +126,14 @@ func (h *Handler) Forget(call *apicore.Call) error {
 // Seek is POST /v1/pipeline/{consumer}/seek.
 func (h *Handler) Seek(call *apicore.Call) error {
 	request := SeekRequest{To: call.Params.Text("to"), All: flagParam(call, "all"), Yes: flagParam(call, "yes")}
-	request.AcceptLostCorrections = flagParam(call, "acceptLostCorrections")
+	request.SendMissing = flagParam(call, "sendMissing")
+	if text := call.Params.Text("maxDeadLetters"); text != "" {
+		var err error
+		if request.MaxDeadLetters, err = strconv.ParseInt(text, 10, 64); err != nil || request.MaxDeadLetters < 0 {
+			call.Params.Fail("maxDeadLetters", "must be a number, 0 or more")
+		}
+	}
+
 	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
 		request.Consumer = consumer
 		return h.cfg.Pipeline.Seek(ctx, request)

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -22,7 +23,7 @@ type Window struct {
 
 // Accepted is the entry of an accepted command in the deduplication window.
 type Accepted struct {
-	// Offset is the command's offset. Recorded is when it was decided, in nanoseconds since 1970.
+	// Offset is the command's offset. Recorded is the time from which its age is counted, in nanoseconds since 1970.
 	Offset, Recorded int64
 	// Version is the stream's version after the command. Types are the types of the events that the command appended,
 	// up to that version.
@@ -34,6 +35,8 @@ type Accepted struct {
 	// the entry was restored from its events.
 	Digest    Digest
 	HasDigest bool
+	// Hold is the reason for which a replay of the command was or would be held. It is usually 0.
+	Hold event.Hold
 }
 
 // Digest distinguishes a repeated command from another one with the same ID.
@@ -62,16 +65,21 @@ func (a *Accepted) Refs() []event.Ref {
 	return refs
 }
 
+// digestLengthBits is the number of low bits that the length of the digest has in its byte. The other bits contain the
+// hold.
+const digestLengthBits = 5
+
 // append appends the encoded entry to b.
 func (a *Accepted) append(b []byte) []byte {
 	for _, n := range [...]int64{a.Offset, a.Recorded, int64(a.Version)} {
 		b = binary.AppendVarint(b, n)
 	}
 
+	hold := byte(a.Hold) << digestLengthBits
 	if a.HasDigest {
-		b = append(append(b, byte(len(a.Digest))), a.Digest[:]...)
+		b = append(append(b, hold|byte(len(a.Digest))), a.Digest[:]...)
 	} else {
-		b = append(b, 0)
+		b = append(b, hold)
 	}
 
 	for _, eventType := range a.Types {
@@ -106,12 +114,16 @@ func parseAccepted(data []byte) (Accepted, error) {
 		data = data[size:]
 	}
 
-	// The digest is preceded by one byte with its length.
-	if len(data) == 0 || len(data) < 1+int(data[0]) {
+	if len(data) == 0 {
 		return accepted, errUndecodable
 	}
 
-	digestEnd := 1 + int(data[0])
+	accepted.Hold = event.Hold(data[0] >> digestLengthBits)
+	digestEnd := 1 + int(data[0]&(1<<digestLengthBits-1))
+	if len(data) < digestEnd {
+		return accepted, errUndecodable
+	}
+
 	accepted.SetDigest(data[1:digestEnd])
 	data = data[digestEnd:]
 	for len(data) > 0 {
@@ -192,6 +204,24 @@ func (s *Store) Accepted(currentEpoch int64, key CommandKey) (accepted Accepted,
 	}
 
 	return accepted, ok, err
+}
+
+// CompleteSince returns a time after which no command has left the window. It is zero if no epoch has expired.
+func (s *Store) CompleteSince(currentEpoch int64) (since time.Time, err error) {
+	if currentEpoch < windowEpochs {
+		return time.Time{}, nil
+	}
+
+	// Every entry that remains is newer than the expired epochs, so the first entry of the oldest epoch will do.
+	var parseErr error
+	since = time.Now()
+	err = s.scan(EpochStart(currentEpoch-windowEpochs+1), []byte{kindAccepted + 1}, func(_, value []byte) bool {
+		var first Accepted
+		first, parseErr = parseAccepted(value)
+		since = time.Unix(0, first.Recorded)
+		return false
+	})
+	return since, errors.Join(err, parseErr)
 }
 
 // assignEpoch returns the epoch for the next command of the window, and counts the command. decidedAt is the command's

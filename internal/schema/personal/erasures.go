@@ -7,10 +7,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// LostErasures contains the times of the erasures whose Forgotten events the log may lack, because the system was
-// restored to an earlier state, or its log lost data. The inputs from which the erased data came may be processed
-// again, such as the records of an inbound topic. The command processor then repeats the erasure (docs/adr/0059).
-type LostErasures map[Scope]time.Time
+// Erasures contains the times of erasures. The inputs from which the erased data came may be processed again, such as
+// the records of an inbound topic. The command processor then repeats the erasure (docs/adr/0059).
+//
+// An erasure is lost if the log may lack its Forgotten events, because the system was restored to an earlier state, or
+// its log lost data.
+type Erasures map[Scope]time.Time
 
 // Scope is the data that one erasure covers.
 type Scope struct {
@@ -21,9 +23,9 @@ type Scope struct {
 }
 
 // Covers reports whether the data of a new key was erased after sourceTime, which is when its input came into being.
-func (l LostErasures) Covers(key *Key, sourceTime time.Time) bool {
+func (e Erasures) Covers(key *Key, sourceTime time.Time) bool {
 	for _, subject := range []string{key.Subject, ""} {
-		erasedAt, found := l[Scope{key.Address.Tenant, key.Address.Aggregate, key.Address.Stream, subject}]
+		erasedAt, found := e[Scope{key.Address.Tenant, key.Address.Aggregate, key.Address.Stream, subject}]
 		if found && !sourceTime.After(erasedAt) {
 			return true
 		}

@@ -1,0 +1,64 @@
+package subscribers
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// replay is handle for an event that an operator has made the subscriber read again. mark is the mark of the seek.
+func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.Recorded, mark event.Replay) error {
+	verdict, err := queue.Verdict(ctx, e.Offset)
+	if err != nil {
+		return unavailable(err)
+	}
+
+	// A dropped event stays dropped. An erasure is the exception, because only its handling can complete its receipt.
+	if verdict.IsDropped && e.Type != personal.ForgottenType {
+		return nil
+	}
+
+	caused := &cause.Cause{Replay: mark | verdict.Released}
+	callErr := s.call(ctx, e, caused)
+	hold, holdErr := caused.Held()
+	if holdErr != nil { // The handler may have ignored the error, or taken it for a rejection.
+		callErr = holdErr
+	}
+
+	switch {
+	case hold != 0 && hold == verdict.Dismissed:
+		return unavailable(dismiss(ctx, queue, e, hold))
+	case callErr == nil && verdict != pgstore.Verdict{}:
+		return unavailable(queue.ClearVerdict(ctx, e.Offset))
+	case hold != verdict.Hold:
+		if err := queue.SetHold(ctx, e.Offset, hold); err != nil {
+			return unavailable(err)
+		}
+	}
+
+	return callErr
+}
+
+// dismiss drops a held event, as pgstore.Store.DropHeld has requested in advance.
+func dismiss(ctx context.Context, queue pgstore.Queue, e *event.Recorded, hold event.Hold) error {
+	if hold.MayHaveHadEffect() {
+		return queue.ClearVerdict(ctx, e.Offset)
+	}
+
+	dropped := runner.DeadLetter{Stream: e.Key(), Offset: e.Offset, Reason: "held: " + hold.String()}
+	return queue.ClearVerdict(ctx, e.Offset, dropped)
+}
+
+// unavailable marks an error of the store, so that the event is retried. It returns nil for nil.
+func unavailable(err error) error {
+	if err == nil {
+		return nil
+	}
+
+	return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
+}

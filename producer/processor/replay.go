@@ -1,0 +1,156 @@
+package processor
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
+)
+
+// A command that the deduplication window does not contain may still have been decided before: the window forgets old
+// commands, and a rejected command may have been settled in another way. So the commands of a replay (event.Replay) are
+// held, unless an operator has released them. See docs/adr/0073.
+
+// maxMissingAge limits the age up to which a command counts as never sent. Failed commands are recorded only in the
+// outcomes topic, whose records expire after this time.
+const maxMissingAge = 7 * 24 * time.Hour
+
+// holdOf returns the reason to hold a command of a replay, or 0 if it repeats an accepted command. previous is the
+// accepted command with the same key, or nil. An error means that the store has failed.
+func (s *step) holdOf(
+	part *partition, cmd *event.Command, key store.CommandKey, previous *store.Accepted, now time.Time,
+) (event.Hold, error) {
+	switch {
+	case previous == nil:
+	case !previous.HasDigest:
+		return event.HoldRestored, nil
+	case previous.Digest != s.scratch.digest:
+		return event.HoldDifferent, nil
+	default:
+		return 0, nil
+	}
+
+	attempt, err := part.lookup(attemptKey(key))
+	if err != nil {
+		return 0, err
+	}
+
+	if attempt != nil {
+		return attempt.Hold, nil
+	}
+
+	knownSince, err := part.knownSince(now)
+	if err != nil {
+		return 0, err
+	}
+
+	if !sourceTimeOf(cmd).After(knownSince) {
+		return event.HoldUnknown, nil
+	}
+
+	return holdOfUnsent(part, cmd)
+}
+
+// holdOfUnsent returns the reason to hold a command whose ID has never been sent. The IDs of a reactor's commands
+// to one stream are consecutive. If the preceding command differs or has failed, a new release may have put it in front
+// of an old command, which would then take effect again under a new ID.
+func holdOfUnsent(part *partition, cmd *event.Command) (event.Hold, error) {
+	precedingID, hasPreceding := cause.PrecedingID(cmd.ID)
+	if cmd.Cause.Reactor == "" || !hasPreceding {
+		return event.HoldMissing, nil
+	}
+
+	attempt, err := part.lookup(attemptKey(commandKeyOf(cmd.Address().Key(), cmd.Principal, precedingID)))
+	if attempt != nil {
+		return event.HoldDifferent, nil
+	}
+
+	return event.HoldMissing, err
+}
+
+// knownSince returns a time from which the window contains all caused commands, whether they were accepted or not.
+func (p *partition) knownSince(now time.Time) (time.Time, error) {
+	complete, err := p.store.CompleteSince(p.cp.Epoch)
+	if err != nil {
+		p.damaged = true
+		return time.Time{}, err
+	}
+
+	// A store that is rebuilt reads only the outcomes within the window's age.
+	since := latest(complete, now.Add(-min(p.limits.window.Age, maxMissingAge)))
+	return latest(since, p.recovery.OutcomesSince(p.topics.Outcomes)), nil
+}
+
+// sourceTimeOf returns the time of the event, record or occurrence that has caused a command. It is zero for the
+// command of a client.
+func sourceTimeOf(cmd *event.Command) time.Time { return cmp.Or(cmd.SourceTime, cmd.After) }
+
+// isReleased reports whether a held command is decided all the same. A command is corrected at most once, because a
+// consumer that repeats a correction after a crash may not derive the same command again.
+func isReleased(cmd *event.Command, hold event.Hold, previous *store.Accepted) bool {
+	return cmd.Replay.Releases(hold) && !isCorrection(previous)
+}
+
+// isCorrection reports whether a command was accepted in addition to a different one with the same ID.
+func isCorrection(accepted *store.Accepted) bool {
+	return accepted != nil && accepted.Hold == event.HoldDifferent
+}
+
+// holdMessages explain the holds to operators.
+var holdMessages = map[event.Hold]string{
+	event.HoldDifferent: "a different command was sent to this stream before the replay",
+	event.HoldFailed:    "the command was sent before the replay, and was not accepted",
+	event.HoldRestored:  "a command with this ID was accepted before the restore, and it is not known whether it differs",
+	event.HoldUnknown: "the command may have had its effect, because its cause is older than the deduplication " +
+		"window or the last restore",
+	event.HoldMissing: "the command was not sent before the replay",
+}
+
+// setHeld sets the outcome of a held command.
+func setHeld(outcome *event.Outcome, hold event.Hold, previous *store.Accepted) {
+	advice := "`dead-letters apply` sends it, and `dead-letters drop` discards it"
+	if isCorrection(previous) {
+		advice = "it has been corrected once already, so send a further correction yourself, and drop the dead letter"
+	}
+
+	outcome.Kind = event.Conflict
+	outcome.Code = producer.CodeHeld
+	outcome.Hold = hold
+	outcome.Message = hold.String() + ": " + holdMessages[hold] + "; " + advice
+}
+
+// rememberAttempt records in the window why a later replay of a caused command must be held, although the command has
+// not been accepted anew.
+func (s *step) rememberAttempt(part *partition, cmd *event.Command, outcome *event.Outcome) {
+	isTrusted := s.scratch.sender.signed || s.auth.keys == nil
+	if !isTrusted || sourceTimeOf(cmd).IsZero() {
+		return
+	}
+
+	switch {
+	case outcome.Code == producer.CodeHeld:
+	case cmd.Replay != 0 && !s.scratch.isReleased: // It is a repetition, or has failed before its hold was checked.
+	case outcome.Kind != event.Accepted:
+		outcome.Hold = event.HoldFailed
+	case outcome.Replayed:
+		// The accepted command may come from an older record with the same ID, and leave the window first.
+		outcome.Hold = event.HoldUnknown
+	}
+
+	if key, entry, ok := attemptEntryOf(outcome); ok {
+		part.remember(key, entry)
+	}
+}
+
+// attemptEntryOf returns the entry that rememberAttempt adds to the window for an outcome, if there is one.
+func attemptEntryOf(outcome *event.Outcome) (key store.CommandKey, entry store.Accepted, ok bool) {
+	if outcome.Hold == 0 || outcome.Hold == event.HoldMissing {
+		return key, entry, false
+	}
+
+	key = attemptKey(commandKeyOf(outcome.Address().Key(), outcome.Principal, outcome.CommandID))
+	return key, store.Accepted{Offset: outcome.CommandOffset, Recorded: windowTimeOf(outcome), Hold: outcome.Hold}, true
+}

@@ -1,0 +1,43 @@
+package topology
+
+import "github.com/cqrsflow/cqrsflow/event"
+
+// Seek is an operator's move of a subscriber or a reactor in one partition. The zero value means that there has been
+// none.
+type Seek struct {
+	// Number grows with each seek in a partition.
+	Number int64 `json:"number"`
+	// To is the offset after the seek. From is the first offset that the consumer has certainly never read.
+	From int64 `json:"from"`
+	To   int64 `json:"to"`
+	// First is the first offset of the replay. It is before To if events of an earlier replay are unfinished.
+	First int64 `json:"first,omitempty"`
+	// SendsMissing releases event.HoldMissing for the events from To on.
+	SendsMissing bool `json:"sendsMissing,omitempty"`
+	// SkipsWaiting is true if the seek has removed the waiting events before To.
+	SkipsWaiting bool `json:"skipsWaiting,omitempty"`
+}
+
+// Replay returns the mark for the commands of the event at an offset. It is 0 unless the event is read again.
+func (s Seek) Replay(offset int64) event.Replay {
+	if offset < s.First || offset >= s.From {
+		return 0
+	}
+
+	return event.NewReplay(s.SendsMissing && offset >= s.To)
+}
+
+// Next returns the seek that follows s, and that moves the consumer to the offset to. unread is the first offset that
+// the consumer has not read since s, and end is the end of the partition. unfinished contains the offsets of the dead
+// letters and waiting events. The rest of an earlier replay stays a replay.
+func (s Seek) Next(to, unread, end int64, unfinished []int64) Seek {
+	// From can be beyond the end if the log has lost events.
+	next := Seek{Number: s.Number + 1, From: max(unread, min(s.From, end)), To: to, First: to}
+	for _, offset := range unfinished {
+		if s.Replay(offset) != 0 {
+			next.First = min(next.First, offset)
+		}
+	}
+
+	return next
+}
