@@ -14,9 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -27,8 +25,8 @@ type effectConsumer struct {
 	name string
 	// wants contains the event types that the consumer handles, by log.
 	wants map[string][]string
-	// readsStates is true for a subscriber, which can also get the data by reading the past state of an event's stream.
-	readsStates bool
+	// isSubscriber is true for a subscriber, which can also get the data by reading the past states of a stream.
+	isSubscriber bool
 	// pending returns the consumer's unfinished work.
 	pending func(context.Context) (runner.Pending, error)
 }
@@ -45,28 +43,28 @@ func (s service) copyingConsumers() (consumers []effectConsumer) {
 }
 
 // deliveringConsumers returns the outbound topics and the subscribers.
-func (s service) deliveringConsumers() (consumers []effectConsumer) {
-	for _, definition := range s.Program.Reactors {
+func (a *attempt) deliveringConsumers() (consumers []effectConsumer) {
+	for _, definition := range a.Program.Reactors {
 		if definition.Outbound != nil {
-			consumers = append(consumers, s.reactorConsumer(definition))
+			consumers = append(consumers, a.reactorConsumer(definition))
 		}
 	}
 
-	for _, stored := range s.Consumers().Stored() {
+	for _, stored := range a.Consumers().Stored() {
 		if stored.Kind() == consumeradmin.Subscriber {
-			consumers = append(consumers, s.subscriberConsumer(stored))
+			consumers = append(consumers, a.subscriberConsumer(stored))
 		}
 	}
 
 	return consumers
 }
 
-func (s service) subscriberConsumer(subscriber *consumeradmin.Stored) effectConsumer {
+func (a *attempt) subscriberConsumer(subscriber *consumeradmin.Stored) effectConsumer {
 	return effectConsumer{
-		name:        subscriber.Name(),
-		wants:       subscriber.Runner.Wants,
-		readsStates: true,
-		pending:     func(ctx context.Context) (runner.Pending, error) { return s.subscriberWork(ctx, subscriber) },
+		name:         subscriber.Name(),
+		wants:        subscriber.Runner.Wants,
+		isSubscriber: true,
+		pending:      func(ctx context.Context) (runner.Pending, error) { return a.subscriberWork(ctx, subscriber) },
 	}
 }
 
@@ -92,25 +90,19 @@ func (s service) reactorConsumer(definition program.Reactor) effectConsumer {
 
 // subscriberWork returns a subscriber's unfinished work. It reads the checkpoints before the dead letters and the
 // waiting events, because events move in that direction.
-func (s service) subscriberWork(ctx context.Context, subscriber *consumeradmin.Stored) (runner.Pending, error) {
+func (a *attempt) subscriberWork(ctx context.Context, subscriber *consumeradmin.Stored) (runner.Pending, error) {
 	var work runner.Pending
-	versions, err := subscriber.Store.Versions(ctx)
-	active := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == rebuild.Active })
-	if err != nil || active < 0 {
-		return work, err
-	}
-
-	checkpoints, err := subscriber.Store.Checkpoints(ctx, versions[active].Number)
+	checkpoints, err := activeCheckpoints(ctx, subscriber.Store)
 	if err != nil {
 		return work, err
 	}
 
-	for _, c := range checkpoints {
+	for _, c := range slices.DeleteFunc(checkpoints, a.recovered.isOutdated) {
 		next := event.Position{Aggregate: c.Aggregate, Partition: c.Partition, Offset: c.Next}
 		work.Offsets = append(work.Offsets, next)
 	}
 
-	work.Events, err = s.Store.Unfinished(ctx, subscriber.Name())
+	work.Events, err = a.Store.Unfinished(ctx, subscriber.Name())
 	return work, err
 }
 
@@ -148,7 +140,7 @@ func (a *attempt) addUnerasedStreams(ctx context.Context, erased erasedEvents) e
 	endsByLog := map[string]map[int32]kadm.ListedOffset{}
 	for _, stream := range a.streams {
 		address, known := a.addressOf(a.target.Tenant, stream)
-		if !known || !stream.NeedsForget() {
+		if !known || !stream.HasData() {
 			continue
 		}
 
@@ -191,7 +183,7 @@ func (e erasedEvents) areNeededFor(consumer effectConsumer, envelope *event.Enve
 	if envelope.Offset >= e.forgottenAt[stream] {
 		return false
 	}
-	if consumer.readsStates {
+	if consumer.isSubscriber {
 		return true
 	}
 
@@ -284,7 +276,8 @@ func (s service) hasFinished(
 			continue
 		}
 
-		err := s.readUnfinished(ctx, work, partition, end, func(rec *kgo.Record) error {
+		before := event.Position{Aggregate: partition.log, Partition: partition.number, Offset: end}
+		err := work.Read(ctx, s.Client, s.Kafka, s.Settings.General.Prefix, before, func(rec *kgo.Record) error {
 			var e event.Envelope
 			isEvent := record.ParseEvent(rec, partition.log, nil, &e) == nil
 			if isEvent && slices.Contains(wanted, e.Type) && erased.areNeededFor(consumer, &e) {
@@ -302,45 +295,4 @@ func (s service) hasFinished(
 	}
 
 	return true, nil
-}
-
-// readUnfinished calls visit with the records of a consumer's unfinished work in a partition, before the offset end.
-func (s service) readUnfinished(
-	ctx context.Context, work runner.Pending, partition logPartition, end int64, visit func(*kgo.Record) error,
-) error {
-	isSelected := func(p event.Position) bool { return p.Aggregate == partition.log && p.Partition == partition.number }
-	topic := topology.TopicsOf(s.Settings.General.Prefix, partition.log).Events
-	unread := partitionlog.Span{Topic: topic, Partition: partition.number, To: end}
-	if i := slices.IndexFunc(work.Offsets, isSelected); i >= 0 {
-		unread.From = work.Offsets[i].Offset
-	}
-
-	if err := partitionlog.Read(ctx, s.Client, unread, nil, visit); err != nil {
-		return err
-	}
-
-	var offsets []int64
-	for _, pending := range work.Events {
-		if isSelected(pending.Event) && pending.Event.Offset < end {
-			offsets = append(offsets, pending.Event.Offset)
-		}
-	}
-
-	if len(offsets) == 0 {
-		return nil
-	}
-
-	slices.Sort(offsets)
-	records, err := partitionlog.Existing(ctx, s.Consumers().Kafka, s.Kafka, topic, partition.number, offsets)
-	if err != nil {
-		return err
-	}
-
-	for _, rec := range records {
-		if err := visit(rec); err != nil {
-			return err
-		}
-	}
-
-	return nil
 }

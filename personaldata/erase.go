@@ -25,7 +25,8 @@ import (
 // decider.Forgotten event to each stream, and waits until the keys are destroyed and the read models have applied the
 // events. It waits until shortly before the deadline of ctx, or for 30 s if there is none. An erasure that is
 // unfinished by then is not an error, so check [Receipt].Status. After an error, a crash or a pending receipt, call
-// Erase again. A call after a complete erasure appends nothing, and returns the receipt again.
+// Erase again. A call after a complete erasure appends nothing, and returns the receipt again. If a restore or a
+// recovery has lost the Forgotten events of an erasure, the next call appends them again.
 //
 // The principal in ctx needs the permission "personal_data.erase". Without a principal, the application itself is the
 // caller. The process needs the role "api", or the role "project" and the keys that sign commands.
@@ -166,7 +167,9 @@ type attempt struct {
 	sent map[streamName]*sentForget
 	// indexed is true once the read model "personal_data" has caught up with the log.
 	indexed bool
-	// behind contains the read models that had not applied the Forgotten events at the last check.
+	// recovered contains the partitions that have lost events.
+	recovered recoveredLogs
+	// behind contains the consumers that had not handled the Forgotten events at the last check.
 	behind []Pending
 	// copying contains the names of the reactors that may still use the data, or copy it into commands.
 	copying []string
@@ -221,7 +224,11 @@ func (a *attempt) run(ctx context.Context, wait time.Duration) (Receipt, error) 
 // forget erases the target in all streams. It first waits for the reactors, because a saga that is under way may still
 // need the data in a state. Reactors and subscribers can also copy the data into further streams, so forget repeats its
 // work until it finds no more copies.
-func (a *attempt) forget(ctx, waitCtx context.Context) error {
+func (a *attempt) forget(ctx, waitCtx context.Context) (err error) {
+	if a.recovered, err = a.readRecoveredLogs(ctx); err != nil {
+		return err
+	}
+
 	for round := 0; ; round++ {
 		if err := a.awaitReactors(ctx, waitCtx); err != nil || len(a.copying) > 0 {
 			return err
@@ -260,7 +267,7 @@ func (a *attempt) findCopies(ctx context.Context) (found bool, err error) {
 
 	for _, stream := range a.streams {
 		forget := a.sent[nameOf(stream)]
-		if stream.NeedsForget() && (forget == nil || forget.applied) {
+		if stream.HasData() && (forget == nil || forget.applied) {
 			delete(a.sent, nameOf(stream))
 			found = true
 		}
@@ -330,8 +337,7 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 	var outcomes sync.WaitGroup
 	defer outcomes.Wait()
 	for _, stream := range a.streams {
-		needsForget := stream.NeedsForget() || a.target.Subject == "" // see EraseStream
-		if !needsForget || a.sent[nameOf(stream)] != nil {
+		if !a.needsForget(stream) || a.sent[nameOf(stream)] != nil {
 			continue
 		}
 
@@ -357,6 +363,18 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 	}
 
 	return nil
+}
+
+// needsForget reports whether a stream needs a Forgotten event.
+func (a *attempt) needsForget(stream erasure.Stream) bool {
+	if stream.HasData() || a.target.Subject == "" { // see EraseStream
+		return true
+	}
+
+	// Only the event tells consumers to remove their copies, so erased keys are not enough. The read model also lacks
+	// the event while it is behind, and if it does not read the stream's log.
+	typ, known := a.Program.Lookup(stream.Aggregate)
+	return stream.LacksForgotten && a.indexed && known && typ.Personal
 }
 
 // finish records the result of the command. The text of an error is left out, because it can name servers.
@@ -415,7 +433,8 @@ var indexIsBehind = Pending{
 	Kind:     PendingReadModel,
 	Consumer: erasure.Name,
 	Description: "The read model " + erasure.Name + ", which erases keys and finds unencrypted events, is behind " +
-		"or is being rebuilt. Other read models may be behind, too. Check the role project.",
+		"or is being rebuilt. Other read models may be behind, too. Check the role project. After `cqrsflow " +
+		"recover`, rebuild the read model.",
 }
 
 // unfinished returns the reasons why the method forget has not finished.

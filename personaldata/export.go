@@ -224,7 +224,7 @@ func (s service) exportStream(
 	}
 
 	snapshot, err := history.State(ctx, typ.Name, stream.ID, readstore.At{})
-	if errors.Is(err, readstore.ErrDeleted) && (len(stream.Keys) > 0 || stream.Unforgotten > 0) {
+	if errors.Is(err, readstore.ErrDeleted) && stream.HasData() {
 		// The stream was deleted before its fields were marked, or was imported without the erasure.
 		return ExportedStream{}, fmt.Errorf("%w: the stream is deleted, but its personal data is not erased yet: "+
 			"erase the stream, and export again", event.ErrUnavailable)

@@ -37,11 +37,11 @@ func (s service) addressOf(tenant string, stream erasure.Stream) (event.Address,
 	return typ.At(tenant, stream.ID), true
 }
 
-// awaitReadModels waits until all read models, search indexes and subscribers with personal data have passed the
-// Forgotten events, and sets a.behind.
+// awaitReadModels waits until all read models, search indexes and consumers of erasures have passed the Forgotten
+// events, and sets a.behind.
 func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 	lastOffsets := a.erasedEvents().ends
-	if len(lastOffsets) == 0 {
+	if len(lastOffsets) == 0 && len(a.recovered) == 0 {
 		return nil
 	}
 
@@ -52,7 +52,7 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 				continue
 			}
 
-			if reason := whyBehind(ctx, projection, lastOffsets); reason != "" {
+			if reason := a.whyBehind(ctx, projection, lastOffsets); reason != "" {
 				a.behind = append(a.behind, Pending{
 					Kind:        PendingReadModel,
 					Consumer:    projection.Runner.Name,
@@ -61,8 +61,8 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 			}
 		}
 
-		subscribers, err := a.subscribersBehind(ctx)
-		a.behind = append(a.behind, subscribers...)
+		consumers, err := a.erasingConsumersBehind(ctx)
+		a.behind = append(a.behind, consumers...)
 		return len(a.behind) == 0, err
 	})
 	if err != nil {
@@ -72,32 +72,62 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 	return ctx.Err()
 }
 
-// subscribersBehind returns the subscribers that store personal data, and have not handled a Forgotten event yet.
-func (a *attempt) subscribersBehind(ctx context.Context) (behind []Pending, err error) {
-	// A subscriber that erases cannot wait for itself. It gets the Forgotten event after its current call.
-	handling, _ := personal.HandlingOf(ctx)
-	for _, stored := range a.Consumers().Stored() {
-		if !a.storesPersonalData(stored.Name()) || stored.Name() == handling.Subscriber {
+// erasingConsumers returns the consumers that pass the erasures of the target's streams on to other systems: the
+// subscribers that store personal data, and the outbound topics with a handler for Forgotten.
+func (a *attempt) erasingConsumers() (consumers []effectConsumer) {
+	for _, consumer := range a.deliveringConsumers() {
+		if consumer.isSubscriber && !a.storesPersonalData(consumer.name) {
 			continue
 		}
 
-		work, err := a.subscriberWork(ctx, stored)
-		if err != nil {
-			return nil, fmt.Errorf("read the progress of %s: %w", stored.Name(), err)
+		if slices.ContainsFunc(a.streams, func(s erasure.Stream) bool { return a.wantsForgotten(consumer, s) }) {
+			consumers = append(consumers, consumer)
+		}
+	}
+
+	return consumers
+}
+
+// wantsForgotten reports whether a consumer handles the Forgotten events in the log of a stream.
+func (a *attempt) wantsForgotten(consumer effectConsumer, stream erasure.Stream) bool {
+	address, known := a.addressOf(a.target.Tenant, stream)
+	return known && slices.Contains(consumer.wants[address.Log()], personal.ForgottenType)
+}
+
+// erasingConsumersBehind returns a step for each of the erasingConsumers that has not handled a Forgotten event yet.
+func (a *attempt) erasingConsumersBehind(ctx context.Context) (behind []Pending, err error) {
+	// A subscriber that erases cannot wait for itself. It gets the Forgotten event after its current call.
+	handling, _ := personal.HandlingOf(ctx)
+	for _, consumer := range a.erasingConsumers() {
+		if consumer.name == handling.Subscriber {
+			continue
 		}
 
-		isUnhandled := func(s erasure.Stream) bool { return a.isUnhandled(stored.Runner, work, s) }
-		if slices.ContainsFunc(a.streams, isUnhandled) {
-			behind = append(behind, Pending{
-				Kind:     PendingSubscriber,
-				Consumer: stored.Name(),
-				Description: fmt.Sprintf("The subscriber %s has not removed the data from its store yet; `cqrsflow "+
-					"consumer list %[1]s` shows its state.", stored.Name()),
-			})
+		work, err := consumer.pending(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("read the progress of %s: %w", consumer.name, err)
+		}
+
+		if slices.ContainsFunc(a.streams, func(s erasure.Stream) bool { return a.isUnhandled(consumer, work, s) }) {
+			behind = append(behind, unhandledErasure(consumer))
 		}
 	}
 
 	return behind, nil
+}
+
+// unhandledErasure returns the step that is pending while a consumer has not handled a Forgotten event.
+func unhandledErasure(consumer effectConsumer) Pending {
+	kind, format := PendingOutbound, "The outbound topic %s has not published the erasure yet"
+	if consumer.isSubscriber {
+		kind, format = PendingSubscriber, "The subscriber %s has not removed the data from its store yet"
+	}
+
+	return Pending{
+		Kind:        kind,
+		Consumer:    consumer.name,
+		Description: fmt.Sprintf(format+"; `cqrsflow consumer list %[1]s` shows its state.", consumer.name),
+	}
 }
 
 // storesPersonalData reports whether the program has a subscriber with a name and with StoresPersonalData.
@@ -107,13 +137,13 @@ func (s service) storesPersonalData(name string) bool {
 	})
 }
 
-// isUnhandled reports whether the Forgotten event of a stream is among the unfinished work of a subscriber.
-func (a *attempt) isUnhandled(subscriber runner.Config, work runner.Pending, stream erasure.Stream) bool {
-	address, known := a.addressOf(a.target.Tenant, stream)
-	if !known || stream.Version == 0 || !slices.Contains(subscriber.Wants[address.Log()], personal.ForgottenType) {
+// isUnhandled reports whether the Forgotten event of a stream is among the unfinished work of a consumer.
+func (a *attempt) isUnhandled(consumer effectConsumer, work runner.Pending, stream erasure.Stream) bool {
+	if stream.Version == 0 || !a.wantsForgotten(consumer, stream) {
 		return false
 	}
 
+	address, _ := a.addressOf(a.target.Tenant, stream) // wantsForgotten has found the aggregate type
 	forgotten := event.Position{Aggregate: address.Log(), Partition: stream.Partition, Offset: stream.Offset}
 	isAfter := func(next event.Position) bool {
 		return next.Aggregate == forgotten.Aggregate && next.Partition == forgotten.Partition &&
@@ -125,7 +155,9 @@ func (a *attempt) isUnhandled(subscriber runner.Config, work runner.Pending, str
 
 // whyBehind explains why a read model may still contain erased data. It returns "" if the active version, and a version
 // that is being built, have passed the given offsets.
-func whyBehind(ctx context.Context, projection *consumeradmin.Stored, lastOffsets map[logPartition]int64) string {
+func (a *attempt) whyBehind(
+	ctx context.Context, projection *consumeradmin.Stored, lastOffsets map[logPartition]int64,
+) string {
 	const unknown = "cannot be checked, because its store is unavailable"
 	versions, err := projection.Store.Versions(ctx)
 	if err != nil {
@@ -141,6 +173,8 @@ func whyBehind(ctx context.Context, projection *consumeradmin.Stored, lastOffset
 		switch {
 		case err != nil:
 			return unknown
+		case slices.ContainsFunc(checkpoints, a.recovered.isOutdated):
+			return "has rows from before the log lost data, which no erasure reaches; rebuild it"
 		case hasPassed(projection.Runner, checkpoints, lastOffsets):
 			continue
 		case version.State == rebuild.Building:

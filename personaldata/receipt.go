@@ -65,8 +65,8 @@ type ErasedStream struct {
 // Pending is a step that an erasure still needs.
 type Pending struct {
 	Kind PendingKind `json:"kind"`
-	// Consumer is the name of a read model, a subscriber or a reactor. Stream is a stream such as "booking/b-1". Each
-	// is empty if it does not apply.
+	// Consumer is the name of a consumer, such as a read model or a subscriber. Stream is a stream such as
+	// "booking/b-1". Each is empty if it does not apply.
 	Consumer string `json:"consumer,omitempty"`
 	Stream   string `json:"stream,omitempty"`
 	// Description says what is pending and what to do, in a sentence for people.
@@ -88,6 +88,8 @@ const (
 	PendingDelivery PendingKind = "delivery"
 	// PendingSubscriber means that a subscriber that stores personal data has not handled the erasure yet.
 	PendingSubscriber PendingKind = "subscriber"
+	// PendingOutbound means that an outbound topic has not published its record for decider.Forgotten yet.
+	PendingOutbound PendingKind = "outbound_topic"
 	// PendingDeadLetter means that a consumer has dead-lettered an erased stream. An operator must act.
 	PendingDeadLetter PendingKind = "dead_letter"
 	// PendingUnencrypted means that events are clear text in the log until an operator migrates it.
@@ -221,7 +223,8 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 	}
 
 	unverified, err := a.unverifiedRemainders(ctx)
-	return slices.Concat(copies, retainedRemainders(a.streams), keyRemainders, a.consumerRemainders(logs), unverified), err
+	ofKeys := slices.Concat(retainedRemainders(a.streams), keyRemainders)
+	return slices.Concat(a.lostStreamRemainders(), copies, ofKeys, a.consumerRemainders(logs), unverified), err
 }
 
 // unverifiedRemainders counts the dead letters of reactors whose causes may be forged. They delay no erasure.
@@ -239,6 +242,37 @@ func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) 
 		Description: fmt.Sprintf("The erasure has not waited for %d dead-lettered commands that lack the signature of "+
 			"a reactor. If such a command is genuine and needs the erased data, it can no longer be retried.", len(letters)),
 	}}, nil
+}
+
+// lostStreamRemainders returns a remainder for each stream that has keys, but no events, if a consumer would have to
+// remove its data from another system. Such a stream cannot get a Forgotten event, because that event would create it.
+func (a *attempt) lostStreamRemainders() (remains []Remainder) {
+	consumers := a.erasingConsumers()
+	for _, stream := range a.streams {
+		forget := a.sent[nameOf(stream)]
+		isAccepted := forget != nil && forget.failure == ""
+		if !isAccepted || forget.outcome.Version > 0 {
+			continue
+		}
+
+		var names []string
+		for _, consumer := range consumers {
+			if a.wantsForgotten(consumer, stream) {
+				names = append(names, consumer.name)
+			}
+		}
+
+		if len(names) > 0 {
+			remains = append(remains, Remainder{
+				Place: "lost-stream",
+				Description: fmt.Sprintf("The stream %s has keys, but no events, so these consumers cannot be told "+
+					"of its erasure: %s. If a restore or a recovery has lost the stream, remove its data from their "+
+					"systems by hand.", nameOf(stream), strings.Join(names, ", ")),
+			})
+		}
+	}
+
+	return remains
 }
 
 // keyRemainders are the places that can still have destroyed keys.

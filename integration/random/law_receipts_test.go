@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"time"
-
-	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
@@ -52,7 +49,7 @@ func (r *run) checkReceipt(p person, got receipt, asked time.Time) error {
 	}
 
 	if added, isStored := findContact(r.journal.read(), p, contacts); isStored {
-		return r.describeContact(added)
+		return describeContact(added)
 	}
 
 	if table, found := findName(tables, p.name()); found {
@@ -73,7 +70,7 @@ func (r *run) checkContacts(f facts, log eventLog) error {
 		}
 
 		if added, isStored := findContact(f, p, changes); isStored {
-			errs = append(errs, r.describeContact(added))
+			errs = append(errs, describeContact(added))
 		}
 	}
 
@@ -81,18 +78,8 @@ func (r *run) checkContacts(f facts, log eventLog) error {
 }
 
 // describeContact returns the violation for a name that the other system should have removed.
-func (r *run) describeContact(added bank.ContactChange) error {
-	violation := lawReceipts.violated("the receipt of %s is complete, but the other system has the name", added.Name)
-	events, err := r.readEvents()
-	erasesTheName := func(e message) bool {
-		forgotten, isErasure := e.body.(*cqrsflowv1.Forgotten)
-		return isErasure && e.stream == account(added.Tenant, added.Account) && forgotten.Subject == added.PersonID
-	}
-	if err == nil && !slices.ContainsFunc(events, erasesTheName) {
-		return fmt.Errorf("%w, and its account has no event Forgotten", violation)
-	}
-
-	return violation
+func describeContact(added bank.ContactChange) error {
+	return lawReceipts.violated("the receipt of %s is complete, but the other system has the name", added.Name)
 }
 
 // findContact returns a request to store a person's name that no request of a later event has undone.

@@ -32,6 +32,9 @@ type Stream struct {
 	// Keys are the keys that are not erased. ErasedKeys counts the others.
 	Keys       []encryption.KeyID
 	ErasedKeys int
+	// LacksForgotten is true if keys are erased, but the read model has no Forgotten event for them. A restore or a
+	// recovery has then lost that event, or the stream does not exist.
+	LacksForgotten bool
 	// RetainedKeys are the erased keys that have not been destroyed yet. LastRetained is the recorded time of the
 	// latest event among theirs, or nil.
 	RetainedKeys []encryption.KeyID
@@ -49,8 +52,8 @@ type Stream struct {
 	Offset    int64
 }
 
-// NeedsForget reports whether the stream has data that no Forgotten event in the read model has erased.
-func (s Stream) NeedsForget() bool { return len(s.Keys) > 0 || s.Unforgotten > 0 }
+// HasData reports whether the stream has data that is not erased.
+func (s Stream) HasData() bool { return len(s.Keys) > 0 || s.Unforgotten > 0 }
 
 // Store queries the read model and the table of keys. It is safe for concurrent use.
 type Store struct{ DB pgschema.DB }
@@ -75,13 +78,22 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 		args = []any{target.Tenant, target.Aggregate, string(target.Stream)}
 	}
 
+	// hasForgotten is keystore.IsCovered for a key that is erased. Its last term is for the keys that Store.Erase has
+	// erased, whose versions and times can be wrong.
+	const hasForgotten = `EXISTS (
+		SELECT FROM {views}.all_personal_data_forgotten f
+		WHERE (f.stream, f.aggregate, f.tenant) = (k.stream, k.aggregate, k.tenant)
+			AND (f.subject IS NULL OR f.subject = k.subject)
+			AND (k.version < f.version OR k.recorded_time < f.recorded_time OR k.erased_at = f.recorded_time))`
+
 	rows, _ := s.DB.Query(ctx, `
 		WITH keys AS (
 			SELECT aggregate, stream, array_agg(id) FILTER (WHERE erased_at IS NULL) AS ids,
 				count(erased_at) AS erased, max(erased_at) AS erased_at,
+				bool_or(erased_at IS NOT NULL AND NOT `+hasForgotten+`) AS lacks_forgotten,
 				array_agg(id) FILTER (WHERE `+keystore.IsRetained+`) AS retained,
 				max(recorded_time) FILTER (WHERE `+keystore.IsRetained+`) AS last_retained
-			FROM `+keystore.KeysTable(s.DB.Names)+` WHERE `+selected+`
+			FROM `+keystore.KeysTable(s.DB.Names)+` k WHERE `+selected+`
 			GROUP BY aggregate, stream
 		), keyless AS (
 			SELECT aggregate, stream, version, subject, false AS is_encrypted
@@ -110,7 +122,8 @@ func (s Store) Streams(ctx context.Context, target Target) ([]Stream, error) {
 			SELECT * FROM keys FULL JOIN keyless_streams USING (aggregate, stream)
 				FULL JOIN erased_streams USING (aggregate, stream)
 		)
-		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0), s.retained, s.last_retained,
+		SELECT s.aggregate, s.stream, s.ids, coalesce(s.erased, 0), coalesce(s.lacks_forgotten, false),
+			s.retained, s.last_retained,
 			coalesce(s.unencrypted, 0), coalesce(s.missing, 0), coalesce(s.unforgotten, 0),
 			greatest(s.erased_at, s.forgotten_at, s.stream_erased_at),
 			coalesce(latest.version, 0), coalesce(latest.partition, 0), coalesce(latest.event_offset, 0)

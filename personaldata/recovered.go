@@ -1,0 +1,83 @@
+package personaldata
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// After `cqrsflow recover`, new events get the offsets of the lost events. A checkpoint from before the loss can
+// therefore be beyond a Forgotten event that its consumer has never seen.
+
+// recoveredLogs contains the current ID (topology.Recovery.LogID) of each partition with personal data that has lost
+// events. It is empty in most systems.
+type recoveredLogs map[logPartition][16]byte
+
+// isOutdated reports whether a checkpoint is from before a loss of events.
+func (r recoveredLogs) isOutdated(checkpoint rebuild.Checkpoint) bool {
+	id, isRecovered := r[logPartition{log: checkpoint.Aggregate, number: checkpoint.Partition}]
+	return isRecovered && checkpoint.Source == runner.Events && checkpoint.TopicID != id
+}
+
+func (s service) readRecoveredLogs(ctx context.Context) (recoveredLogs, error) {
+	prefix := s.Settings.General.Prefix
+	recoveries, err := topology.ReadRecoveries(ctx, s.Client, prefix)
+	if err != nil || len(recoveries) == 0 {
+		return nil, err
+	}
+
+	recovered := recoveredLogs{}
+	for _, log := range s.Program.PersonalLogs() {
+		topic := topology.TopicsOf(prefix, log).Events
+		listed, err := s.Consumers().Kafka.ListTopics(ctx, topic)
+		if err := errors.Join(err, listed.Error()); err != nil {
+			return nil, fmt.Errorf("%w: describe %s: %w", event.ErrUnavailable, topic, err)
+		}
+
+		for number := range listed[topic].Partitions {
+			if recovery := recoveries.Of(log, number); recovery.LostAt(topic) > 0 {
+				recovered[logPartition{log: log, number: number}] = recovery.LogID(topic, listed[topic].ID)
+			}
+		}
+	}
+
+	return recovered, nil
+}
+
+// awaitRebuildAfterLoss waits until the active version of the read model "personal_data" is not from before a loss of
+// events. Such a version looks complete, but can have Forgotten events that the log lacks. If ctx ends first, the
+// result is false.
+func (s service) awaitRebuildAfterLoss(ctx context.Context) (bool, error) {
+	recovered, err := s.readRecoveredLogs(ctx)
+	if err != nil || len(recovered) == 0 {
+		return err == nil, err
+	}
+
+	index, err := s.Consumers().ReadModel(erasure.Name)
+	if err != nil {
+		return false, err
+	}
+
+	return poll(ctx, func() (bool, error) {
+		checkpoints, err := activeCheckpoints(ctx, index.Store)
+		return err == nil && !slices.ContainsFunc(checkpoints, recovered.isOutdated), err
+	})
+}
+
+// activeCheckpoints returns the checkpoints of a consumer's active version, or nil if it has no such version.
+func activeCheckpoints(ctx context.Context, store rebuild.Store) ([]rebuild.Checkpoint, error) {
+	versions, err := store.Versions(ctx)
+	active := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == rebuild.Active })
+	if err != nil || active < 0 {
+		return nil, err
+	}
+
+	return store.Checkpoints(ctx, versions[active].Number)
+}
