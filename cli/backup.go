@@ -22,6 +22,7 @@ type backupCmd struct {
 	subcommand.OutputFlags
 	Dir            string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
 	Verify         bool                `help:"Only verify the files and list the increments. Needs no server."`
+	Final          bool                `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until the next 'topology apply', and exits with 1 if a restore would lose unfinished work."`
 	Without        []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
 	KeyFile        string              `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
 	WithoutKeyFile bool                `help:"Do not save the keys of personal data, because they are saved in another way."`
@@ -33,6 +34,10 @@ func newBackupCmd(program *app.Program) backupCmd {
 }
 
 func (c *backupCmd) Run(env *subcommand.Env) error {
+	if c.Final && c.Verify {
+		return subcommand.UsageError{Err: errors.New("give either --final or --verify")}
+	}
+
 	steps := progress.New(env.Stderr).Steps()
 	defer steps.End()
 
@@ -42,14 +47,14 @@ func (c *backupCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	return c.Print(env, increments, func(w io.Writer) {
+	latest := increments[len(increments)-1]
+	err = c.Print(env, increments, func(w io.Writer) {
 		fmt.Fprintln(w, "INCREMENT\tTAKEN\tEVENTS\tBYTES")
 		for _, increment := range increments {
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", increment.Number, increment.Taken.Format(time.RFC3339),
 				progress.Count(increment.Events), progress.Count(increment.Bytes))
 		}
 
-		latest := increments[len(increments)-1]
 		if keys := latest.KeyFile; keys != nil {
 			fmt.Fprintf(w, "The key file %s has %s live, %s erased and %s lost keys.\n",
 				keys.Path, progress.Count(keys.Live), progress.Count(keys.Erased), progress.Count(keys.Lost))
@@ -57,10 +62,28 @@ func (c *backupCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintln(w, "The keys of personal data were not checked; add --key-file to check them.")
 		}
 
-		for _, excluded := range latest.Elsewhere {
-			fmt.Fprintln(w, "Not in this backup:", excluded)
+		printGaps(w, latest)
+		if c.Final {
+			fmt.Fprintln(w, "The commands topics are closed. `cqrsflow topology apply` opens them again.")
 		}
 	})
+	if err == nil && c.Final && len(latest.Warnings) > 0 {
+		return errors.New("do not migrate with this increment, because a restore would lose unfinished work: " +
+			"follow the warnings, and repeat the backup (docs/guides/more-partitions.md)")
+	}
+
+	return err
+}
+
+// printGaps prints what a restore of an increment lacks.
+func printGaps(w io.Writer, increment backup.Increment) {
+	for _, excluded := range increment.Elsewhere {
+		fmt.Fprintln(w, "Not in this backup:", excluded)
+	}
+
+	for _, warning := range increment.Warnings {
+		fmt.Fprintln(w, "Warning:", warning)
+	}
 }
 
 func (c *backupCmd) keyOptions() backup.KeyOptions {
@@ -95,7 +118,12 @@ func (c *backupCmd) take(env *subcommand.Env, steps *progress.Steps) (_ backup.I
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 
-	taken, err := backup.Take(env.Ctx, backupSystem(env, settings, steps, c.keyOptions()), c.Dir, c.Without...)
+	take := backup.Take
+	if c.Final {
+		take = backup.TakeFinal
+	}
+
+	taken, err := take(env.Ctx, backupSystem(env, settings, steps, c.keyOptions()), c.Dir, c.Without...)
 	return taken, subcommand.WithKafkaHint(explainInterruption(err))
 }
 
@@ -254,9 +282,7 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 
 	if increment := restored.Increment; increment != nil {
 		fmt.Fprintf(w, "This is increment %d, of %s.\n", increment.Number, increment.Taken.Format(time.RFC3339))
-		for _, excluded := range increment.Elsewhere {
-			fmt.Fprintln(w, "Not in this backup:", excluded)
-		}
+		printGaps(w, *increment)
 	}
 }
 

@@ -123,7 +123,8 @@ func (t *Topology) sendCreateTopics(ctx context.Context, topics []Change, dryRun
 // returns a finding for it.
 func (t *Topology) alterSettings(ctx context.Context, change Change) (rejected []Finding, err error) {
 	for _, name := range slices.Sorted(maps.Keys(change.Settings)) {
-		err := t.alterSetting(ctx, change.Topic, name, change.Settings[name])
+		set := kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: new(change.Settings[name])}
+		err := t.alterSetting(ctx, change.Topic, set)
 		if err == nil {
 			continue
 		}
@@ -139,13 +140,12 @@ func (t *Topology) alterSettings(ctx context.Context, change Change) (rejected [
 }
 
 // alterSetting changes one setting of a topic.
-func (t *Topology) alterSetting(ctx context.Context, topic, name, value string) error {
+func (t *Topology) alterSetting(ctx context.Context, topic string, change kadm.AlterConfig) error {
 	if err := kafkaclient.Require(ctx, t.client, kmsg.IncrementalAlterConfigs); err != nil {
 		return err
 	}
 
-	configs := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: name, Value: &value}}
-	responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, configs, topic)
+	responses, err := kadm.NewClient(t.client).AlterTopicConfigs(ctx, []kadm.AlterConfig{change}, topic)
 	for _, response := range responses {
 		if response.Err != nil {
 			return fmt.Errorf("%w %s", response.Err, response.ErrMessage)

@@ -71,6 +71,8 @@ type Actual struct {
 	TopicIDs map[string][16]byte
 	// SettingsUnchecked is true if the Kafka user may not describe the settings of the topics.
 	SettingsUnchecked bool
+	// IsClosed is true if the commands topic accepts no records (see Topology.CloseCommands).
+	IsClosed bool
 	// KeepsPersonalData describes each setting that keeps erased personal data for longer than configured.
 	KeepsPersonalData []string
 }
@@ -187,6 +189,7 @@ func (o *observed) check(prefix string, aggregates []string) (map[string]Actual,
 			Partitions:        partitions,
 			TopicIDs:          map[string][16]byte{},
 			SettingsUnchecked: o.topics[topics.Events].settings == nil,
+			IsClosed:          o.topics[topics.Commands].isClosed(),
 		}
 		for _, name := range topics.All() {
 			actual.TopicIDs[name] = o.topics[name].id

@@ -155,6 +155,10 @@ func (c Config) verifyTopic(aggregate, name string, kind topicKind, found observ
 			name, found.inSync, minISR, needed)
 	}
 
+	if kind == commandsKind && found.isClosed() {
+		add(Problem, maxMessageBytes, "", closedMessageBytes, "%s", DescribeClosed(name))
+	}
+
 	for _, setting := range c.settings(aggregate, kind) {
 		got, known := found.settings[setting.name]
 		switch {

@@ -84,9 +84,10 @@ func TestCorrectingEvents(t *testing.T) {
 func TestMorePartitions(t *testing.T) {
 	t.Parallel()
 	harness.RequirePrograms(t, "psql")
-	steps := blocks(t, "more-partitions", "sh", 4)
-	prepare, restore := steps[0], steps[1]
-	moveAccounts, check := steps[2], steps[3]
+	steps := blocks(t, "more-partitions", "sh", 6)
+	prepare, listConsumers := steps[0], steps[1]
+	finalBackup, restore := steps[2], steps[3]
+	moveAccounts, check := steps[4], steps[5]
 
 	s := newSystem(t, "depot")
 	s.run(t, "cqrsflow topology apply")
@@ -97,7 +98,22 @@ func TestMorePartitions(t *testing.T) {
 	s.run(t, prepare)
 	const lastCommand = `cqrsflow publish ledger/acme-2026-03 charge '{"id": "c-2", "cents": 20}' --id last`
 	s.run(t, lastCommand)
+	s.run(t, listConsumers)
 	roles.Stop(t)
+
+	s.run(t, finalBackup)
+	t.Run("the old system does not start", func(t *testing.T) {
+		output, err := s.try(t, "cqrsflow serve --roles project --ops "+s.ops)
+		require.Error(t, err)
+		require.Contains(t, output, "has closed it for a migration")
+	})
+
+	t.Run("its role command can still decide late commands", func(t *testing.T) {
+		process := harness.Start(t, "serve", s.settings, "serve", "--roles", "command", "--ops", s.ops,
+			"--data", filepath.Join(s.dir, "data"))
+		defer process.Stop(t)
+		harness.AwaitReady(t, process, "http://"+s.ops)
+	})
 
 	require.Contains(t, s.run(t, restore), "and now has 16.")
 	s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot2", "CQRSFLOW_PARTITIONS=16")
@@ -127,6 +143,7 @@ func TestMorePartitions(t *testing.T) {
 	t.Run("roll back", func(t *testing.T) {
 		s.run(t, strings.NewReplacer("depot2", "depot", "depot", "depot2").Replace(moveAccounts))
 		s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot", "CQRSFLOW_PARTITIONS=2")
+		s.run(t, "cqrsflow topology apply")
 		defer s.serve(t).Stop(t)
 
 		require.Contains(t, s.run(t, "cqrsflow user list"), "grace@example.org")

@@ -35,6 +35,9 @@ type KeyFile struct {
 	Live   int64 `json:"live"`
 	Erased int64 `json:"erased"`
 	Lost   int64 `json:"lost"`
+	// Withheld contains the versions of the events whose keys are erased in the file, although consumers can still use
+	// them in the system. The addresses have no boundary. Only KeyBackup.Save sets the field.
+	Withheld map[event.Address][]event.Version `json:"-"`
 }
 
 // KeySource describes the input of a restore.

@@ -3,6 +3,7 @@ package deployment
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -173,7 +174,27 @@ func (c TopicCheck) verify(ctx context.Context) error {
 			"expire; `cqrsflow doctor` prints the missing ACL")
 	}
 
-	return err
+	if err != nil {
+		return err
+	}
+
+	return c.checkOpen(found)
+}
+
+// checkOpen returns an error if a final backup has closed the commands topics. The consumers of the old system would
+// repeat the effects of the new one. Only the role "command" may start, to decide the commands that arrived too late.
+func (c TopicCheck) checkOpen(found map[string]topology.Actual) error {
+	if slices.Equal(c.Settings.Roles.Roles, []string{config.RoleCommand}) {
+		return nil
+	}
+
+	for _, name := range c.Program.Names() {
+		if found[name].IsClosed {
+			return fmt.Errorf("%w: %s", event.ErrConfig, topology.DescribeClosed(found[name].Topics.Commands))
+		}
+	}
+
+	return nil
 }
 
 // warnAboutPartitions logs the settings for partitions that have no effect.

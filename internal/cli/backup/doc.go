@@ -24,7 +24,10 @@
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
 //  4. Record the pending work of each reactor for these events: its unread events, its dead letters, and its commands
 //     that were not decided within the cut (reactors.Reactor.Pending).
-//  5. If the application has personal data, replace the key file (keys.go).
+//  5. If the application has personal data, replace the key file (keys.go). Warn if pending work needs keys that the
+//     file omits (withheld.go).
+//
+// [TakeFinal] closes the commands topics before these steps (final.go).
 //
 // # Restore
 //

@@ -51,10 +51,14 @@ type manifest struct {
 	LostPositions []string `json:"lostPositions,omitempty"`
 	// Pauses contains the paused consumers, by name.
 	Pauses map[string]consumerstate.Pause `json:"pauses,omitempty"`
+	// PersonalStores contains the names of the subscribers that have stored personal data in any release.
+	PersonalStores []string `json:"personalStores,omitempty"`
 	// Features contains the file with the state of each feature that has one (app.Backup), by the feature's name.
 	Features map[string]file `json:"features,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.
 	Omissions []string `json:"elsewhere,omitempty"`
+	// Warnings describes the unfinished work that a restore of the increment cannot continue.
+	Warnings []string `json:"warnings,omitempty"`
 
 	// dir is the increment's folder, and sum is the checksum of its manifest file.
 	dir, sum string
@@ -100,13 +104,15 @@ type Increment struct {
 	Bytes  int64     `json:"bytes"`
 	// Elsewhere describes the data that the increment does not contain, and that has to be saved separately.
 	Elsewhere []string `json:"elsewhere,omitempty"`
+	// Warnings describes the unfinished work that a restore of the increment cannot continue.
+	Warnings []string `json:"warnings,omitempty"`
 	// KeyFile describes the key file that was written or verified. Only the latest increment has it.
 	KeyFile *app.KeyFile `json:"keyFile,omitempty"`
 }
 
 // describe returns a summary of the increment, which has the given number.
 func (m *manifest) describe(number int) Increment {
-	increment := Increment{Number: number, Taken: m.Taken, Elsewhere: m.Omissions}
+	increment := Increment{Number: number, Taken: m.Taken, Elsewhere: m.Omissions, Warnings: m.Warnings}
 	for _, f := range m.files() {
 		increment.Events += f.Events
 		increment.Bytes += f.Bytes

@@ -184,6 +184,10 @@ func (r *Restorer) Check(ctx context.Context) error {
 		return err
 	}
 
+	if err := r.checkPersonalStores(); err != nil {
+		return err
+	}
+
 	planChecksum, err := r.plan(ctx)
 	if err != nil {
 		return err

@@ -38,6 +38,8 @@ type incrementWriter struct {
 	copiers []*copier
 	// withoutLogs are the logs that may be left out, because the application has dropped them.
 	withoutLogs []string
+	// isFinal is true for TakeFinal.
+	isFinal bool
 	// logIDs contains, for each partition, the topic ID that valid checkpoints of that partition have.
 	logIDs map[event.Position][16]byte
 	// isRecovered is true if the log has ever lost data.
@@ -59,6 +61,11 @@ type incrementWriter struct {
 // not have, unless withoutLogs names them. It also does so if a subscriber or a feature has state in PostgreSQL, and
 // the setting "postgres.url" is missing, and if the application has personal data, but s.Keys names no key file.
 func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Increment, error) {
+	return take(ctx, s, dir, withoutLogs, false)
+}
+
+// take implements Take and TakeFinal.
+func take(ctx context.Context, s System, dir string, withoutLogs []string, isFinal bool) (Increment, error) {
 	if err := s.checkKeysCanBeSaved(dir); err != nil {
 		return Increment{}, err
 	}
@@ -101,6 +108,7 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	increment := &incrementWriter{
 		system:      sys,
 		withoutLogs: withoutLogs,
+		isFinal:     isFinal,
 		logIDs:      map[event.Position][16]byte{},
 		manifest: manifest{
 			Format: formatVersion,
@@ -112,12 +120,16 @@ func Take(ctx context.Context, s System, dir string, withoutLogs ...string) (Inc
 	steps := []func(context.Context) error{
 		increment.checkCoverage,
 		func(ctx context.Context) error { return increment.begin(ctx, earlier) },
+		increment.closeCommands,
 		increment.saveFeatures,
 		increment.recordSubscribers,
 		increment.copyCut,
 		increment.checkCoverage, // again, because a release may have added a log during the cut
 		increment.recordConsumers,
+		increment.recordPersonalStores,
 		increment.saveKeys,
+		increment.warnOfWithheldKeys,
+		increment.warnOfUndecidedCommands,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {

@@ -93,7 +93,7 @@ var Requests = []Request{
 		Key:     kmsg.IncrementalAlterConfigs,
 		Need:    Optional,
 		Purpose: "change the settings of topics",
-		Loss:    "`topology apply` and `restore` fail if they must change a setting of a topic",
+		Loss:    "`backup --final` fails, and so do `topology apply` and `restore` if they must change a setting",
 	},
 	{
 		Key:     kmsg.OffsetDelete,

@@ -48,6 +48,17 @@ func (h History) read(ctx context.Context) (contents, error) {
 	return recorded, err
 }
 
+// PersonalStores returns the sorted names of the subscribers that store personal data in any recorded release. Errors
+// wrap event.ErrUnavailable or event.ErrCorrupt.
+func (h History) PersonalStores(ctx context.Context) ([]string, error) {
+	recorded, err := h.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	return slices.Compact(slices.Sorted(slices.Values(union(recorded.inventories).PersonalStores))), nil
+}
+
 // add applies a record of the topic.
 func (c *contents) add(r *kgo.Record) error {
 	key := string(r.Key)

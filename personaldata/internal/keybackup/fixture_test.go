@@ -67,6 +67,9 @@ var programs = map[string][]cqrsflow.Part{
 	"portal":  hotel.Parts(portal),
 	"tenants": hotel.Parts(cqrsflow.Tenants()),
 	"members": {cqrsflow.Aggregate(members)},
+
+	"crm":         hotel.Parts(crm, contactsTopic),
+	"earlier-crm": hotel.Parts(earlierCRM, contactsTopic),
 }
 
 func TestMain(m *testing.M) {
@@ -91,8 +94,9 @@ type system struct {
 	client                        *kgo.Client
 	admin                         *kadm.Client
 	db                            *pgxpool.Pool
-	// app is nil before start.
-	app *cqrsflow.App
+	// app and stop are nil before start.
+	app  *cqrsflow.App
+	stop func()
 }
 
 func newSystem(t *testing.T, program string) *system {
@@ -168,12 +172,13 @@ func (s *system) forBackup() backup.System {
 	}
 }
 
-// start runs all roles until the test ends. The topics must exist.
-func (s *system) start() {
+// start runs some roles, by default all, until s.stop is called or the test ends. The topics must exist.
+func (s *system) start(roles ...string) {
 	s.t.Helper()
 	database, err := pgxpool.ParseConfig(s.databaseURL)
 	require.NoError(s.t, err)
 	s.app, err = cqrsflow.New(cqrsflow.Config{
+		Roles:         roles,
 		Kafka:         []kgo.Opt{kgo.SeedBrokers(s.broker)},
 		Postgres:      database,
 		Prefix:        s.prefix,
@@ -190,10 +195,11 @@ func (s *system) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { assert.NoError(s.t, s.app.Run(ctx)) })
-	s.t.Cleanup(func() {
+	s.stop = func() {
 		cancel()
 		running.Wait()
-	})
+	}
+	s.t.Cleanup(s.stop)
 	require.NoError(s.t, s.app.Ready(s.t.Context()))
 }
 
@@ -212,13 +218,14 @@ func (s *system) book(stream event.StreamID, contact, companion string, options 
 }
 
 // erase erases a subject, and waits until its keys are destroyed.
-func (s *system) erase(ctx context.Context, subject string) {
+func (s *system) erase(ctx context.Context, subject string) personaldata.Receipt {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	receipt, err := personaldata.Erase(ctx, s.app, subject)
 	require.NoError(s.t, err)
 	require.Empty(s.t, receipt.Pending)
+	return receipt
 }
 
 // exec runs statements, in which KEYS stands for the table of keys.

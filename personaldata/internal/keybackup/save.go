@@ -134,6 +134,7 @@ func (s *successor) write(snapshot keystore.Snapshot) error {
 	}
 
 	s.header.Fingerprints = snapshot.Fingerprints
+	s.described.Withheld = snapshot.Retained
 	return keyfile.Replace(s.described.Path, s.header, func(yield func(keystore.Row, error) bool) {
 		if err := s.merge(snapshot.Rows, oldRows, func(row keystore.Row) bool { return yield(row, nil) }); err != nil {
 			yield(keystore.Row{}, err)
@@ -165,6 +166,7 @@ func (s *successor) merge(table, oldFile iter.Seq2[keystore.Row, error], visit f
 			old.advance()
 		}
 
+		isLiveInTable := row.IsLive()
 		switch {
 		case row.IsErased():
 		case before.IsErased():
@@ -173,6 +175,10 @@ func (s *successor) merge(table, oldFile iter.Seq2[keystore.Row, error], visit f
 			row.Erase(s.header.Taken)
 		case before.IsLive() && !row.IsLive():
 			lacking++
+		}
+
+		if isLiveInTable && row.IsErased() {
+			s.described.Withheld[row.Address] = append(s.described.Withheld[row.Address], row.Version)
 		}
 
 		count(&s.described, &row)

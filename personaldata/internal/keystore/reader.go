@@ -96,6 +96,8 @@ type Snapshot struct {
 	// Rows reads the rows from the server, in the order of their IDs. Retained keys appear as destroyed. An
 	// error ends the sequence.
 	Rows iter.Seq2[Row, error]
+	// Retained contains the versions of the events whose keys are retained, by stream.
+	Retained map[event.Address][]event.Version
 }
 
 // WithSnapshot calls use with a snapshot, which is valid until use returns. Only one call for a system can be active at
@@ -134,7 +136,24 @@ func (r *Reader) WithSnapshot(ctx context.Context, use func(Snapshot) error) err
 		return readstore.StoreError(ctx, readAction, err)
 	}
 
+	if snapshot.Retained, err = r.findRetained(ctx, tx); err != nil {
+		return err
+	}
+
 	return use(snapshot)
+}
+
+// findRetained implements Snapshot.Retained.
+func (r *Reader) findRetained(ctx context.Context, tx pgx.Tx) (map[event.Address][]event.Version, error) {
+	retained := map[event.Address][]event.Version{}
+	var stream event.Address
+	var version event.Version
+	rows, _ := tx.Query(ctx, `SELECT tenant, aggregate, stream, version FROM `+r.keys+` WHERE `+IsRetained)
+	_, err := pgx.ForEachRow(rows, []any{&stream.Tenant, &stream.Aggregate, &stream.Stream, &version}, func() error {
+		retained[stream] = append(retained[stream], version)
+		return nil
+	})
+	return retained, readstore.StoreError(ctx, readAction, err)
 }
 
 // allRows implements Snapshot.Rows.

@@ -1,0 +1,71 @@
+package backup
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
+)
+
+func TestFinalBackup(t *testing.T) {
+	t.Parallel()
+	live := newFixture(t, 1, saga.Parts(false))
+	dir, stores := t.TempDir(), t.TempDir()
+	publish := func(ctx context.Context) error {
+		command := &kgo.Record{
+			Topic:   live.topics("purse").Commands,
+			Key:     []byte("a"),
+			Headers: []kgo.RecordHeader{{Key: "ce_id", Value: []byte("from-a-service")}},
+		}
+		return live.client.ProduceSync(ctx, command).FirstErr()
+	}
+	awaitIdle := func() {
+		logtest.Until(t, "the processor has left", func() bool { return live.topology.CheckIdle(t.Context()) == nil })
+	}
+	stop := live.startProcessor(stores)
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
+
+	t.Run("it needs a stopped system", func(t *testing.T) {
+		_, err := TakeFinal(t.Context(), live.System, dir)
+		assert.ErrorIs(t, err, event.ErrConfig)
+		assert.ErrorContains(t, err, "stop every role first")
+	})
+
+	stop()
+	awaitIdle()
+	require.NoError(t, publish(t.Context()), "a failed final backup must leave the topic open")
+
+	t.Run("an ordinary backup expects undecided commands", func(t *testing.T) {
+		assert.Empty(t, live.take(dir).Warnings)
+	})
+
+	t.Run("it warns of undecided commands", func(t *testing.T) {
+		taken, err := TakeFinal(t.Context(), live.System, dir)
+		require.NoError(t, err)
+		require.Len(t, taken.Warnings, 1)
+		assert.Contains(t, taken.Warnings[0], "1 commands in cqrsflow.purse.commands were not decided")
+	})
+
+	t.Run("Kafka acknowledges no further command", func(t *testing.T) {
+		assert.ErrorIs(t, publish(t.Context()), kerr.MessageTooLarge)
+	})
+
+	t.Run("the warning ends when the commands are decided", func(t *testing.T) {
+		stop := live.startProcessor(stores) // this also opens the topics
+		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
+		stop()
+		awaitIdle()
+
+		taken, err := TakeFinal(t.Context(), live.System, dir)
+		require.NoError(t, err)
+		assert.Empty(t, taken.Warnings)
+	})
+}
