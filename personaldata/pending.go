@@ -108,7 +108,8 @@ func (a *attempt) erasingConsumersBehind(ctx context.Context) (behind []Pending,
 			return nil, fmt.Errorf("read the progress of %s: %w", consumer.name, err)
 		}
 
-		if slices.ContainsFunc(a.streams, func(s erasure.Stream) bool { return a.isUnhandled(consumer, work, s) }) {
+		isUnhandled := func(s erasure.Stream) bool { return a.isUnhandled(consumer, work, s) }
+		if slices.ContainsFunc(a.streams, isUnhandled) {
 			behind = append(behind, unhandledErasure(consumer))
 		}
 	}
