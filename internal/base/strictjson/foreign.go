@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/big"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -35,6 +37,8 @@ var foreignOptions = jsonv2.JoinOptions(
 //   - A name in a field's tag matches only that exact name. A field without such a name matches in any case.
 //   - It rejects two members with the same name or for the same field, invalid Unicode, an array whose length differs
 //     from that of a Go array, and a number whose integer part a floating-point type would round.
+//
+// Unlike json.Unmarshal, it accepts a whole number such as 3.0 or 3e2 for an integer type, as JSON Schema does.
 func DecodeForeign(data []byte, target any) error {
 	var normalized bytes.Buffer
 	n := normalizer{in: jsontext.NewDecoder(bytes.NewBuffer(data)), out: jsontext.NewEncoder(&normalized)}
@@ -74,6 +78,9 @@ func (n normalizer) copyValue(typ reflect.Type) error {
 	if typ != nil && !decodesItself && isRounded(value, typ) {
 		return fmt.Errorf("the number at %q is too large for %v, which would round it; use an integer type or "+
 			"json.Number", n.in.StackPointer(), typ)
+	}
+	if typ != nil && !decodesItself && isInteger(typ) {
+		value = asInteger(value)
 	}
 
 	return n.out.WriteValue(value)
@@ -155,4 +162,38 @@ func isRounded(value jsontext.Value, typ reflect.Type) bool {
 
 	number, err := strconv.ParseFloat(text, 64)
 	return err == nil && math.Abs(number) >= limit && !strings.ContainsAny(text, "eE")
+}
+
+func isInteger(typ reflect.Type) bool {
+	zero := reflect.Zero(typ)
+	return zero.CanInt() || zero.CanUint()
+}
+
+// shortNumber matches the numbers for which exact arithmetic is cheap.
+var shortNumber = regexp.MustCompile(`^-?\d{1,100}(\.\d{1,100})?([eE][+-]?\d{1,3})?$`)
+
+// asInteger returns a whole number without its fraction and its exponent, and any other value unchanged.
+func asInteger(value jsontext.Value) jsontext.Value {
+	if !bytes.ContainsAny(value, ".eE") || !shortNumber.Match(value) {
+		return value
+	}
+
+	number, ok := new(big.Rat).SetString(string(value))
+	if !ok || !number.IsInt() {
+		return value
+	}
+
+	return jsontext.Value(number.Num().String())
+}
+
+// EncodeForeign is like json.Marshal, but returns an error where json.Marshal would replace invalid UTF-8, or write two
+// members with the same name. The error can quote the value.
+func EncodeForeign(value any) ([]byte, error) {
+	strict := jsonv2.JoinOptions(foreignOptions, jsontext.AllowInvalidUTF8(false))
+	if err := jsonv2.MarshalWrite(io.Discard, value, strict); err != nil {
+		return nil, err
+	}
+
+	// The library's own output differs for types of the standard library, such as json.Number.
+	return json.Marshal(value)
 }

@@ -35,6 +35,9 @@ func TestForeignDocumentsAreReadAsMeant(t *testing.T) {
 		`{"tradeid":9007199254740993}`:             {TradeID: 9007199254740993},
 		`{"number":9007199254740993}`:              {Number: "9007199254740993"},
 		`{"raw":[9007199254740993]}`:               {Raw: json.RawMessage(`[9007199254740993]`)},
+		`{"tradeId":3.0,"pair":[-2E1,150e-1]}`:     {TradeID: 3, Pair: &[2]int{-20, 15}},
+		`{"tradeId":9007199254740993.00}`:          {TradeID: 9007199254740993},
+		`{"number":3.0}`:                           {Number: "3.0"},
 		`{"rate":6.02e23,"extra":0.1}`:             {Rate: 6.02e23, Extra: 0.1},
 	} {
 		t.Run(document, func(t *testing.T) {
@@ -60,6 +63,10 @@ func TestAmbiguousForeignDocumentsAreRejected(t *testing.T) {
 		`{"p":"\ud800"}`:                      "surrogate",
 		`{"pair":[1,2,3]}`:                    "pair",
 		`{"rate":9007199254740993}`:           "would round",
+		`{"tradeId":3.5}`:                     "int64",
+		`{"tradeId":3.0000000000000000001}`:   "int64",
+		`{"tradeId":1e19}`:                    "int64",
+		`{"tradeId":1e-999999}`:               "int64",
 		`{"small":16777217}`:                  "would round",
 		`{"extra":{"a":[-9007199254740993]}}`: "would round",
 	} {
@@ -73,4 +80,18 @@ func TestCallersMustSendValidUnicode(t *testing.T) {
 	for _, document := range []string{"{\"p\":\"\xff\"}", `{"p":"\ud800"}`} {
 		require.ErrorContains(t, Decode([]byte(document), new(trade)), "Unicode")
 	}
+}
+
+func TestEncodeForeign(t *testing.T) {
+	t.Parallel()
+	value := trade{Price: "<\ufffd>", Number: "1.50", Raw: json.RawMessage(`[1]`), ByID: map[int]string{1: "a"}}
+	want, err := json.Marshal(value)
+	require.NoError(t, err)
+
+	got, err := EncodeForeign(value)
+	require.NoError(t, err)
+	require.Equal(t, string(want), string(got))
+
+	_, err = EncodeForeign(trade{Price: "\xff"})
+	require.ErrorContains(t, err, "UTF-8")
 }
