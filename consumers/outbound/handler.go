@@ -52,7 +52,7 @@ type Record struct {
 	// Headers are written in the order of their names.
 	Headers map[string]string
 	// Timestamp is the record's timestamp, from which Kafka counts its retention. If it is zero, the time of publishing
-	// is used.
+	// is used. A time outside the years 1970 to 2261 dead-letters the event.
 	Timestamp time.Time
 }
 

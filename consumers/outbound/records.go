@@ -38,6 +38,10 @@ func (s Spec) records(e *event.Recorded, framings framings) ([]Record, error) {
 	countByType := map[string]int{}
 	for _, out := range outputs {
 		record := out.Record
+		if err := checkTimestamp(record.Timestamp); err != nil {
+			return nil, err
+		}
+
 		record.Headers = map[string]string{}
 		if e.TraceParent != "" {
 			record.Headers[headerTraceParent] = e.TraceParent
@@ -60,6 +64,18 @@ func (s Spec) records(e *event.Recorded, framings framings) ([]Record, error) {
 	}
 
 	return records, nil
+}
+
+// checkTimestamp returns an error for a timestamp that would be published as another time. Kafka has no negative
+// timestamps, and the client converts a time to nanoseconds, which overflow in 2262.
+func checkTimestamp(timestamp time.Time) error {
+	const firstYear, lastYear = 1970, 2261
+	if year := timestamp.UTC().Year(); timestamp.IsZero() || (year >= firstYear && year <= lastYear) {
+		return nil
+	}
+
+	return fmt.Errorf("%w: the Timestamp of a record must be in the years %d to %d; put other times into its value",
+		event.ErrInvalid, firstYear, lastYear)
 }
 
 // callHandlers returns the outputs of the handlers for the event's type.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -163,5 +164,17 @@ func TestAFailingHandlerPreventsAllRecords(t *testing.T) {
 				t.Errorf("got %d records and %v, want none and an error with %q", len(records), err, want)
 			}
 		})
+	}
+}
+
+func TestATimestampIsPublishedUnchangedOrNotAtAll(t *testing.T) {
+	t.Parallel()
+	for year, want := range map[int]error{
+		1500: event.ErrInvalid, 1969: event.ErrInvalid, 1970: nil,
+		2261: nil, 2262: event.ErrInvalid, 9999: event.ErrInvalid,
+	} {
+		record := outbound.Record{Timestamp: time.Date(year, 12, 31, 0, 0, 0, 0, time.UTC)}
+		_, err := outbound.Spec{On: []outbound.Handler{raw(nil, record)}}.Records(joined())
+		require.ErrorIs(t, err, want, "the year %d", year)
 	}
 }

@@ -120,7 +120,7 @@ func (s *step) run(part *partition, att *attempt) (err error) {
 		head := &streamChange.after.head
 		head.Version = streamChange.after.Version
 		head.RecordedTime = att.cmd.RecordedTime.UnixNano()
-		head.EffectiveMax = max(head.EffectiveMax, att.cmd.Time.UnixNano())
+		head.RaiseEffectiveMax(att.cmd.Time)
 	}
 
 	return nil

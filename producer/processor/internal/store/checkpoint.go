@@ -37,7 +37,7 @@ type Checkpoint struct {
 
 const (
 	// storeFormat is the version of the store's format. A store with another version is rebuilt.
-	storeFormat = 7
+	storeFormat = 8
 
 	// An encoded checkpoint consists of storeFormat (1 byte), StateVersion, EventsID, and the int64 fields.
 	stateVersionLen = 4

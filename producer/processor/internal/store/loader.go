@@ -236,12 +236,12 @@ func (s *streamWriter) event(version event.Version, value []byte) error {
 		return err
 	}
 
-	recorded, n := binary.Varint(stored)
-	effective, _ := binary.Varint(stored[n:])
+	var times event.Envelope
+	cutTimes(stored, &times)
 	head.Version = version
 	head.Offset = offset
-	head.RecordedTime = recorded
-	head.EffectiveMax = max(head.EffectiveMax, effective)
+	head.RecordedTime = times.RecordedTime.UnixNano()
+	head.RaiseEffectiveMax(times.Time)
 	s.changed = true
 	return nil
 }

@@ -163,23 +163,43 @@ func (s *Store) Head(id event.StreamKey) (head Head, ok bool, err error) {
 // appendStored encodes the parts of an event that replaying needs.
 func appendStored(b []byte, e *event.Envelope) []byte {
 	b = binary.AppendVarint(b, e.RecordedTime.UnixNano())
-	b = binary.AppendVarint(b, e.Time.UnixNano())
+	// The caller chooses this time. Nanoseconds alone would not cover the years 1 to 9999.
+	b = binary.AppendVarint(b, e.Time.Unix())
+	b = binary.AppendVarint(b, int64(e.Time.Nanosecond()))
 	b = append(binary.AppendUvarint(b, uint64(len(e.Type))), e.Type...)
 	b = append(binary.AppendUvarint(b, uint64(len(e.ContentType))), e.ContentType...)
 	return append(b, e.Data...)
 }
 
+// cutTimes decodes the times at the start of an event that appendStored has encoded, and returns the other bytes.
+func cutTimes(data []byte, envelope *event.Envelope) (rest []byte, ok bool) {
+	var recorded, seconds, nanoseconds int64
+	for _, number := range [...]*int64{&recorded, &seconds, &nanoseconds} {
+		n, size := binary.Varint(data)
+		if size <= 0 {
+			return nil, false
+		}
+
+		*number = n
+		data = data[size:]
+	}
+
+	envelope.RecordedTime = time.Unix(0, recorded).UTC()
+	envelope.Time = time.Unix(seconds, nanoseconds).UTC()
+	return data, true
+}
+
+// RaiseEffectiveMax includes the effective time of an event in EffectiveMax, which cannot exceed the year 2262.
+func (h *Head) RaiseEffectiveMax(effective time.Time) {
+	h.EffectiveMax = max(h.EffectiveMax, effective.Sub(time.Unix(0, 0)).Nanoseconds()) // Sub does not overflow.
+}
+
 // parseStored reverses appendStored. The Data field of the envelope shares its memory with data.
 func parseStored(data []byte, envelope *event.Envelope) error {
 	errUndecodable := fmt.Errorf("%w: a local event of stream %s", event.ErrUndecodable, envelope.Stream)
-	for _, timeField := range [...]*time.Time{&envelope.RecordedTime, &envelope.Time} {
-		n, size := binary.Varint(data)
-		if size <= 0 {
-			return errUndecodable
-		}
-
-		*timeField = time.Unix(0, n).UTC()
-		data = data[size:]
+	data, ok := cutTimes(data, envelope)
+	if !ok {
+		return errUndecodable
 	}
 
 	for _, textField := range [...]*string{&envelope.Type, &envelope.ContentType} {
