@@ -48,6 +48,10 @@ func New(cfg Config) (*Registry, error) {
 			"have it in ce_dataschema: use the settings for it", event.ErrConfig)
 	}
 
+	if err := checkEventsAreNotNested(cfg.Types); err != nil {
+		return nil, err
+	}
+
 	opts := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
 	if cfg.Username != "" {
 		opts = append(opts, sr.BasicAuth(cfg.Username, cfg.Password))
@@ -59,6 +63,22 @@ func New(cfg Config) (*Registry, error) {
 	}
 
 	return &Registry{cfg, client}, nil
+}
+
+// checkEventsAreNotNested returns an error for an event that is declared in another message. A record always selects
+// the first message of its schema, so a deserializer would read such an event as the enclosing message.
+func checkEventsAreNotNested(types []*aggregates.Type) error {
+	for _, t := range types {
+		for _, message := range findMessages(t.Events) {
+			if message.Parent() != message.ParentFile() {
+				return fmt.Errorf("%w: the event %s is a nested message, which readers of the schema registry would "+
+					"misread; declare it at the top level of its file, or unset schema_registry.url",
+					event.ErrConfig, message.FullName())
+			}
+		}
+	}
+
+	return nil
 }
 
 // topic describes a topic and the message types that it can contain.

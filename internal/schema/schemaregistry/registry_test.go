@@ -7,9 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -147,4 +149,11 @@ func TestUnusableRegistries(t *testing.T) {
 	if _, err := r.Schemas(t.Context()); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("a stopped registry: %v, want ErrUnavailable", err)
 	}
+}
+
+func TestANestedEventIsRefused(t *testing.T) {
+	t.Parallel()
+	nested := &aggregates.Type{Events: []string{"google.protobuf.DescriptorProto.ReservedRange"}}
+	_, err := New(Config{URL: "http://registry", Types: []*aggregates.Type{nested}})
+	require.ErrorContains(t, err, "is a nested message")
 }
