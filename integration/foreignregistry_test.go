@@ -106,7 +106,7 @@ func (p *place) GetDepot() string { return p.Depot }
 func registeredTopics() []cqrsflow.Part {
 	inAvro := avro.Format[place](`{"type": "record", "name": "Scan", "fields": [
 		{"name": "parcel", "type": "string"}, {"name": "depot", "type": "string"}]}`)
-	inJSON := jsonschema.Format[place](`{"$schema": "http://json-schema.org/draft-07/schema#", "title": "Place",
+	inJSON := jsonschema.Format[place](`{"$schema": "http://json-schema.org/draft-07/schema#", "title": "Scan",
 		"type": "object", "properties": {"parcel": {"type": "string"}}, "required": ["parcel", "depot"]}`)
 	toPlace := func(e *event.Recorded, scanned *depotv1.Scanned) (string, *place) {
 		return string(e.Stream), &place{Parcel: string(e.Stream), Depot: scanned.Depot}

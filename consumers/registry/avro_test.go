@@ -3,6 +3,7 @@ package registry_test
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,7 +33,7 @@ func TestAvroRejectsIncompatibleSchemas(t *testing.T) {
 		"has no default":        {avroRecord("Scan", ""), avroField(`"long"`)},
 		"incompatible types":    {avroField(`"long"`), avroField(`"int"`)},
 		"enum symbol":           {avroField(twoSymbols), avroField(oneSymbol)},
-		"has timestamp-micros":  {avroField(micros), avroField(`["null", ` + millis + `]`)},
+		"type timestamp-micros": {avroField(micros), avroField(`["null", ` + millis + `]`)},
 		"the schema is invalid": {avroField(`"Undefined"`), avroField(`"long"`)},
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -48,6 +49,11 @@ func TestAvroRejectsIncompatibleSchemas(t *testing.T) {
 func TestAvroComparesLogicalTypes(t *testing.T) {
 	const decimal = `{"type": "bytes", "logicalType": "decimal", "precision": 12, "scale": 2}`
 	const uuid = `{"type": "string", "logicalType": "uuid"}`
+	connect := func(name string) string { return `{"type": "long", "connect.name": "` + name + `"}` }
+	const connectMillis = `{"type": "long", "logicalType": "timestamp-millis", "connect.name": "Timestamp"}`
+	const cents = `{"type": "bytes", "connect.name": "Decimal", "connect.parameters": {"scale": "2"}}`
+	const fixed = `{"type": "fixed", "name": "F", "size": 8}`
+	custom := func(name string) string { return `{"type": "long", "logicalType": "` + name + `"}` }
 	array := func(items string) string { return `{"type": "array", "items": ` + items + `}` }
 	records := func(first, second string) string {
 		return "[" + avroRecord("A", `{"name": "n", "type": `+first+`}`) + "," +
@@ -71,6 +77,16 @@ func TestAvroComparesLogicalTypes(t *testing.T) {
 		"an unknown logical type":          {`{"type": "long", "logicalType": "account"}`, `"long"`, true},
 		"the same type on the field":       {`"long", "logicalType": "timestamp-millis"`, millis, true},
 		"another type on the field":        {`"long", "logicalType": "timestamp-micros"`, millis, false},
+		"another scale":                    {strings.Replace(decimal, `"scale": 2`, `"scale": 3`, 1), decimal, false},
+		"two unknown logical types":        {custom("seconds"), custom("minutes"), false},
+		"another connect.name":             {connect("MicroTimestamp"), connect("Timestamp"), false},
+		"a connect.name as a long":         {connect("MicroTimestamp"), `["null", "long"]`, false},
+		"another scale in Connect":         {strings.Replace(cents, `"2"`, `"3"`, 1), cents, false},
+		"the same connect.name":            {connect("MicroTimestamp"), connect("MicroTimestamp"), true},
+		"a connect.name and the same type": {connectMillis, millis, true},
+		"the connect.name of a string":     {`{"type": "string", "connect.name": "Json"}`, `"string"`, true},
+		"a type beside a union":            {`["long"], "logicalType": "timestamp-micros"`, `"long"`, false},
+		"a type beside a fixed":            {fixed + `, "logicalType": "decimal", "precision": 4`, fixed, false},
 		"a UUID as a string":               {uuid, `"string"`, true},
 		"a timestamp as an optional value": {millis, `["null", ` + millis + `]`, true},
 	} {
@@ -80,7 +96,7 @@ func TestAvroComparesLogicalTypes(t *testing.T) {
 			if tc.isRead {
 				require.NoError(t, err)
 			} else {
-				require.ErrorContains(t, err, "logical type")
+				require.ErrorContains(t, err, "but the writer's field has")
 			}
 		})
 	}
@@ -98,19 +114,11 @@ func TestAvroFindsAMistypedTag(t *testing.T) {
 	_, err := serde.Format(avro.Format[mistyped](account)).Codec()
 	require.ErrorContains(t, err, "missing field iban")
 
-	optional := avro.Format[outer](avroField(`["null", ` + account + `]`))
-	_, err = codecOf(t, optional).Encode(&outer{A: &mistyped{}})
+	_, err = serde.Format(avro.Format[outer](avroField(`["null", ` + account + `]`))).Codec()
 	require.ErrorContains(t, err, "missing field iban")
-}
 
-func TestAvroAcceptsAStructForOneBranchOfAUnion(t *testing.T) {
-	type second struct {
-		B string `avro:"b"`
-	}
-
-	union := "[" + avroField(`"long"`) + "," + avroRecord("Loss", `{"name": "b", "type": "string"}`) + "]"
-	_, err := serde.Format(avro.Format[second](union)).Codec()
-	require.NoError(t, err)
+	_, err = codecOf(t, avro.Format[any](account)).Encode(&mistyped{})
+	require.ErrorContains(t, err, "missing field iban")
 }
 
 func TestAvroRecognizesAnotherRecord(t *testing.T) {
@@ -184,4 +192,46 @@ func TestAvroFindsItsVersion(t *testing.T) {
 	got, err := f.client.Framing(t.Context(), codecOf(t, avro.Format[any](own)), "s")
 	require.NoError(t, err)
 	require.Equal(t, want, got)
+}
+
+func TestAvroComparesUnitsInRecursiveTypes(t *testing.T) {
+	t.Parallel()
+	list := func(name, time, next string) string {
+		return avroRecord(name, `{"name": "time", "type": `+time+`}, {"name": "next", "type": ["null", `+next+`]}`)
+	}
+
+	// Only the second element of the writer's list has another unit.
+	writer := list("Scan", millis, list("old.Scan", micros, `"old.Scan"`))
+	_, err := codecOf(t, avro.Format[any](list("Scan", millis, `"Scan"`))).Decoder(serde.Schema{Text: writer})
+	require.ErrorContains(t, err, "next.time has the logical type timestamp-millis")
+}
+
+func TestAvroIgnoresFlawsOfTheWriter(t *testing.T) {
+	t.Parallel()
+	const parcel = `{"name": "parcel", "type": "string"}`
+	const place = `{"type": "fixed", "name": "Place", "size": 0}`
+	withField := func(attributes string) string { return avroRecord("Scan", parcel+`, {`+attributes+`}`) }
+	for name, writer := range map[string]string{
+		"a namespace with a hyphen": `{"type": "record", "name": "Scan", "namespace": "my-db.shop", "fields": [` +
+			parcel + `, {"name": "b", "type": ` + place + `}, {"name": "c", "type": ["null", "my-db.shop.Place"]}]}`,
+		"a field name with a space": withField(`"name": "unit price", "type": "long"`),
+		"an invalid default":        withField(`"name": "b", "type": "long", "default": null`),
+		"an invalid order":          withField(`"name": "b", "type": "long", "order": "up"`),
+		"an alias that collides":    withField(`"name": "b", "type": "long", "aliases": ["parcel"]`),
+		"an invalid decimal":        withField(`"name": "b", "type": {"type": "bytes", "logicalType": "decimal"}`),
+		"an invalid enum": withField(
+			`"name": "b", "type": {"type": "enum", "name": "E", "symbols": ["in-transit"], "default": "X"}`),
+		"a type that is defined twice": avroRecord("Scan",
+			parcel+`, {"name": "b", "type": `+place+`}, {"name": "c", "type": ["null", `+place+`]}`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t)
+			framing := f.register("s", sr.TypeAvro, writer)
+			body := append(avroString("p-1"), 0)
+			got, err := decode(f, avro.Format[scan](avroRecord("Scan", parcel)), framing, body)
+			require.NoError(t, err)
+			require.Equal(t, "p-1", got.Parcel)
+		})
+	}
 }

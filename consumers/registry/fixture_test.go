@@ -64,6 +64,7 @@ const (
 		{"name": "grams", "type": "long", "default": -1}`
 	jsonScanSchema = `{"type": "object", "required": ["parcel", "depot"], "properties": {
 		"parcel": {"type": "string", "maxLength": 20}, "depot": {"type": "string"}, "grams": {"type": "integer"}}}`
+	validUUID = "0b9f6c1e-7a52-4d0e-9c3B-5f1d2e8a4b76"
 	// secret stands for personal data.
 	secret = "Ada Lovelace, 12 St James Square"
 )

@@ -16,7 +16,7 @@ import (
 type Format[V any] serde.Format
 
 // ErrOtherType means that a record is not of the Format's type: it has another protobuf message, an Avro record with
-// another name, or another type of schema.
+// another name, a JSON Schema with another title, or another type of schema.
 var ErrOtherType = serde.ErrOtherType
 
 // Decode decodes the value of a record. Call it with the context of an inbound.Raw handler, for a topic that has

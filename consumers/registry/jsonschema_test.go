@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/cqrsflow/cqrsflow/consumers/registry"
 	"github.com/cqrsflow/cqrsflow/consumers/registry/jsonschema"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
@@ -60,4 +61,58 @@ func TestJSONFindsItsVersion(t *testing.T) {
 	got, err := f.client.Framing(t.Context(), codecOf(t, format), "s")
 	require.NoError(t, err)
 	require.Equal(t, want, got)
+}
+
+func TestJSONReadsAWholeNumberAsAnInteger(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	body := []byte(`{"parcel": "p-1", "depot": "Kiel", "grams": 3.0}`)
+	got, err := decode(f, jsonschema.Format[scan](jsonScanSchema), f.register("s", sr.TypeJSON, `{}`), body)
+	require.NoError(t, err)
+	require.EqualValues(t, 3, got.Grams)
+}
+
+func TestJSONPublishesNoInvalidString(t *testing.T) {
+	t.Parallel()
+	codec := codecOf(t, jsonschema.Format[scan](`{"$schema": "https://json-schema.org/draft/2020-12/schema",
+		"properties": {"parcel": {"type": "string", "format": "uuid"}}}`))
+
+	_, err := codec.Encode(&scan{Parcel: "not-a-uuid"})
+	require.ErrorContains(t, err, "#/properties/parcel/format")
+
+	_, err = codec.Encode(&scan{Parcel: validUUID, Depot: "K\xf6ln"})
+	require.ErrorContains(t, err, "invalid UTF-8")
+}
+
+func TestJSONRecognizesAnotherTitle(t *testing.T) {
+	t.Parallel()
+	for writer, want := range map[string]error{
+		`{"title": "Removed"}`:                registry.ErrOtherType,
+		`{"title": "Added"}`:                  nil,
+		`{}`:                                  nil,
+		`{"title": "Changes", "oneOf": [{}]}`: nil,
+	} {
+		_, err := codecOf(t, jsonschema.Format[any](`{"title": "Added"}`)).Decoder(serde.Schema{Text: writer})
+		require.ErrorIs(t, err, want, writer)
+	}
+}
+
+func TestJSONComparesTheUnitsOfKafkaConnect(t *testing.T) {
+	t.Parallel()
+	writer := serde.Schema{Text: `{"properties": {"after": {"$ref": "#/definitions/Row"}}, "definitions": {"Row": {
+		"properties": {
+			"time": {"oneOf": [{"type": "null"}, {"type": "integer", "connect.type": "int64", "title": "Micros"}]},
+			"count": {"type": "integer", "title": "The number of parcels"},
+			"parent": {"$ref": "#/definitions/Row"}}}}}`}
+	compare := func(properties string) error {
+		format := jsonschema.Format[any](`{"properties": {"after": {"properties": {` + properties + `}}}}`)
+		_, err := codecOf(t, format).Decoder(writer)
+		return err
+	}
+
+	const want = `/after/time has the unit "Micros"`
+	require.ErrorContains(t, compare(`"time": {"type": "integer", "title": "Millis"}`), want)
+	require.ErrorContains(t, compare(`"time": {"type": ["integer", "null"]}`), want)
+	require.NoError(t, compare(`"time": {"type": "integer", "title": "Micros"}`))
+	require.NoError(t, compare(`"count": {"type": "integer"}`))
 }

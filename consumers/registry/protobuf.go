@@ -1,9 +1,7 @@
 package registry
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/proto"
@@ -17,11 +15,16 @@ import (
 // Protobuf returns the Format for the generated message V, as in Protobuf[depotv1.Arrival]().
 //
 // A record is decoded only if its message has the same full name as V. The writer may have added, removed or renamed
-// fields. If a field of V has another type or number in the writer's schema, the record becomes a dead letter, except
-// that V may have a 64-bit integer in place of a 32-bit integer.
+// fields and enum values. The record becomes a dead letter if V would misread it:
+//
+//   - A field or an enum value has the same name in both schemas, but not the same number.
+//   - A field has another type or default. V may have a 64-bit integer in place of a 32-bit integer. A well-known type,
+//     such as google.protobuf.Timestamp, must be the same. Another message or enum may have another name if its fields
+//     or values have the same names.
+//   - Two fields are in one oneof of V, but the writer can set both.
 //
 // A value is published only if it satisfies its validation rules. It gets the ID of the newest version of the subject
-// that has the message with all fields of V.
+// that can read V by the same rules, and that has all fields and enum values of V.
 func Protobuf[V any, P interface {
 	*V
 	proto.Message
@@ -56,24 +59,20 @@ func (*protobufCodec) Encode(value any) ([]byte, error) {
 }
 
 func (c *protobufCodec) Decoder(writer serde.Schema) (serde.Decoder, error) {
-	file, err := parseProtoFile(writer)
+	written, err := parseProtoSchema(writer)
 	if err != nil {
 		return nil, err
 	}
 
-	own := c.descriptor()
-	var incompatibility error
-	if written, _ := findMessage(file.Messages(), own.FullName()); written != nil {
-		incompatibility = fieldComparison{visited: map[messagePair]bool{}}.check(written, own)
-	}
-
+	own := string(c.descriptor().FullName())
+	incompatibility := newProtoComparison(written, protoSchemaOf(c.descriptor())).compareTypes(own, own)
 	return func(body []byte, target any) error {
-		written, body, err := cutIndexes(file, body)
+		name, body, err := written.cutIndexes(body)
 		if err != nil {
 			return err
 		}
-		if written.FullName() != own.FullName() {
-			return fmt.Errorf("%w: it is a %s, and not a %s", ErrOtherType, written.FullName(), own.FullName())
+		if name != own {
+			return fmt.Errorf("%w: it is a %s, and not a %s", ErrOtherType, name, own)
 		}
 		if incompatibility != nil {
 			return incompatibility
@@ -83,58 +82,19 @@ func (c *protobufCodec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 	}, nil
 }
 
-func (c *protobufCodec) Match(registered serde.Schema) ([]int, bool) {
-	file, err := parseProtoFile(registered)
+func (c *protobufCodec) Match(registered serde.Schema) ([]byte, error) {
+	schema, err := parseProtoSchema(registered)
 	if err != nil {
-		return nil, false
+		return nil, err
 	}
 
-	message, indexes := findMessage(file.Messages(), c.descriptor().FullName())
-	if message == nil {
-		return nil, false
+	own := string(c.descriptor().FullName())
+	indexes := findIndexes(schema.messages, own)
+	if indexes == nil {
+		return nil, fmt.Errorf("it has no message %s", own)
 	}
 
-	comparison := fieldComparison{needsAllFields: true, visited: map[messagePair]bool{}}
-	return indexes, comparison.check(c.descriptor(), message) == nil
-}
-
-// cutIndexes returns the message that the indexes at the start of a body select, and the rest of the body. The first
-// index selects a message of the file, and each further index selects a nested message.
-func cutIndexes(file protoreflect.FileDescriptor, body []byte) (protoreflect.MessageDescriptor, []byte, error) {
-	const maxNesting = 100
-	indexes, rest, err := new(sr.ConfluentHeader).DecodeIndex(body, maxNesting)
-	if err != nil {
-		return nil, nil, errors.New("the indexes of the message are damaged")
-	}
-
-	var message protoreflect.MessageDescriptor
-	candidates := file.Messages()
-	for _, index := range indexes {
-		if index < 0 || index >= candidates.Len() {
-			return nil, nil, errors.New("the indexes select a message that the schema does not have")
-		}
-
-		message = candidates.Get(index)
-		candidates = message.Messages()
-	}
-
-	return message, rest, nil
-}
-
-// findMessage returns the message with a name and its indexes, or nil.
-func findMessage(
-	messages protoreflect.MessageDescriptors, name protoreflect.FullName,
-) (protoreflect.MessageDescriptor, []int) {
-	for i := range messages.Len() {
-		message := messages.Get(i)
-		if message.FullName() == name {
-			return message, []int{i}
-		}
-
-		if nested, indexes := findMessage(message.Messages(), name); nested != nil {
-			return nested, slices.Insert(indexes, 0, i)
-		}
-	}
-
-	return nil, nil
+	comparison := newProtoComparison(protoSchemaOf(c.descriptor()), schema)
+	comparison.isPublishing = true
+	return encodeIndexes(indexes), comparison.compareTypes(own, own)
 }

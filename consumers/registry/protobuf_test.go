@@ -57,10 +57,10 @@ func TestProtobufReadsANarrowerInteger(t *testing.T) {
 func TestProtobufRejectsWhatItWouldMisread(t *testing.T) {
 	const same = `message Arrival { string parcel = 1; string depot = 2; message Stop { string depot = 2; } }`
 	for name, tc := range map[string]struct{ text, body, want string }{
-		"changed type":    {`message Arrival { int64 depot = 2; }`, "\x00", "depot.v1.Arrival.depot has another type"},
+		"changed type":    {`message Arrival { int64 depot = 2; }`, "\x00", "Arrival.depot: it has another type"},
 		"now repeated":    {`message Arrival { repeated string depot = 2; }`, "\x00", "has another type"},
 		"now unresolved":  {`message Arrival { other.Depot depot = 2; }`, "\x00", "has another type"},
-		"renumbered":      {`message Arrival { string depot = 3; }`, "\x00", "the writer's field has the number 3"},
+		"renumbered":      {`message Arrival { string depot = 3; }`, "\x00", "the writer gives it the number 3"},
 		"nested message":  {same, "\x04\x00\x00", "it is a depot.v1.Arrival.Stop"},
 		"index too large": {same, "\x02\x02", "a message that the schema does not have"},
 		"negative index":  {same, "\x02\x01", "a message that the schema does not have"},
@@ -120,9 +120,9 @@ func TestProtobufMatchesTheSchemaThatItRegisters(t *testing.T) {
 			text, err := codec.Text()
 			require.NoError(t, err)
 
-			indexes, matches := codec.Match(serde.Schema{Text: text})
-			require.True(t, matches, text)
-			require.Equal(t, []int{0}, indexes)
+			indexes, err := codec.Match(serde.Schema{Text: text})
+			require.NoError(t, err, text)
+			require.Equal(t, firstMessage, indexes)
 		})
 	}
 }

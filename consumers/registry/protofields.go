@@ -2,85 +2,222 @@ package registry
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// fieldComparison checks that a reader's message understands the fields of a writer's message. Protobuf itself would
+// protoComparison checks that a reader's message understands the fields of a writer's message. Protobuf itself would
 // silently ignore or misread a field whose type or number has changed.
-type fieldComparison struct {
-	// needsAllFields is true if the reader must have every field of the writer.
-	needsAllFields bool
-	visited        map[messagePair]bool
+type protoComparison struct {
+	writer, reader *protoSchema
+	// isPublishing is true if the application is the writer. The reader must then have all fields and enum values.
+	isPublishing bool
+	visited      map[[2]string]bool
 }
 
-type messagePair struct{ writer, reader protoreflect.FullName }
-
-// widerKinds contains the kind that can also read all values of each kind.
-var widerKinds = map[protoreflect.Kind]protoreflect.Kind{
-	protoreflect.Int32Kind:  protoreflect.Int64Kind,
-	protoreflect.Uint32Kind: protoreflect.Uint64Kind,
-	protoreflect.Sint32Kind: protoreflect.Sint64Kind,
+func newProtoComparison(writer, reader *protoSchema) *protoComparison {
+	return &protoComparison{writer: writer, reader: reader, visited: map[[2]string]bool{}}
 }
 
-// check returns an error for the first field that the reader would misread, also in nested messages.
-func (c fieldComparison) check(writer, reader protoreflect.MessageDescriptor) error {
-	pair := messagePair{writer: writer.FullName(), reader: reader.FullName()}
-	if c.visited[pair] || writer.IsPlaceholder() || reader.IsPlaceholder() {
+// compareTypes returns an error for the first thing that the reader would misread in a message or an enum, also in
+// nested types.
+func (c *protoComparison) compareTypes(writerName, readerName string) error {
+	pair := [2]string{writerName, readerName}
+	if c.visited[pair] {
 		return nil
 	}
 
 	c.visited[pair] = true
-	for i := range writer.Fields().Len() {
-		if err := c.checkField(writer.Fields().Get(i), reader); err != nil {
-			return err
+	writer, reader := c.writer.types[writerName], c.reader.types[readerName]
+	isDefined := writer != nil && reader != nil
+	switch {
+	case writerName != readerName && (isWellKnown(writerName) || isWellKnown(readerName)):
+		return fmt.Errorf("the writer's type %s is not the reader's type %s", writerName, readerName)
+	case !isDefined && writerName == readerName && isBuiltIn(writerName):
+		return nil
+	case writer == nil:
+		return fmt.Errorf("the writer's schema and its references do not define the type %s", writerName)
+	case reader == nil:
+		return fmt.Errorf("the reader's schema and its references do not define the type %s", readerName)
+	case writer.enum != nil && reader.enum != nil:
+		return compareMembers(c, writer, reader, writer.enum.Value, reader.enum.Value)
+	case writer.message != nil && reader.message != nil && writer.isMapEntry() == reader.isMapEntry():
+		return c.compareMessages(writer, reader)
+	default:
+		return fmt.Errorf("the writer's type %s is another kind of type than %s", writerName, readerName)
+	}
+}
+
+// isWellKnown reports whether the name of a type defines its meaning. A Timestamp has the same fields as a Duration.
+func isWellKnown(name string) bool { return strings.HasPrefix(name, "google.protobuf.") }
+
+// isBuiltIn reports whether Confluent's clients know a type, and therefore do not register its file.
+func isBuiltIn(name string) bool {
+	return strings.HasPrefix(name, "google.") || strings.HasPrefix(name, "confluent.")
+}
+
+// member is a field or an enum value.
+type member interface {
+	GetName() string
+	GetNumber() int32
+}
+
+// compareMembers compares the names and numbers of the fields of two messages, or of the values of two enums.
+func compareMembers[M member](c *protoComparison, writer, reader *protoType, written, read []M) error {
+	// If both a type and its member have other names, nothing shows that they have the same meaning.
+	isTypeRenamed := protoreflect.FullName(writer.name).Name() != protoreflect.FullName(reader.name).Name()
+	for _, w := range written {
+		namesake := indexByName(read, w.GetName())
+		counterpart := indexByNumber(read, w.GetNumber())
+		switch {
+		case namesake >= 0 && read[namesake].GetNumber() != w.GetNumber():
+			return fmt.Errorf("%s.%s has the number %d, but the writer gives it the number %d",
+				reader.name, read[namesake].GetName(), read[namesake].GetNumber(), w.GetNumber())
+		case counterpart < 0 && c.isPublishing:
+			return fmt.Errorf("%s.%s is missing", writer.name, w.GetName())
+		case counterpart >= 0 && namesake < 0 && isTypeRenamed:
+			return fmt.Errorf("%s.%s would be read from the writer's %s.%s",
+				reader.name, read[counterpart].GetName(), writer.name, w.GetName())
 		}
 	}
 
 	return nil
 }
 
-func (c fieldComparison) checkField(written protoreflect.FieldDescriptor, reader protoreflect.MessageDescriptor) error {
-	namesake := reader.Fields().ByName(written.Name())
-	if namesake != nil && written.ContainingMessage().Fields().ByNumber(namesake.Number()) == nil {
-		return fmt.Errorf("the field %s has the number %d, but the writer's field has the number %d",
-			namesake.FullName(), namesake.Number(), written.Number())
-	}
-
-	read := reader.Fields().ByNumber(written.Number())
-	switch {
-	case read == nil && c.needsAllFields:
-		return fmt.Errorf("the field %s is missing", written.FullName())
-	case read == nil:
-		return nil
-	case !canRead(written, read):
-		return fmt.Errorf("the field %s has another type in the writer's schema", read.FullName())
-	case written.Message() != nil && read.Message() != nil:
-		return c.check(written.Message(), read.Message())
-	default:
-		return nil
-	}
+func indexByNumber[M member](members []M, number int32) int {
+	return slices.IndexFunc(members, func(m M) bool { return m.GetNumber() == number })
 }
 
-func canRead(written, read protoreflect.FieldDescriptor) bool {
-	if written.IsList() != read.IsList() || written.IsMap() != read.IsMap() {
-		return false
-	}
-	if !written.Kind().IsValid() || !read.Kind().IsValid() { // A placeholder has only a name.
-		return typeName(written) == typeName(read)
+// indexByName prefers the exact name, but also regards payer_id and payerId as the same name.
+func indexByName[M member](members []M, name string) int {
+	if i := slices.IndexFunc(members, func(m M) bool { return m.GetName() == name }); i >= 0 {
+		return i
 	}
 
-	return read.Kind() == written.Kind() || read.Kind() == widerKinds[written.Kind()]
+	letters := strings.ReplaceAll(name, "_", "")
+	return slices.IndexFunc(members, func(m M) bool {
+		return strings.EqualFold(strings.ReplaceAll(m.GetName(), "_", ""), letters)
+	})
 }
 
-// typeName returns the short name of a field's message or enum, or "" for a scalar.
-func typeName(field protoreflect.FieldDescriptor) protoreflect.Name {
-	switch {
-	case field.Message() != nil:
-		return field.Message().Name()
-	case field.Enum() != nil:
-		return field.Enum().Name()
-	default:
+// fieldPair is a field of a writer, and the reader's field with the same number.
+type fieldPair struct {
+	written, read *descriptorpb.FieldDescriptorProto
+}
+
+func (c *protoComparison) compareMessages(writer, reader *protoType) error {
+	if err := compareMembers(c, writer, reader, writer.message.Field, reader.message.Field); err != nil {
+		return err
+	}
+
+	var pairs []fieldPair
+	for _, read := range reader.message.Field {
+		i := indexByNumber(writer.message.Field, read.GetNumber())
+		if i < 0 && read.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED {
+			return fmt.Errorf("the writer lacks the required field %s.%s", reader.name, read.GetName())
+		}
+		if i < 0 {
+			continue
+		}
+
+		pair := fieldPair{written: writer.message.Field[i], read: read}
+		if err := c.compareFields(writer, reader, pair); err != nil {
+			return fmt.Errorf("the field %s.%s: %w", reader.name, read.GetName(), err)
+		}
+
+		pairs = append(pairs, pair)
+	}
+
+	return compareOneofs(reader, pairs)
+}
+
+// widerTypes contains the type that can also read all values of each type.
+var widerTypes = map[string]string{"int32": "int64", "uint32": "uint64", "sint32": "sint64"}
+
+func (c *protoComparison) compareFields(writer, reader *protoType, pair fieldPair) error {
+	written, read := encodingOf(pair.written), encodingOf(pair.read)
+	if isRepeated(pair.written) != isRepeated(pair.read) || (read != written && read != widerTypes[written]) {
+		return fmt.Errorf("it has another type in the writer's schema: %s", describeType(pair.written))
+	}
+
+	writerType, readerType := c.writer.typeName(writer, pair.written), c.reader.typeName(reader, pair.read)
+	if readerType != "" {
+		if err := c.compareTypes(writerType, readerType); err != nil {
+			return err
+		}
+	}
+
+	// A writer omits a field that has its default value.
+	writtenDefault := defaultOf(pair.written, c.writer.types[writerType])
+	readDefault := defaultOf(pair.read, c.reader.types[readerType])
+	if writtenDefault != readDefault {
+		return fmt.Errorf("it has the default %q, but the writer's field has the default %.100q",
+			readDefault, writtenDefault)
+	}
+
+	return nil
+}
+
+// encodingOf returns the name of a scalar type, "group", or "named" for a message or an enum.
+func encodingOf(field *descriptorpb.FieldDescriptorProto) string {
+	if field.GetTypeName() != "" && field.GetType() != descriptorpb.FieldDescriptorProto_TYPE_GROUP {
+		return "named"
+	}
+
+	return protoreflect.Kind(field.GetType()).String()
+}
+
+func isRepeated(field *descriptorpb.FieldDescriptorProto) bool {
+	return field.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED
+}
+
+func describeType(field *descriptorpb.FieldDescriptorProto) string {
+	name := strings.TrimPrefix(field.GetTypeName(), ".")
+	if name == "" {
+		name = encodingOf(field)
+	}
+	if isRepeated(field) {
+		return "repeated " + name
+	}
+
+	return name
+}
+
+// defaultOf returns the value of an absent field as text, or "" for the zero value. An enum value is given by number.
+func defaultOf(field *descriptorpb.FieldDescriptorProto, fieldType *protoType) string {
+	value := declaredDefault(field)
+	if fieldType != nil && len(fieldType.enum.GetValue()) > 0 && !isRepeated(field) {
+		values := fieldType.enum.Value
+		chosen := max(indexByName(values, value), 0) // The first value is the default unless the field names another.
+		value = strconv.Itoa(int(values[chosen].GetNumber()))
+	}
+
+	isText := encodingOf(field) == "string" || encodingOf(field) == "bytes"
+	if !isText && (value == "0" || value == "false") {
 		return ""
 	}
+
+	return value
+}
+
+// compareOneofs returns an error if the writer can set two fields of a reader's oneof, which would keep only one.
+func compareOneofs(reader *protoType, pairs []fieldPair) error {
+	for i, first := range pairs {
+		for _, second := range pairs[i+1:] {
+			if excludeEachOther(first.read, second.read) && !excludeEachOther(first.written, second.written) {
+				return fmt.Errorf("the fields %s and %s of %s are in a oneof, but the writer can set both",
+					first.read.GetName(), second.read.GetName(), reader.name)
+			}
+		}
+	}
+
+	return nil
+}
+
+func excludeEachOther(a, b *descriptorpb.FieldDescriptorProto) bool {
+	return a.OneofIndex != nil && b.OneofIndex != nil && a.GetOneofIndex() == b.GetOneofIndex()
 }

@@ -4,9 +4,11 @@
 package avro
 
 import (
-	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/twmb/avro"
@@ -18,52 +20,68 @@ import (
 
 // Format returns the format for values of type V with an Avro schema, which is JSON without references. V is usually a
 // struct with a field for each field of the schema, with tags such as `avro:"parcel"`. The documentation of
-// github.com/twmb/avro lists the Go types. If the schema is invalid, or if V lacks one of its fields, the application
-// fails to start. A missing field of a nested record may be found only with the first value.
+// github.com/twmb/avro lists the Go types. The application fails to start if the schema is invalid, if V lacks one of
+// its fields, or if V has a floating-point type with fewer digits than its double or decimal.
+//
+// A union of a record, an enum or a fixed with anything but null needs a struct with a pointer for each branch, of
+// which exactly one is set. So does a union of several logical types. The tag is the name of the branch, such as
+// `avro:"Added"` or `avro:"string"`, with the namespace only if two branches have the same name. In an any, such a
+// union is a map with that one key.
 //
 // For an inbound topic, the schema is the reader's schema, and needs only the fields that the application uses. The
-// writer's schema is resolved against it as in the Avro specification: other fields are skipped, missing fields get
-// their defaults, and numbers are promoted. If the writer's schema permits any value that cannot be resolved, such as a
-// new symbol of an enum without a default, all its records become dead letters. So do the records of a writer whose
-// field has another logical type, such as timestamp-micros instead of timestamp-millis, or lacks a logical type that
-// the reader's field has, or the reverse. Unknown logical types, and those of strings, are ignored.
+// writer's schema is resolved against it as in the Avro specification: other fields are skipped, and missing fields get
+// their defaults. An int can be read as a long or a double, and a float as a double. If the writer's schema permits any
+// value that cannot be resolved, such as a new symbol of an enum without a default, all its records become dead
+// letters. So do the records of a writer whose field has another unit, such as timestamp-micros instead of
+// timestamp-millis, or has a unit in only one of the schemas. The unit is the logical type or, without one, the
+// connect.name. Strings have no unit. If the writer's whole schema is a union, each of its branches is resolved
+// separately, and a branch with another name causes registry.ErrOtherType.
 //
-// A published value gets the ID of the newest version of the subject that has the same Parsing Canonical Form and the
-// same logical types.
+// A published value gets the ID of the newest version of the subject that has the same names, fields, types and units,
+// or that is a union with such a branch. A value is rejected if it has invalid UTF-8, an invalid uuid, a time of day
+// outside one day, or a number whose whole part would change. Times are truncated to the unit of their type.
 func Format[V any](schema string) registry.Format[V] {
-	own, err := avro.Parse(schema)
-	if err == nil {
-		err = checkFields(own, new(V))
-	}
-
-	return registry.Format[V](serde.NewFormat(&codec{own: own}, err))
-}
-
-// checkFields returns an error if a Go struct lacks a field of the outermost record, for example because of a mistyped
-// tag. The library maps the fields before it reads a value, so decoding an empty body finds that mistake.
-func checkFields(schema *avro.Schema, target any) error {
-	if _, err := schema.Decode(nil, target); isMissingField(err) {
-		return withoutValue(err)
-	}
-
-	return nil
-}
-
-// isMissingField reports whether a struct lacks a field of its record. The library has no type for this error.
-func isMissingField(err error) bool {
-	semantic, ok := errors.AsType[*avro.SemanticError](err)
-	return ok && semantic.Err != nil && strings.HasPrefix(semantic.Err.Error(), "missing field ")
+	return registry.Format[V](serde.NewFormat(newCodec(schema, reflect.TypeFor[V]())))
 }
 
 // codec implements serde.Codec.
-type codec struct{ own *avro.Schema }
+type codec struct {
+	root *node
+	// own is the application's schema, against which the schemas of writers are resolved.
+	own *avro.Schema
+	// encoder and choiceDecoder have the schema of goSchemaOf. choiceDecoder is nil unless that schema has a choice.
+	encoder, choiceDecoder *avro.Schema
+}
+
+func newCodec(schema string, goType reflect.Type) (_ *codec, err error) {
+	c := new(codec)
+	if c.own, err = avro.Parse(schema, laxNames); err != nil {
+		return nil, err
+	}
+	if c.root, err = parse(serde.Schema{Text: schema}); err != nil {
+		return nil, err
+	}
+	if err := checkGoType(c.root, goType); err != nil {
+		return nil, err
+	}
+
+	goSchema, hasChoice := goSchemaOf(c.root)
+	if hasChoice {
+		if c.choiceDecoder, err = avro.Parse(goSchema, laxNames); err != nil {
+			return nil, err
+		}
+	}
+
+	c.encoder, err = avro.Parse(goSchema, laxNames, checkValues)
+	return c, err
+}
 
 func (*codec) Type() sr.SchemaType { return sr.TypeAvro }
 
 func (c *codec) Text() (string, error) { return c.own.String(), nil }
 
 func (c *codec) Encode(value any) ([]byte, error) {
-	body, err := c.own.Encode(value)
+	body, err := c.encoder.Encode(value)
 	if err != nil {
 		return nil, withoutValue(err)
 	}
@@ -74,16 +92,54 @@ func (c *codec) Encode(value any) ([]byte, error) {
 func (c *codec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 	written, err := parse(writer)
 	if err != nil {
+		return nil, err
+	}
+	if written.kind != "union" {
+		return c.decoderFor(written, nil)
+	}
+
+	// Such a union lists the types of a topic. Each type is resolved separately, so that a format can read one of them.
+	decoders := make([]serde.Decoder, len(written.branches))
+	for i, branch := range written.branches {
+		decoder, err := c.decoderFor(branch, written.branches)
+		if err != nil {
+			decoder = func([]byte, any) error { return err }
+		}
+
+		decoders[i] = decoder
+	}
+
+	return func(body []byte, target any) error {
+		index, size := binary.Varint(body)
+		if size <= 0 || index < 0 || index >= int64(len(decoders)) {
+			return errors.New("the body selects no branch of the schema's union")
+		}
+
+		return decoders[index](body[size:], target)
+	}, nil
+}
+
+// decoderFor returns the decoder for a type of a writer. If that type is a branch of a union, branches has all of them.
+func (c *codec) decoderFor(written *node, branches []*node) (serde.Decoder, error) {
+	if err := c.checkName(written, branches); err != nil {
+		return nil, err
+	}
+
+	layout, err := avro.Parse(layoutOf(written), laxNames)
+	if err != nil {
 		return nil, fmt.Errorf("the schema is invalid: %w", err)
 	}
 
-	resolved, err := c.resolve(written)
+	resolved, err := avro.Resolve(layout, c.own)
 	if err != nil {
+		return nil, err
+	}
+	if err := newComparison().compare("", written, c.root); err != nil {
 		return nil, err
 	}
 
 	return func(body []byte, target any) error {
-		rest, err := resolved.Decode(body, target)
+		rest, err := c.decode(resolved, body, target)
 		if err != nil {
 			return withoutValue(err)
 		}
@@ -95,40 +151,82 @@ func (c *codec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 	}, nil
 }
 
-func (c *codec) Match(registered serde.Schema) ([]int, bool) {
-	schema, err := parse(registered)
-	if err != nil || !bytes.Equal(schema.Canonical(), c.own.Canonical()) {
-		return nil, false
+// checkName returns an error unless a named type of a writer is one of the application's types.
+func (c *codec) checkName(written *node, branches []*node) error {
+	own := c.root.alternatives()
+	if written.name == "" || slices.ContainsFunc(own, func(n *node) bool { return n.hasFullName(written.name) }) {
+		return nil
 	}
 
-	_, err = c.resolve(schema) // The canonical form lacks the logical types.
-	return nil, err == nil
+	otherType := fmt.Errorf("%w: it is a %.200s", registry.ErrOtherType, written.name)
+	i := slices.IndexFunc(own, func(n *node) bool { return n.hasShortName(written.name) })
+	if i < 0 {
+		return otherType
+	}
+
+	// Namespaces are ignored unless the writer needs them to tell its own types apart.
+	isExact := func(branch *node) bool { return own[i].hasFullName(branch.name) }
+	isNamesake := func(branch *node) bool {
+		return branch != written && unqualified(branch.name) == unqualified(written.name)
+	}
+	switch {
+	case slices.ContainsFunc(branches, isExact):
+		return otherType
+	case slices.ContainsFunc(branches, isNamesake):
+		return fmt.Errorf("the writer's union has several types with the name %.200s; give the application's schema "+
+			"the namespace of one of them", unqualified(written.name))
+	default:
+		return nil
+	}
 }
 
-// resolve returns the schema that decodes the writer's values into the layout of the own schema.
-func (c *codec) resolve(writer *avro.Schema) (*avro.Schema, error) {
-	resolved, err := avro.Resolve(writer, c.own)
-	if err == nil {
-		return resolved, compareLogicalTypes(writer, c.own)
+// decode decodes a writer's body, and returns the bytes after the value. The library can either resolve a schema or
+// keep the branch of a choice in a struct, so a value with a choice is first converted to the application's layout.
+func (c *codec) decode(resolved *avro.Schema, body []byte, target any) (rest []byte, err error) {
+	if c.choiceDecoder == nil {
+		return resolved.Decode(body, target)
 	}
 
-	writerName := writer.Root().Name
-	if writerName != "" && !hasName(c.own.Root(), writerName) {
-		return nil, fmt.Errorf("%w: it is a %s", registry.ErrOtherType, writerName)
+	var value any
+	if rest, err = resolved.Decode(body, &value, avro.TaggedUnions()); err != nil {
+		return nil, err
 	}
 
-	return nil, err
+	converted, err := c.own.Encode(value)
+	if err != nil {
+		return nil, err
+	}
+
+	_, err = c.choiceDecoder.Decode(converted, target)
+	return rest, err
 }
 
-func parse(schema serde.Schema) (*avro.Schema, error) {
-	var named avro.SchemaCache
-	for _, reference := range schema.References {
-		if _, err := named.Parse(reference.Text); err != nil {
-			return nil, fmt.Errorf("the reference %s: %w", reference.Name, err)
+func (c *codec) Match(registered serde.Schema) ([]byte, error) {
+	root, err := parse(registered)
+	if err != nil {
+		return nil, err
+	}
+
+	comparison := newComparison()
+	comparison.isPublishing = true
+	layout := layoutOf(c.root)
+	if layoutOf(root) == layout {
+		return nil, comparison.compare("", c.root, root)
+	}
+
+	for i, branch := range root.branches {
+		if layoutOf(branch) == layout {
+			return binary.AppendVarint(nil, int64(i)), comparison.compare("", c.root, branch)
 		}
 	}
 
-	return named.Parse(schema.Text)
+	return nil, errors.New("it has other names, fields or types")
+}
+
+// isMissingField reports whether a struct lacks a field of its record. The library has no type for this error.
+func isMissingField(err error) bool {
+	semantic, ok := errors.AsType[*avro.SemanticError](err)
+	return ok && semantic.Err != nil && strings.HasPrefix(semantic.Err.Error(), "missing field ")
 }
 
 // withoutValue describes an error of encoding or decoding only by names from the schema and the program. The library's
@@ -141,6 +239,9 @@ func withoutValue(err error) error {
 	problem := "the value does not fit the schema"
 	if _, isShort := errors.AsType[*avro.ShortBufferError](err); isShort {
 		problem = "the body is too short"
+	}
+	if invalid, ok := errors.AsType[valueError](err); ok {
+		problem = invalid.Error()
 	}
 
 	semantic, ok := errors.AsType[*avro.SemanticError](err)

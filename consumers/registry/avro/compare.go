@@ -5,27 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/twmb/avro"
 )
-
-// hasName reports whether a schema, or a branch of a union, has a name or an alias. As in Avro's schema resolution,
-// namespaces do not count.
-func hasName(node *avro.SchemaNode, name string) bool {
-	isName := func(other string) bool { return unqualified(other) == unqualified(name) }
-	if isName(node.Name) || slices.ContainsFunc(node.Aliases, isName) {
-		return true
-	}
-
-	return slices.ContainsFunc(node.Branches, func(branch avro.SchemaNode) bool { return hasName(&branch, name) })
-}
-
-func unqualified(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
-
-// typeNames are the types of Avro, except for unions.
-var typeNames = []string{
-	"null", "boolean", "int", "long", "float", "double", "bytes", "string", "record", "enum", "array", "map", "fixed",
-}
 
 // logicalTypes lists the logical types of the Avro specification by their underlying type. Readers must ignore all
 // others. The uuid of a string is left out, because the text has the same meaning without it.
@@ -48,83 +28,130 @@ var promotions = map[string][]string{
 	"bytes":  {"string"},
 }
 
-// compareLogicalTypes returns an error if a field has different logical types in two schemas that resolve, or has a
-// logical type in only one of them. Schema resolution looks only at the underlying types, so it would read microseconds
-// as milliseconds, and the text "12.34" as the digits of a decimal.
-func compareLogicalTypes(writer, reader *avro.Schema) error {
-	return compareNodes("", writer.Root().ExpandReferences(), reader.Root().ExpandReferences())
+// roundingPromotions lists the promotions that can change a value.
+var roundingPromotions = map[string][]string{"int": {"float"}, "long": {"float", "double"}}
+
+// logicalType returns the logical type of a node if the specification defines it, or "".
+func (n *node) logicalType() string {
+	logical := text(n.attributes, "logicalType")
+	if !slices.Contains(logicalTypes[n.kind], logical) {
+		return ""
+	}
+
+	return logical
 }
 
-// compareNodes implements compareLogicalTypes for the value at a path, such as ".lines.price".
-func compareNodes(path string, writer, reader *avro.SchemaNode) error {
+// hasUnit reports whether a value is a number or bytes, whose meaning depends on the annotations of its type.
+func (n *node) hasUnit() bool {
+	return slices.Contains([]string{"int", "long", "float", "double", "bytes", "fixed"}, n.kind)
+}
+
+// unit describes what a value means beyond its type. Kafka Connect and Debezium give many types only a connect.name,
+// such as io.debezium.time.MicroTimestamp.
+func (n *node) unit() string {
+	logical, connectName := n.logicalType(), text(n.attributes, "connect.name")
+	parameters, _ := n.attributes["connect.parameters"].(object)
 	switch {
-	case writer == nil || reader == nil:
+	case logical == "decimal":
+		scale := cmp.Or(text(n.attributes, "scale"), "0")
+		return fmt.Sprintf("the logical type decimal(%s, %s)", text(n.attributes, "precision"), scale)
+	case logical != "":
+		return "the logical type " + logical
+	case !n.hasUnit() || connectName == "":
+		return "no logical type or connect.name"
+	case text(parameters, "scale") != "":
+		return fmt.Sprintf("the connect.name %s with the scale %s", connectName, text(parameters, "scale"))
+	default:
+		return "the connect.name " + connectName
+	}
+}
+
+// comparison finds the values whose meaning differs between two schemas that resolve. Schema resolution looks only at
+// the underlying types, so it would read microseconds as milliseconds, and the text "12.34" as the digits of a decimal.
+type comparison struct {
+	// isPublishing is true if the application is the writer.
+	isPublishing bool
+	visited      map[[2]*node]bool
+}
+
+func newComparison() *comparison { return &comparison{visited: map[[2]*node]bool{}} }
+
+// compare compares the values at a path, such as ".lines.price".
+func (c *comparison) compare(path string, writer, reader *node) error {
+	pair := [2]*node{writer, reader}
+	if writer == nil || reader == nil || c.visited[pair] {
 		return nil
-	case len(writer.Branches) > 0:
-		for i := range writer.Branches {
-			if err := compareNodes(path, &writer.Branches[i], reader); err != nil {
+	}
+
+	c.visited[pair] = true
+	if writer.kind == "union" {
+		for _, branch := range writer.branches {
+			if err := c.compare(path, branch, reader); err != nil {
 				return err
 			}
 		}
 
 		return nil
-	case len(reader.Branches) > 0:
-		return compareNodes(path, writer, matchingBranch(reader.Branches, writer))
-	case isReference(writer) || isReference(reader):
-		return nil
-	case logicalType(writer) != logicalType(reader):
-		return fmt.Errorf("the field %s has the logical type %s, but the writer's field has %s",
-			strings.TrimPrefix(path, "."), logicalType(reader), logicalType(writer))
+	}
+	if reader.kind == "union" {
+		return c.compare(path, writer, matchingBranch(reader.branches, writer))
 	}
 
-	for _, field := range reader.Fields {
-		if err := compareNodes(path+"."+field.Name, writtenType(writer, field), typeOf(field)); err != nil {
+	if err := c.compareMeaning(writer, reader); err != nil {
+		return fmt.Errorf("the field %s %w", cmp.Or(strings.TrimPrefix(path, "."), "at the root"), err)
+	}
+
+	for _, read := range reader.fields {
+		if err := c.compare(path+"."+read.name, writtenType(writer, read), read.typ); err != nil {
 			return err
 		}
 	}
 
-	return compareNodes(path, cmp.Or(writer.Items, writer.Values), cmp.Or(reader.Items, reader.Values))
+	return c.compare(path, writer.element, reader.element)
 }
 
-// isReference reports whether a node only names a type that is defined elsewhere, as in a recursive schema.
-func isReference(node *avro.SchemaNode) bool { return !slices.Contains(typeNames, node.Type) }
-
-// logicalType returns the logical type of a node, or "none".
-func logicalType(node *avro.SchemaNode) string {
-	if !slices.Contains(logicalTypes[node.Type], node.LogicalType) {
-		return "none"
+func (c *comparison) compareMeaning(writer, reader *node) error {
+	written, read := text(writer.attributes, "logicalType"), text(reader.attributes, "logicalType")
+	switch {
+	case writer.unit() != reader.unit():
+		return fmt.Errorf("has %s, but the writer's field has %.200s", reader.unit(), writer.unit())
+	case reader.hasUnit() && written != "" && read != "" && written != read: // such as two units of another standard
+		return fmt.Errorf("has the logical type %s, but the writer's field has %.200s", read, written)
+	case c.isPublishing && read == "uuid" && written != "uuid": // Only then are the values checked.
+		return fmt.Errorf("has the logical type %s, but the writer's field has none", read)
+	case slices.Contains(roundingPromotions[writer.kind], reader.kind):
+		return fmt.Errorf("is a %s, which would round the writer's %s; use the union [%q, %q]",
+			reader.kind, writer.kind, writer.kind, reader.kind)
+	default:
+		return nil
 	}
-
-	return node.LogicalType
 }
 
-// typeOf returns the type of a field. Some tools write logicalType beside the field's type instead of inside it, and
-// the library then applies it to the type, or to the first branch that is not null.
-func typeOf(field avro.SchemaField) *avro.SchemaNode {
-	node := field.Type
-	node.Branches = slices.Clone(node.Branches)
-	annotated := &node
-	if i := slices.IndexFunc(node.Branches, func(b avro.SchemaNode) bool { return b.Type != "null" }); i >= 0 {
-		annotated = &node.Branches[i]
-	}
+// hasFullName reports whether a reader's type has a full name, or an alias for it.
+func (n *node) hasFullName(name string) bool {
+	isName := func(alias string) bool { return qualified(namespaceOf(n.name), alias) == name }
+	return n.name == name || slices.ContainsFunc(aliases(n.attributes), isName)
+}
 
-	ofField, _ := field.Props["logicalType"].(string)
-	annotated.LogicalType = cmp.Or(annotated.LogicalType, ofField)
-	return &node
+// hasShortName is like hasFullName, but ignores namespaces, as Avro's schema resolution does.
+func (n *node) hasShortName(name string) bool {
+	return unqualified(n.name) == unqualified(name) || slices.Contains(aliases(n.attributes), unqualified(name))
 }
 
 // matchingBranch returns the branch of a reader's union that gets the values of a writer's type, or nil.
-func matchingBranch(branches []avro.SchemaNode, writer *avro.SchemaNode) *avro.SchemaNode {
-	preferences := []func(avro.SchemaNode) bool{
-		func(b avro.SchemaNode) bool {
-			return b.Type == writer.Type && b.Name == writer.Name && b.Namespace == writer.Namespace
-		},
-		func(b avro.SchemaNode) bool { return b.Type == writer.Type && hasName(&b, writer.Name) },
-		func(b avro.SchemaNode) bool { return slices.Contains(promotions[writer.Type], b.Type) },
+func matchingBranch(branches []*node, writer *node) *node {
+	isSameKind := func(b *node) bool {
+		hasOtherSize := b.kind == "fixed" && text(b.attributes, "size") != text(writer.attributes, "size")
+		return b.kind == writer.kind && !hasOtherSize
+	}
+	preferences := []func(*node) bool{
+		func(b *node) bool { return isSameKind(b) && (writer.name == "" || b.hasFullName(writer.name)) },
+		func(b *node) bool { return isSameKind(b) && b.hasShortName(writer.name) },
+		func(b *node) bool { return slices.Contains(promotions[writer.kind], b.kind) },
 	}
 	for _, matches := range preferences {
 		if i := slices.IndexFunc(branches, matches); i >= 0 {
-			return &branches[i]
+			return branches[i]
 		}
 	}
 
@@ -132,10 +159,10 @@ func matchingBranch(branches []avro.SchemaNode, writer *avro.SchemaNode) *avro.S
 }
 
 // writtenType returns the type of the writer's field that a reader's field gets, or nil if the writer lacks the field.
-func writtenType(writer *avro.SchemaNode, read avro.SchemaField) *avro.SchemaNode {
-	for _, field := range writer.Fields {
-		if field.Name == read.Name || slices.Contains(read.Aliases, field.Name) {
-			return typeOf(field)
+func writtenType(writer *node, read field) *node {
+	for _, written := range writer.fields {
+		if written.name == read.name || slices.Contains(aliases(read.attributes), written.name) {
+			return written.typ
 		}
 	}
 

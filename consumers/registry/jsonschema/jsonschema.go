@@ -5,7 +5,6 @@ package jsonschema
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -20,15 +19,20 @@ import (
 )
 
 // Format returns the format for values of type V with a JSON Schema. Without the keyword $schema, it is of draft 7. It
-// must not refer to other documents. If the schema is invalid, the application fails to start.
+// must not refer to other documents. The keyword "format" is validated in every draft. If the schema is invalid, the
+// application fails to start.
 //
 // For an inbound topic, the schema is the reader's schema: the writer's schema must be a JSON Schema in the registry,
 // but each body is validated against this schema. List the members that the application needs as "required". The body
 // is then decoded as by inbound.JSON. A body becomes a dead letter if it has more than 100 levels, or a number with
 // more than 100 characters or with an exponent of more than three digits.
 //
-// A published value is encoded by encoding/json, and validated. It gets the ID of the newest version of the subject
-// that is the same JSON, apart from white space and the order of members.
+// Only titles are read from the writer's schema. If both schemas have a title, and the titles differ, the record has
+// another type (registry.ErrOtherType). Kafka Connect writes the unit of a number as its title, such as
+// "io.debezium.time.MicroTimestamp". This schema must give that number the same title.
+//
+// A published value is encoded by encoding/json, and validated. Its strings must be valid UTF-8. It gets the ID of the
+// newest version of the subject that is the same JSON, apart from white space and the order of members.
 func Format[V any](schema string) registry.Format[V] {
 	return registry.Format[V](serde.NewFormat(newCodec(schema)))
 }
@@ -49,6 +53,7 @@ func newCodec(text string) (*codec, error) {
 	const location = "urn:cqrsflow:schema"
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft7)
+	compiler.AssertFormat()                          // Since draft 2019-09, "format" would otherwise be only a comment.
 	compiler.UseLoader(jsonschema.SchemeURLLoader{}) // The default loader reads files.
 	if err := compiler.AddResource(location, document); err != nil {
 		return nil, err
@@ -63,15 +68,24 @@ func (*codec) Type() sr.SchemaType { return sr.TypeJSON }
 func (c *codec) Text() (string, error) { return c.text, nil }
 
 func (c *codec) Encode(value any) ([]byte, error) {
-	body, err := json.Marshal(value)
+	body, err := strictjson.EncodeForeign(value)
 	if err != nil { // The error can quote the value.
-		return nil, fmt.Errorf("encoding/json cannot encode this %T", value)
+		return nil, fmt.Errorf("this %T has no JSON form; look for invalid UTF-8, a number that is not finite, "+
+			"or a time after the year 9999", value)
 	}
 
 	return body, c.validate(body)
 }
 
-func (c *codec) Decoder(serde.Schema) (serde.Decoder, error) { return c.decode, nil }
+func (c *codec) Decoder(writer serde.Schema) (serde.Decoder, error) {
+	// The bodies are validated against the own schema, so a writer's schema that is not JSON only lacks annotations.
+	written, _ := jsonschema.UnmarshalJSON(strings.NewReader(writer.Text))
+	if err := compareAnnotations(written, c.document); err != nil {
+		return nil, err
+	}
+
+	return c.decode, nil
+}
 
 func (c *codec) decode(body []byte, target any) error {
 	if err := c.validate(body); err != nil {
@@ -88,7 +102,11 @@ func (c *codec) decode(body []byte, target any) error {
 	return nil
 }
 
-func (c *codec) Match(registered serde.Schema) ([]int, bool) {
+func (c *codec) Match(registered serde.Schema) ([]byte, error) {
 	document, err := jsonschema.UnmarshalJSON(strings.NewReader(registered.Text))
-	return nil, err == nil && reflect.DeepEqual(document, c.document)
+	if err != nil || !reflect.DeepEqual(document, c.document) {
+		return nil, errors.New("it is not the same JSON")
+	}
+
+	return nil, nil
 }

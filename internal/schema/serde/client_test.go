@@ -25,7 +25,13 @@ func (c *textCodec) Text() (string, error) { return c.text, nil }
 
 func (*textCodec) Encode(any) ([]byte, error) { return nil, nil }
 
-func (c *textCodec) Match(registered Schema) ([]int, bool) { return nil, registered.Text == c.text }
+func (c *textCodec) Match(registered Schema) ([]byte, error) {
+	if registered.Text != c.text {
+		return nil, fmt.Errorf("it is %s", registered.Text)
+	}
+
+	return nil, nil
+}
 
 func (*textCodec) Decoder(writer Schema) (Decoder, error) {
 	return func(_ []byte, target any) error {
@@ -200,6 +206,57 @@ func TestAHeaderNamesASchemaByItsGUID(t *testing.T) {
 	require.Equal(t, codec.text, writer.Text)
 }
 
+func TestTheLastHeaderNamesTheSchema(t *testing.T) {
+	t.Parallel()
+	server := newRegistry(t)
+	server.SeedSchema("s", 1, 1, jsonSchema(`"forwarded"`))
+	server.SeedSchema("s", 2, 2, jsonSchema(`"own"`))
+	record := &kgo.Record{Value: []byte{}, Headers: []kgo.RecordHeader{
+		{Key: schemaHeader, Value: framingOf(1)}, {Key: schemaHeader, Value: framingOf(2)},
+	}}
+
+	var writer Schema
+	require.NoError(t, newClient(t, Config{URL: server.URL()}).Decode(t.Context(), codec, record, &writer))
+	require.Equal(t, `"own"`, writer.Text)
+}
+
+func TestContexts(t *testing.T) {
+	t.Parallel()
+	money := sr.SchemaReference{Name: "money", Subject: "money", Version: 1}
+	server := newRegistry(t)
+	server.SeedSchema("orders-value", 1, 1, jsonSchema(`"order"`))
+	server.SeedSchema("money", 1, 2, jsonSchema(`"euros"`))
+	server.SeedSchema(":.bank:money", 1, 2, jsonSchema(`"cents"`))
+	server.SeedSchema(":.bank:payments-value", 1, 1, jsonSchema(`"payment"`, money))
+	client := newClient(t, Config{URL: server.URL()})
+	writerIn := func(topic string) (writer Schema) {
+		require.NoError(t, client.Decode(t.Context(), codec, &kgo.Record{Topic: topic, Value: framingOf(1)}, &writer))
+		return writer
+	}
+
+	require.Equal(t, `"order"`, writerIn("orders").Text)
+	require.Equal(t, `"payment"`, writerIn("payments").Text, "the same ID has another schema in this topic's context")
+	require.Equal(t, []Reference{{"money", `"cents"`}}, writerIn("payments").References)
+}
+
+func TestASchemaOfAnotherSubjectIsFound(t *testing.T) {
+	t.Parallel()
+	server := newRegistry(t)
+	server.SeedSchema("shop.Order", 1, 1, jsonSchema(`{}`))
+	server.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+		hasSubject := r.URL.Query().Has("subject")
+		if hasSubject {
+			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprint(w, `{"error_code": 40403}`)
+		}
+
+		return hasSubject
+	})
+
+	_, err := decodeID(t.Context(), newClient(t, Config{URL: server.URL()}), 1)
+	require.NoError(t, err)
+}
+
 func TestReferences(t *testing.T) {
 	to := func(name string) sr.SchemaReference { return sr.SchemaReference{Name: name, Subject: name, Version: 1} }
 	server := newRegistry(t)
@@ -254,6 +311,14 @@ func TestFraming(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, framingOf(7), framing)
 		require.Zero(t, writes.Load())
+	})
+
+	t.Run("the error says how the newest version differs", func(t *testing.T) {
+		server := newRegistry(t)
+		server.SeedSchema("s", 1, 7, jsonSchema(`"old"`))
+		server.SeedSchema("s", 2, 8, jsonSchema(`"new"`))
+		_, err := newClient(t, Config{URL: server.URL()}).Framing(t.Context(), codec, "s")
+		require.ErrorContains(t, err, `differs in version 2: it is "new"`)
 	})
 
 	t.Run("a schema is registered if that is permitted, and then needs no registry", func(t *testing.T) {

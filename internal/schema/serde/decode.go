@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"strconv"
 
@@ -38,6 +39,8 @@ func (id schemaID) String() string {
 type decoderKey struct {
 	codec  Codec
 	writer schemaID
+	// topic is part of the key, because the same number can mean another schema in the context of another topic.
+	topic string
 }
 
 // compiledDecoder is the result of Codec.Decoder. Its error is cached, too, because the schema of an ID never changes.
@@ -54,7 +57,7 @@ func (c *Client) Decode(ctx context.Context, codec Codec, record *kgo.Record, ta
 		return fmt.Errorf("%w: %w", event.ErrMalformed, err)
 	}
 
-	decoder, err := c.decoder(ctx, decoderKey{codec: codec, writer: id})
+	decoder, err := c.decoder(ctx, decoderKey{codec: codec, writer: id, topic: record.Topic})
 	if err != nil {
 		return err
 	}
@@ -76,12 +79,12 @@ func unframe(record *kgo.Record) (id schemaID, body []byte, err error) {
 	}
 
 	var framing sr.ConfluentHeader
-	header := slices.IndexFunc(record.Headers, func(h kgo.RecordHeader) bool { return h.Key == schemaHeader })
-	if header < 0 {
+	header := lastSchemaHeader(record)
+	if header == nil {
 		id.number, body, err = framing.DecodeID(record.Value)
 	} else {
 		var indexes []byte // only for protobuf
-		id.number, id.guid, indexes, err = framing.DecodeIDOrGUID(record.Headers[header].Value)
+		id.number, id.guid, indexes, err = framing.DecodeIDOrGUID(header)
 		body = slices.Concat(indexes, record.Value)
 	}
 
@@ -91,6 +94,18 @@ func unframe(record *kgo.Record) (id schemaID, body []byte, err error) {
 	}
 
 	return id, body, nil
+}
+
+// lastSchemaHeader returns the value of the header with the framing, or nil. A service that forwards the headers of
+// another record has two such headers, and its serializer has added the last one.
+func lastSchemaHeader(record *kgo.Record) []byte {
+	for _, header := range slices.Backward(record.Headers) {
+		if header.Key == schemaHeader {
+			return header.Value
+		}
+	}
+
+	return nil
 }
 
 // decoder returns a decoder from the cache, or fetches its schema. An unknown schema is not cached, so that the retry
@@ -123,8 +138,8 @@ func (c *Client) decoder(ctx context.Context, key decoderKey) (compiledDecoder, 
 }
 
 func (c *Client) compileDecoder(ctx context.Context, key decoderKey) (compiledDecoder, error) {
-	fetched, err := c.fetchByID(ctx, key.writer)
-	if err := checkFetched(key.writer.String(), fetched, err); err != nil {
+	fetched, err := c.fetchWriter(ctx, key)
+	if err := checkFetched(key.writer.String(), fetched.Schema, err); err != nil {
 		return compiledDecoder{}, err
 	}
 
@@ -143,11 +158,20 @@ func (c *Client) compileDecoder(ctx context.Context, key decoderKey) (compiledDe
 	return compiledDecoder{decode: decode, err: err}, nil
 }
 
-func (c *Client) fetchByID(ctx context.Context, id schemaID) (sr.Schema, error) {
-	if id.guid == "" {
-		return c.api.SchemaByID(ctx, id.number)
+// fetchWriter fetches the schema of a record. Numbers are unique only within a context of the registry, so it names the
+// topic's default subject, as Confluent's clients do. The registry then finds the context that has this subject.
+func (c *Client) fetchWriter(ctx context.Context, key decoderKey) (sr.SubjectSchema, error) {
+	if key.writer.guid != "" {
+		return c.api.SchemaByGUID(ctx, key.writer.guid)
 	}
 
-	fetched, err := c.api.SchemaByGUID(ctx, id.guid)
-	return fetched.Schema, err
+	// SchemaByID would discard the subject of the response, which determines the context of the references.
+	var fetched sr.SubjectSchema
+	path := "/schemas/ids/" + strconv.Itoa(key.writer.number)
+	err := c.api.Do(sr.WithParams(ctx, sr.Subject(key.topic+"-value")), http.MethodGet, path, nil, &fetched)
+	if isNotFound(err) { // The topic may name its subjects differently, and some registries then search no further.
+		err = c.api.Do(ctx, http.MethodGet, path, nil, &fetched)
+	}
+
+	return fetched, err
 }

@@ -33,9 +33,10 @@ type Codec interface {
 	// Decoder returns the decoder for the bodies that were written with a schema, or an error if the schema is invalid
 	// or incompatible.
 	Decoder(writer Schema) (Decoder, error)
-	// Match reports whether a registered schema describes the bodies that Encode returns. For protobuf, it also returns
-	// the indexes of the message in that schema.
-	Match(registered Schema) (indexes []int, matches bool)
+	// Match returns an error unless a registered schema describes the bodies that Encode returns. If that schema has
+	// several types, the selector chooses one: it is the indexes of a protobuf message, or the branch of an Avro union.
+	// The selector belongs between the ID of the schema and the body.
+	Match(registered Schema) (selector []byte, err error)
 }
 
 // Decoder decodes the bytes after the ID of the schema into target, which points to a zero value.

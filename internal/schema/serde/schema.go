@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -24,15 +25,16 @@ var errNoSchema = errors.New("the response contains no schema; check foreign_reg
 
 // withReferences fetches the references of a schema. The error wraps event.ErrMalformed if a reference does not exist,
 // and event.ErrUnavailable otherwise.
-func (c *Client) withReferences(ctx context.Context, root sr.Schema) (Schema, error) {
+func (c *Client) withReferences(ctx context.Context, root sr.SubjectSchema) (Schema, error) {
 	// Records stay readable after the owner has deleted their subjects, unless the deletion is permanent.
 	ctx = sr.WithParams(ctx, sr.ShowDeleted)
-	schema := Schema{Text: root.Schema}
+	schema := Schema{Text: root.Schema.Schema}
 	visited := map[sr.SchemaReference]bool{}
 
-	var visit func([]sr.SchemaReference) error
-	visit = func(references []sr.SchemaReference) error {
-		for _, reference := range references {
+	var visit func(sr.SubjectSchema) error
+	visit = func(parent sr.SubjectSchema) error {
+		for _, reference := range parent.References {
+			reference.Subject = inContextOf(parent.Subject, reference.Subject)
 			if visited[reference] {
 				continue
 			}
@@ -42,7 +44,7 @@ func (c *Client) withReferences(ctx context.Context, root sr.Schema) (Schema, er
 			if err != nil {
 				return err
 			}
-			if err := visit(fetched.References); err != nil {
+			if err := visit(sr.SubjectSchema{Subject: reference.Subject, Schema: fetched}); err != nil {
 				return err
 			}
 
@@ -52,8 +54,21 @@ func (c *Client) withReferences(ctx context.Context, root sr.Schema) (Schema, er
 		return nil
 	}
 
-	err := visit(root.References)
+	err := visit(root)
 	return schema, err
+}
+
+// inContextOf returns the full name of a subject that a schema of the parent subject refers to. A subject in a context
+// has a name such as ":.billing:orders-value", and a reference without a context means the context of its parent.
+func inContextOf(parent, subject string) string {
+	const contextMark = ":."
+	parentName, hasContext := strings.CutPrefix(parent, contextMark)
+	if !hasContext || strings.HasPrefix(subject, contextMark) {
+		return subject
+	}
+
+	contextName, _, _ := strings.Cut(parentName, ":")
+	return contextMark + contextName + ":" + subject
 }
 
 func (c *Client) fetchReference(ctx context.Context, reference sr.SchemaReference) (sr.Schema, error) {

@@ -2,6 +2,7 @@ package serde
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
+
+var errNoMatch = errors.New("no version in the schema registry matches the application's schema")
 
 type framingKey struct {
 	codec   Codec
@@ -32,7 +35,7 @@ func (c *Client) Framing(ctx context.Context, codec Codec, subject string) ([]by
 	}
 
 	framing, err := c.findVersion(ctx, codec, subject)
-	if err == nil && framing == nil {
+	if errors.Is(err, errNoMatch) && c.cfg.Register {
 		framing, err = c.register(ctx, codec, subject)
 	}
 	if err != nil {
@@ -45,17 +48,16 @@ func (c *Client) Framing(ctx context.Context, codec Codec, subject string) ([]by
 	return framing, nil
 }
 
-// findVersion returns the framing for the newest matching version, or nil. The registry's own lookup compares texts, so
-// it would not find a message in the .proto file that the subject's owner has registered.
+// findVersion returns the framing for the newest matching version, or an error that wraps errNoMatch. The registry's
+// own lookup compares texts, so it would not find a message in the .proto file that the subject's owner has registered.
 func (c *Client) findVersion(ctx context.Context, codec Codec, subject string) ([]byte, error) {
 	versions, err := c.api.SubjectVersions(ctx, subject)
-	if isNotFound(err) {
-		return nil, nil
-	}
-	if err != nil {
+	if err != nil && !isNotFound(err) {
 		return nil, unavailable("list the versions of the subject "+subject, err)
 	}
 
+	reason := fmt.Sprintf("has no version of the type %s", codec.Type())
+	isExplained := false
 	slices.Sort(versions)
 	for _, version := range slices.Backward(versions) {
 		fetched, err := c.api.SchemaByVersion(ctx, subject, version)
@@ -66,35 +68,41 @@ func (c *Client) findVersion(ctx context.Context, codec Codec, subject string) (
 			continue
 		}
 
-		registered, err := c.withReferences(ctx, fetched.Schema)
+		registered, err := c.withReferences(ctx, fetched)
 		if err != nil {
 			return nil, err
 		}
 
-		if indexes, matches := codec.Match(registered); matches {
-			return new(sr.ConfluentHeader).AppendEncode(nil, fetched.ID, indexes)
+		selector, mismatch := codec.Match(registered)
+		if mismatch == nil {
+			return frame(fetched.ID, selector), nil
+		}
+		if !isExplained { // The newest version is the most relevant one.
+			reason = fmt.Sprintf("differs in version %d: %v", version, mismatch)
+			isExplained = true
 		}
 	}
 
-	return nil, nil
+	return nil, fmt.Errorf("%w: %w: the subject %s %s; register the schema, or set foreign_registry.register",
+		event.ErrConfig, errNoMatch, subject, reason)
 }
 
-// register adds the codec's schema to the subject, if that is permitted, and returns the framing.
-func (c *Client) register(ctx context.Context, codec Codec, subject string) ([]byte, error) {
-	if !c.cfg.Register {
-		return nil, fmt.Errorf("%w: no version of the subject %s in the schema registry matches the application's "+
-			"schema; register the schema, or set foreign_registry.register", event.ErrConfig, subject)
-	}
+// frame returns a zero byte, the ID of a schema, and the selector of a type in that schema.
+func frame(id int, selector []byte) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), selector...)
+}
 
+// register adds the codec's schema to the subject, and returns the framing.
+func (c *Client) register(ctx context.Context, codec Codec, subject string) ([]byte, error) {
 	text, err := codec.Text()
 	if err != nil {
 		return nil, fmt.Errorf("%w: the schema for the subject %s: %w", event.ErrConfig, subject, err)
 	}
 
-	indexes, matches := codec.Match(Schema{Text: text})
-	if !matches {
+	selector, err := codec.Match(Schema{Text: text})
+	if err != nil {
 		return nil, fmt.Errorf("%w: the schema for the subject %s cannot be generated; register the .proto file "+
-			"instead", event.ErrConfig, subject)
+			"instead: %w", event.ErrConfig, subject, err)
 	}
 
 	const automatic = -1 // the registry assigns the ID and the version
@@ -110,5 +118,5 @@ func (c *Client) register(ctx context.Context, codec Codec, subject string) ([]b
 		return nil, unavailable("register a schema under the subject "+subject, err)
 	}
 
-	return new(sr.ConfluentHeader).AppendEncode(nil, id, indexes)
+	return frame(id, selector), nil
 }

@@ -1,0 +1,220 @@
+package registry_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/cqrsflow/cqrsflow/consumers/registry"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+)
+
+const (
+	bankImports = `package bank; import "google/protobuf/timestamp.proto"; import "google/protobuf/duration.proto"; `
+	proto3      = `syntax = "proto3"; ` + bankImports
+	proto2      = `syntax = "proto2"; ` + bankImports
+)
+
+// newMessage compiles a file, and returns an empty message of a type in it. The path has the names of nested messages.
+func newMessage(t *testing.T, text string, path ...protoreflect.Name) *dynamicpb.Message {
+	t.Helper()
+	sources := &protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(map[string]string{"a": text})}
+	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(sources)}
+	files, err := compiler.Compile(t.Context(), "a")
+	require.NoError(t, err)
+
+	message := files[0].Messages().ByName(path[0])
+	for _, name := range path[1:] {
+		message = message.Messages().ByName(name)
+	}
+
+	return dynamicpb.NewMessage(message)
+}
+
+// readProtobuf decodes a body, which begins with its indexes.
+func readProtobuf(t *testing.T, writer serde.Schema, body string, target *dynamicpb.Message) error {
+	t.Helper()
+	decode, err := registry.ProtobufCodecOf(target).Decoder(writer)
+	require.NoError(t, err)
+	return decode([]byte(body), target)
+}
+
+func transfer(fields string) string { return `message Transfer { ` + fields + ` } ` }
+
+func TestProtobufRefusesAWriterThatItWouldMisread(t *testing.T) {
+	t.Parallel()
+	const parties = `string payer = 2; string payee = 3;`
+	const swapped = `string payee = 2; string payer = 3;`
+	for name, tc := range map[string]struct{ writer, reader, want string }{
+		"swapped fields": {
+			proto3 + transfer(swapped), proto3 + transfer(parties), "payee has the number 3",
+		},
+		"a number that a new field has taken": {
+			proto3 + transfer(`string note = 2; string payer = 4;`),
+			proto3 + transfer(parties), "payer has the number 2",
+		},
+		"swapped fields in another spelling": {
+			proto3 + transfer(`string toId = 1; string fromId = 2;`),
+			proto3 + transfer(`string from_id = 1; string to_id = 2;`), "to_id has the number 2",
+		},
+		"swapped fields in the values of a map": {
+			proto3 + transfer(`map<string, Leg> legs = 1; message Leg { `+swapped+` }`),
+			proto3 + transfer(`map<string, Leg> legs = 1; message Leg { `+parties+` }`), "payee has the number 3",
+		},
+		"swapped enum values": {
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; CREDIT = 1; DEBIT = 2; }`),
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; DEBIT = 1; CREDIT = 2; }`), "the number 2",
+		},
+		"another enum": {
+			proto3 + transfer(`Size a = 1; enum Size { SMALL = 0; }`),
+			proto3 + transfer(`Color a = 1; enum Color { RED = 0; }`), "RED would be read from",
+		},
+		"another message with the same layout": {
+			proto3 + transfer(`Clock a = 1; message Clock { int32 hours = 1; }`),
+			proto3 + transfer(`Date a = 1; message Date { int32 year = 1; }`), "year would be read from",
+		},
+		"an enum as a message": {
+			proto3 + transfer(`A a = 1; enum A { NONE = 0; }`),
+			proto3 + transfer(`A a = 1; message A {}`), "another kind",
+		},
+		"a duration as a timestamp": {
+			proto3 + transfer(`google.protobuf.Duration due = 1;`),
+			proto3 + transfer(`google.protobuf.Timestamp due = 1;`), "google.protobuf.Duration is not",
+		},
+		"a namesake of a well-known type": {
+			proto3 + transfer(`Timestamp due = 1; message Timestamp { int64 millis = 1; }`),
+			proto3 + transfer(`google.protobuf.Timestamp due = 1;`), "bank.Transfer.Timestamp is not",
+		},
+		"an undefined type": {
+			proto3 + transfer(`bank.Money sum = 1;`),
+			proto3 + transfer(`Money sum = 1;`) + `message Money {}`, "do not define the type bank.Money",
+		},
+		"a list as a map": {
+			proto3 + transfer(`repeated AEntry a = 1; message AEntry { string key = 1; string value = 2; }`),
+			proto3 + transfer(`map<string, string> a = 1;`), "another kind",
+		},
+		"independent fields as a oneof": {
+			proto3 + transfer(parties), proto3 + transfer(`oneof party { `+parties+` }`), "can set both",
+		},
+		"another default": {
+			proto2 + transfer(`optional int32 count = 1 [default = 1];`),
+			proto3 + transfer(`int32 count = 1;`), `has the default "1"`,
+		},
+		"another default of an enum": {
+			proto2 + transfer(`optional Kind kind = 1 [default = DEBIT]; enum Kind { NONE = 0; DEBIT = 2; }`),
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; DEBIT = 2; }`), `has the default "2"`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			err := readProtobuf(t, serde.Schema{Text: tc.writer}, "\x00", newMessage(t, tc.reader, "Transfer"))
+			require.ErrorContains(t, err, tc.want)
+			require.NotErrorIs(t, err, registry.ErrOtherType, "a handler may skip such records")
+		})
+	}
+}
+
+func TestProtobufIgnoresFlawsInWhatItDoesNotRead(t *testing.T) {
+	t.Parallel()
+	const payer = `string payer = 2; `
+	for name, text := range map[string]string{
+		"an invalid enum":      proto3 + transfer(payer+`Kind kind = 3; enum Kind { A = 1; B = 1; }`),
+		"a reserved number":    proto3 + transfer(payer+`reserved 3; string note = 3; string other = 19000;`),
+		"an undefined type":    proto3 + transfer(payer+`other.Note note = 3;`),
+		"an invalid option":    proto3 + transfer(payer+`string note = 3 [packed = 7, default = "x"];`),
+		"an import twice":      proto3 + `import "google/protobuf/duration.proto"; ` + transfer(payer),
+		"an unreadable import": proto3 + `import "broken.proto"; ` + transfer(payer),
+		"a default of zero":    proto2 + transfer(`optional string payer = 2; optional int32 count = 4 [default = 0];`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			writer := serde.Schema{Text: text, References: []serde.Reference{{Name: "broken.proto", Text: "message {"}}}
+			got := newMessage(t, proto3+transfer(payer+`int32 count = 4;`), "Transfer")
+			require.NoError(t, readProtobuf(t, writer, "\x00\x12\x03ada", got))
+			require.JSONEq(t, `{"payer": "ada"}`, protojson.Format(got))
+		})
+	}
+}
+
+func TestProtobufPublishesOnlyWhatTheSubjectCanRead(t *testing.T) {
+	t.Parallel()
+	const kinds = `Kind kind = 1; enum Kind { NONE = 0; DEBIT = 1; } `
+	own := registry.ProtobufCodecOf(newMessage(t, proto3+transfer(kinds+`string a = 2; string b = 3;`), "Transfer"))
+	for want, registered := range map[string]string{
+		"a has the number 3": proto3 + transfer(kinds+`string b = 2; string a = 3;`),
+		"Kind.DEBIT is missing": proto3 +
+			transfer(`Kind kind = 1; enum Kind { NONE = 0; } string a = 2; string b = 3;`),
+		"can set both": proto3 + transfer(kinds+`oneof c { string a = 2; string b = 3; }`),
+		"lacks the required field": proto2 +
+			transfer(`optional `+kinds+`optional string a = 2; optional string b = 3; required string c = 4;`),
+	} {
+		_, err := own.Match(serde.Schema{Text: registered})
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// ownTransfer is the application's form of testdata/printed.proto.txt.
+const ownTransfer = proto3 + `message Transfer {
+	map<string, string> labels = 2;
+	google.protobuf.Timestamp time = 3;
+	optional string note = 4;
+	map<int32, Leg> legs_by_day = 5;
+	message Leg { string payer = 1; }
+	message Fee { string payer = 1; }
+}`
+
+func printedByConfluent(t *testing.T) serde.Schema {
+	t.Helper()
+	text, err := os.ReadFile("testdata/printed.proto.txt")
+	require.NoError(t, err)
+	return serde.Schema{Text: string(text)}
+}
+
+func TestProtobufReadsASchemaAsConfluentPrintsIt(t *testing.T) {
+	t.Parallel()
+	got := newMessage(t, ownTransfer, "Transfer")
+	require.NoError(t, readProtobuf(t, printedByConfluent(t), "\x00\x12\x06\x0a\x01k\x12\x01v", got))
+	require.JSONEq(t, `{"labels": {"k": "v"}}`, protojson.Format(got))
+}
+
+// Each number of the indexes is doubled on the wire, and the first is their count.
+func TestProtobufCountsMessagesAsJavaDoes(t *testing.T) {
+	t.Parallel()
+	const oneNested = proto3 + `message Transfer { map<string, string> labels = 2; message Fee { string payer = 1; } }`
+	wrapper := serde.Schema{
+		Text:       `syntax = "proto3"; import public "transfer.proto";`,
+		References: []serde.Reference{{Name: "transfer.proto", Text: ownTransfer}},
+	}
+	for name, tc := range map[string]struct {
+		schema           serde.Schema
+		ofFee, otherwise string
+	}{
+		"entries count if they are written out": {printedByConfluent(t), "\x04\x00\x06", "\x04\x00\x04"},
+		"an entry is never the message":         {printedByConfluent(t), "\x04\x00\x06", "\x04\x00\x02"},
+		"map<K, V> does not count":              {serde.Schema{Text: ownTransfer}, "\x04\x00\x02", "\x04\x00\x00"},
+		"a public import stands for its file":   {wrapper, "\x04\x00\x02", "\x04\x00\x00"},
+		"the only nested message":               {serde.Schema{Text: oneNested}, "\x04\x00\x00", "\x04\x00\x04"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			fee := newMessage(t, ownTransfer, "Transfer", "Fee")
+			require.NoError(t, readProtobuf(t, tc.schema, tc.ofFee, fee))
+			require.Error(t, readProtobuf(t, tc.schema, tc.otherwise, fee))
+
+			published, err := registry.ProtobufCodecOf(fee).Match(tc.schema)
+			require.NoError(t, err)
+			require.Equal(t, []byte(tc.ofFee), published)
+		})
+	}
+
+	t.Run("other clients count the entry before the only nested message", func(t *testing.T) {
+		t.Parallel()
+		fee := newMessage(t, ownTransfer, "Transfer", "Fee")
+		require.NoError(t, readProtobuf(t, serde.Schema{Text: oneNested}, "\x04\x00\x02", fee))
+	})
+}
