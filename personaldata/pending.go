@@ -119,7 +119,7 @@ func (a *attempt) erasingConsumersBehind(ctx context.Context) (behind []Pending,
 
 // unhandledErasure returns the step that is pending while a consumer has not handled a Forgotten event.
 func unhandledErasure(consumer effectConsumer) Pending {
-	kind, format := PendingOutbound, "The outbound topic %s has not published the erasure yet"
+	kind, format := PendingOutbound, "The outbound topic %s has not published the erasure yet, or has dropped it"
 	if consumer.isSubscriber {
 		kind, format = PendingSubscriber, "The subscriber %s has not removed the data from its store yet"
 	}
@@ -151,7 +151,8 @@ func (a *attempt) isUnhandled(consumer effectConsumer, work runner.Pending, stre
 			next.Offset > stream.Offset
 	}
 	isForgotten := func(unfinished runner.PendingEvent) bool { return unfinished.Event == forgotten }
-	return !slices.ContainsFunc(work.Offsets, isAfter) || slices.ContainsFunc(work.Events, isForgotten)
+	isUnread := !slices.ContainsFunc(work.Offsets, isAfter)
+	return isUnread || slices.ContainsFunc(work.Events, isForgotten) || slices.Contains(work.Dropped, forgotten)
 }
 
 // whyBehind explains why a read model may still contain erased data. It returns "" if the active version, and a version

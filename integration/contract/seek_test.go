@@ -4,15 +4,20 @@ package contract_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 )
 
 // immovable contains what an operator is told about each consumer that a seek cannot move.
@@ -152,6 +157,109 @@ func TestReplay(t *testing.T) {
 		s.awaitIdle(t, c)
 		s.awaitEffects(t, c, "wrong", 2)
 	})
+}
+
+// The operator may have settled a rejection in another way.
+func TestAReplayHoldsRejectedCommands(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("settled", "rejected")
+	s.feedTopics("settled")
+	s.awaitStatus(t, subscriber.name, "the rejection does not stop the partition", hasDeadLetter)
+	s.feedTopics("later")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) { s.awaitEffects(t, c, "later", 1) })
+
+	s.pauseAll()
+	s.functions.behave("settled", succeed)
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.seek(t, c, "start", "--send-missing")
+		s.awaitHeld(t, c, "failed")
+		s.requireNoEffect(t, c, "settled")
+
+		s.must(t, "dead-letters", "apply", c.name, "all", "--held", "failed")
+		s.awaitEffects(t, c, "settled", 1)
+		s.awaitIdle(t, c)
+	})
+}
+
+func TestACommandToADeletedStreamIsADeadLetter(t *testing.T) {
+	s := newSystem(t)
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.post(t, "/v1/guests/"+c.name+"-late/note", `{"text": "deleting"}`)
+	})
+
+	s.feedTopics("late")
+	s.feedTopics("later")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+		s.awaitEffects(t, c, "later", 1)
+		s.must(t, "dead-letters", "drop", c.name, "all")
+		s.awaitIdle(t, c)
+	})
+}
+
+func TestAnAppliedCommandBringsNoErasedDataBack(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("eve", "personal first")
+	s.feedTopics("eve")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.awaitCalls(t, c, "eve", 1)
+		s.awaitIdle(t, c)
+	})
+
+	s.functions.behave("eve", "personal second")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		guest := c.name + "-eve"
+		require.Contains(t, s.erase(t, guest), `"status":"complete"`)
+		s.seek(t, c, "start")
+		s.awaitHeld(t, c, "different")
+		s.must(t, "dead-letters", "apply", c.name, "all")
+
+		var history string
+		harness.Eventually(t, harness.Timeout, "the erasure is repeated", func() error {
+			history = string(s.Do(t, http.MethodGet, "/v1/guests/"+guest+"/events", "").Body)
+			if strings.Count(history, "cqrsflow.v1.Forgotten") != 2 {
+				return fmt.Errorf("the history is %s", history)
+			}
+
+			return nil
+		})
+		assert.NotContains(t, history, "personal second")
+	})
+}
+
+// Anybody who may write to a commands topic can name a reactor's event as the cause of a record.
+func TestAForgedCauseHasNoEffect(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("eve", "rejected")
+	s.feedTopics("eve")
+	s.awaitCalls(t, reactor, "eve", 1)
+	s.awaitIdle(t, reactor)
+	s.awaitCalls(t, retrying, "eve", 1)
+	s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting")
+	s.awaitStatus(t, subscriber.name, "it has a dead letter", hasDeadLetter)
+	s.must(t, "dead-letters", "drop", subscriber.name, "all")
+
+	genuine, err := validate.ReadTopic(t.Context(), s.Target, s.Topic("guest.commands"))
+	require.NoError(t, err)
+	i := slices.IndexFunc(genuine, func(r validate.Record) bool { return r.Headers["cqrs-cause"] != "" })
+	forged := &kgo.Record{Topic: s.Topic("guest.commands"), Key: []byte(genuine[i].Key), Value: []byte("garbage")}
+	for _, name := range []string{"ce_id", "ce_type", "cqrs-cause"} {
+		forged.Headers = append(forged.Headers, kgo.RecordHeader{Key: name, Value: []byte(genuine[i].Headers[name])})
+	}
+
+	require.NoError(t, s.kafka.ProduceSync(t.Context(), forged).FirstErr())
+	s.awaitStatus(t, reactor.name, "it has a dead letter", hasDeadLetter)
+
+	s.functions.behave("eve", succeed)
+	s.restoreBackup()
+	s.feedTopics("later")
+	s.awaitEffects(t, reactor, "later", 1)
+	assert.Contains(t, s.must(t, "dead-letters", "list", reactor.name), "may be forged")
+	s.requireNoEffect(t, reactor, "eve")
+	assert.Regexp(t, `"status":"complete".*unverified-dead-letters`, s.erase(t, "eve"))
+
+	s.must(t, "dead-letters", "drop", reactor.name, "all", "--unverified")
+	s.awaitIdle(t, reactor)
 }
 
 // A command that has never been sent needs the operator's consent, too.

@@ -1,11 +1,21 @@
 package processor
 
 import (
+	"encoding/base64"
+	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/producer/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/schemas"
 
@@ -71,4 +81,31 @@ func TestDigestIgnoresTheEncoding(t *testing.T) {
 
 		seen[d] = i
 	}
+}
+
+func TestTheWindowOutlastsEverySignature(t *testing.T) {
+	key := ":" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))
+	keys := keyring(t, "app"+key)
+	services, err := principal.ParseServices("billing"+strings.ReplaceAll(key, "a", "b")+";service=billing", keys)
+	require.NoError(t, err)
+
+	for want, cfg := range map[time.Duration]Config{
+		5 * time.Minute: {Principals: keys},
+		time.Hour:       {Principals: keys, Services: services},
+		24 * time.Hour:  {Principals: keys, Services: services, SignatureValid: 24 * time.Hour},
+	} {
+		window := cfg.limits().window
+		assert.Equal(t, want, window.MinAge)
+		assert.Equal(t, want, window.Age)
+	}
+}
+
+// A flood must not delay a copy of a record until the original has left the window.
+func TestTheAgeOfACommandCountsFromItsArrival(t *testing.T) {
+	arrival := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	attrs := kgo.NewRecordAttrs(kgo.RecordAttrsOpts{TimestampType: logAppendTime})
+	outcome := event.Outcome{RecordedTime: arrival.Add(3 * time.Hour)}
+	outcome.Received = delayedSince(clock.Clock{}, &kgo.Record{Timestamp: arrival, Attrs: attrs}, outcome.RecordedTime)
+
+	assert.Equal(t, arrival.UnixNano(), windowTimeOf(&outcome))
 }

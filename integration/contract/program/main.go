@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/decider"
+	"github.com/cqrsflow/cqrsflow/event"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -72,6 +73,17 @@ func bookings() *decider.Aggregate[*hotelv1.Booking] {
 // because a backup would otherwise lack the digests by which corrected commands are recognized.
 var guests = decider.New[*hotelv1.Commented]("guest",
 	decider.Handle(func(_ decider.Command, _ *hotelv1.Commented, cmd *hotelv1.Note) (decider.Events, error) {
+		switch {
+		case cmd.Text == "rejected":
+			return nil, event.Reject("unwanted", "the guest wants no such note")
+		case cmd.Text == "deleting":
+			return decider.Events{decider.Delete()}, nil
+		case strings.HasPrefix(cmd.Text, "personal"):
+			return decider.Events{&hotelv1.Noted{Text: cmd.Text}}, nil
+		}
+
 		return decider.Events{&hotelv1.Commented{Text: cmd.Text}}, nil
 	}),
+	decider.Deletable(),
+	decider.Apply(func(*hotelv1.Commented, *hotelv1.Noted) {}),
 	decider.Apply(func(s, e *hotelv1.Commented) { s.Text = e.Text }))

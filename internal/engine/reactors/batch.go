@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
@@ -40,6 +41,8 @@ type change struct {
 	remove []int64
 	// dropped contains the removed dead letters that an operator has dropped.
 	dropped []pointer
+	// undropped contains the offsets of dropped events that are handled after all.
+	undropped []int64
 	// unmark contains the streams for which an operator's request (a mark) has been carried out.
 	unmark []event.StreamKey
 	// newlyBlocked are the streams that this transaction dead-letters, with the offset of their first dead letter.
@@ -149,7 +152,12 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 
 	replay := assigned.deadLetters.seek.Replay(recorded.Offset)
 	if replay != 0 && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset), recorded) {
-		return nil
+		// An erasure does not stay dropped, because only its handling can complete its receipt.
+		if recorded.Type != personal.ForgottenType {
+			return nil
+		}
+
+		changes.undropped = append(changes.undropped, recorded.Offset)
 	}
 
 	firstOffset, blocked := changes.newlyBlocked[recorded.Key()]
@@ -258,6 +266,10 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 
 		for _, offset := range changes.remove {
 			tx.kafka.Produce(assigned.deadLetterPartition.record(pointerKey(name, offset), nil))
+		}
+
+		for _, offset := range changes.undropped {
+			tx.kafka.Produce(assigned.deadLetterPartition.record(droppedKey(name, droppedEvent(offset)), nil))
 		}
 
 		for _, ptr := range changes.dropped {

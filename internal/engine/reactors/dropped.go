@@ -30,10 +30,12 @@ func droppedEvent(offset int64) string { return strconv.FormatInt(offset, 10) }
 // droppedCommand returns the name of a command.
 func droppedCommand(id string, to event.Address) string { return id + "#" + to.String() }
 
+func droppedKey(reactor, name string) []byte { return []byte(reactor + droppedSeparator + name) }
+
 // drop returns the record of a drop.
 func (p topicPartition) drop(reactor, name string) *kgo.Record {
 	value, _ := json.Marshal(droppedValue{Format: format, DroppedAt: time.Now().UTC()}) // the current time cannot fail
-	return p.record([]byte(reactor+droppedSeparator+name), value)
+	return p.record(droppedKey(reactor, name), value)
 }
 
 // DroppedRecord returns the record which says that an operator has dropped an event for a reactor.

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -65,6 +66,10 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 	}
 
 	log := seek.Log{Client: r.cfg.Admin}
+	if err := r.checkErasures(ctx, request, positions); err != nil {
+		return seek.Plan{}, err
+	}
+
 	plan, err := log.Plan(ctx, request, positions)
 	if err != nil {
 		return plan, err
@@ -111,6 +116,29 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 	}
 
 	return plan, nil
+}
+
+// checkErasures returns an error if a seek would make an outbound topic skip an erasure that it publishes. The erasure's
+// receipt would then be complete, although the topic's readers keep the data.
+func (r *Reactor) checkErasures(ctx context.Context, request seek.Request, all []seek.Position) error {
+	var positions []seek.Position
+	for _, position := range all {
+		position.Wants = func(rec *kgo.Record) bool {
+			typ, _, _ := record.PeekEvent(rec, &record.Names{})
+			return typ == personal.ForgottenType
+		}
+		if r.cfg.Outbound != nil && r.wants[r.topics[position.Topic]][personal.ForgottenType] {
+			positions = append(positions, position)
+		}
+	}
+
+	plan, err := seek.Log{Client: r.cfg.Admin}.Plan(ctx, request, positions)
+	if err != nil || plan.Skips == 0 {
+		return err
+	}
+
+	return fmt.Errorf("%w: %s publishes erasures, and would skip up to %d of them; choose an earlier time, or deploy "+
+		"handlers that return consumers.ErrSkip for the unwanted events", event.ErrInvalid, r.cfg.Name, plan.Skips)
 }
 
 // seekRecord returns the record of a seek to an offset.
@@ -247,7 +275,7 @@ func (r *Reactor) Forget(ctx context.Context) error {
 		}
 
 		for name := range index.dropped {
-			tombstones = append(tombstones, partition.record([]byte(r.cfg.Name+droppedSeparator+name), nil))
+			tombstones = append(tombstones, partition.record(droppedKey(r.cfg.Name, name), nil))
 		}
 
 		if index.seek != (topology.Seek{}) {

@@ -67,6 +67,14 @@ func TestSeekToATimeWithTransactions(t *testing.T) {
 	f.expectRefusal(seekTime, "0@1 has no timestamp")
 }
 
+func TestSeekToATimeRefusesTimestampsInSeconds(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.Write(&kgo.Record{Timestamp: time.UnixMilli(time.Now().Unix())})
+
+	f.expectRefusal(seekTime, "probably in seconds")
+}
+
 func TestInvalidOffsets(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
