@@ -6,6 +6,9 @@
 //     occurrence of 02:30 is at 03:30. If the expression also matches 03:30, both are the same occurrence.
 //   - A repeated time means its first instant.
 //
+// Unlike in RFC 5545, a skipped time stays on its date, because a daily job would otherwise miss one date and run twice
+// on the next. If the clock jumps from 23:00 to 00:00, the occurrence of 23:30 is at 22:30.
+//
 // As in Vixie cron, an expression that matches every hour also occurs at the second instant of a repeated time.
 // Otherwise a job for every five minutes would pause for an hour.
 package calendar
@@ -87,7 +90,10 @@ func (c Calendar) instantsOf(wall time.Time) []time.Time {
 	existsBeforeChange := c.offsetAt(withOld) == oldOffset
 	existsAfterChange := c.offsetAt(withNew) == newOffset
 	matchesEveryHour := c.wallTimes.hours == allHours
+	isSkipped := !existsBeforeChange && !existsAfterChange
 	switch {
+	case isSkipped && !c.isOnDateOf(withOld, wall) && c.isOnDateOf(withNew, wall):
+		return []time.Time{withNew}
 	case existsBeforeChange && existsAfterChange && matchesEveryHour:
 		return []time.Time{withOld, withNew}
 	case existsAfterChange && !existsBeforeChange:
@@ -95,6 +101,11 @@ func (c Calendar) instantsOf(wall time.Time) []time.Time {
 	default:
 		return []time.Time{withOld}
 	}
+}
+
+// isOnDateOf reports whether an instant has the date of a wall-clock time.
+func (c Calendar) isOnDateOf(instant, wall time.Time) bool {
+	return instant.Add(c.offsetAt(instant)).Truncate(day).Equal(wall.Truncate(day))
 }
 
 // offsetsAround returns the zone's offsets from UTC a day before and a day after t. They differ only near a change.

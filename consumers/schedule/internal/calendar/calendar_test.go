@@ -53,6 +53,15 @@ func TestNext(t *testing.T) {
 		"midnight is skipped": {"@daily", "America/Santiago", []string{
 			"2026-09-05 00:00 -0400", "2026-09-06 01:00 -0300", "2026-09-07 00:00 -0300",
 		}},
+		"a skipped time stays on its date": {"30 23 * * *", "America/Nuuk", []string{
+			"2026-03-27 23:30 -0200", "2026-03-28 22:30 -0200", "2026-03-29 23:30 -0100",
+		}},
+		"a skipped time stays on its day of the week": {"30 23 * * sat", "America/Nuuk", []string{
+			"2026-03-21 23:30 -0200", "2026-03-28 22:30 -0200", "2026-04-04 23:30 -0100",
+		}},
+		"a skipped date runs on the next date": {"0 12 30 * *", "Pacific/Apia", []string{
+			"2011-11-30 12:00 -1000", "2011-12-31 12:00 +1400", "2012-01-30 12:00 +1400",
+		}},
 		"midnight is repeated": {"@daily", "America/Havana", []string{
 			"2026-10-31 00:00 -0400", "2026-11-01 00:00 -0400", "2026-11-02 00:00 -0500",
 		}},
