@@ -40,8 +40,9 @@ type Spec struct {
 	// fails, the other events of its key wait without a call, and an endpoint that hangs gets only a few calls. Events
 	// with the same key are not ordered, unless they have the same stream.
 	//
-	// Key needs RetryFor, and must be a pure function. Operators see the first 200 bytes of the result, which must not
-	// be personal data. Each tenant has separate keys. If Key is nil or returns "", the key is the event's stream.
+	// Key needs RetryFor, and must be a pure function. The result can have any length. Operators see its first 200
+	// bytes, so it must not be personal data. Each tenant has separate keys. If Key is nil or returns "", the key is
+	// the event's stream.
 	Key func(*event.Recorded) string
 	// MaxWaiting is the number of waiting events in one partition at which the subscriber stops reading that partition,
 	// so that a general outage does not copy the log to PostgreSQL. It needs RetryFor. The default is 100,000.

@@ -3,6 +3,7 @@ package subscribers
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,8 +18,9 @@ import (
 const (
 	// defaultMaxWaiting is the default of subscribe.Spec.MaxWaiting.
 	defaultMaxWaiting = 100_000
-	// maxKeyBytes is the length at which a key is cut off.
+	// maxKeyBytes is how much of a key is stored as text. digestMark separates that text from the digest of the key.
 	maxKeyBytes = 200
+	digestMark  = "#sha256:"
 )
 
 // queuedSession is the session of a subscriber with RetryFor. It stores the events of a batch as waiting events,
@@ -198,5 +200,17 @@ func (s *queuedSession) keyOf(ctx context.Context, e event.Recorded) (string, er
 		key = e.Tenant + "/" + key
 	}
 
-	return strings.ToValidUTF8(key[:min(len(key), maxKeyBytes)], ""), nil
+	return storedKey(key), nil
+}
+
+// storedKey returns a key in a form that PostgreSQL can store and index. A key that is too long, or is not valid text,
+// ends in its digest, so that different keys stay different. So does a key that imitates this form.
+func storedKey(key string) string {
+	readable := strings.ToValidUTF8(key[:min(len(key), maxKeyBytes)], "")
+	readable = strings.ReplaceAll(readable, "\x00", "")
+	if readable == key && !strings.Contains(key, digestMark) {
+		return key
+	}
+
+	return fmt.Sprintf("%s%s%x", readable, digestMark, sha256.Sum256([]byte(key)))
 }
