@@ -223,6 +223,14 @@ func TestMistakes(t *testing.T) {
 		`use fs.Sub to select a subdirectory`: {
 			model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} }),
 		},
+		`rename the migration 00001.sql`:    {model(withMigrations("00001.sql"))},
+		`rename the migration 2-more.sql`:   {model(withMigrations("1_notes.sql", "2-more.sql"))},
+		`rename the migration 0_first.sql`:  {model(withMigrations("0_first.sql", "1_notes.sql"))},
+		`rename the migration 2_more.SQL`:   {model(withMigrations("1_notes.sql", "2_more.SQL"))},
+		`rename the migration V2__more.sql`: {model(withMigrations("1_notes.sql", "V2__more.sql"))},
+		`shorten the name of the index`: {
+			model(func(m *postgres.Spec) { m.Indexes = map[string]string{strings.Repeat("i", 64): "notes (id)"} }),
+		},
 		`reads no events`: {model(func(m *postgres.Spec) { m.On = nil })},
 		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`: {
 			model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" }),
@@ -408,4 +416,14 @@ func applyProjection(name, aggregate string) *postgres.Spec {
 		Aggregates:    []string{aggregate},
 		Apply:         func(context.Context, pgx.Tx, *postgres.Batch) error { return nil },
 	}
+}
+
+// withMigrations gives a projection empty migrations with these names.
+func withMigrations(names ...string) func(*postgres.Spec) {
+	files := fstest.MapFS{}
+	for _, name := range names {
+		files[name] = &fstest.MapFile{}
+	}
+
+	return func(m *postgres.Spec) { m.Migrations = files }
 }

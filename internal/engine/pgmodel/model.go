@@ -4,9 +4,11 @@ package pgmodel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -124,6 +126,9 @@ const MirrorSuffix = "_search"
 // identifier matches the valid names of read models, views and tables.
 var identifier = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
+// maxIndexName is the length in bytes at which PostgreSQL truncates a name. An index is identified by its name.
+const maxIndexName = 63
+
 // CheckModel checks a read model as far as possible without a database. Errors wrap event.ErrConfig.
 func CheckModel(model ReadModel) error {
 	switch {
@@ -137,21 +142,48 @@ func CheckModel(model ReadModel) error {
 			event.ErrConfig, model.Name(), model.SchemaVersion())
 	}
 
-	files := model.Migrations()
-	if files == nil {
-		return fmt.Errorf("%w: read model %s: it has no migrations to create its tables", event.ErrConfig, model.Name())
-	}
-
-	names, err := fs.Glob(files, "*.sql")
-	if err != nil || len(names) == 0 {
-		return fmt.Errorf("%w: read model %s: its migrations have no file such as 00001_tables.sql in the top "+
-			"directory; use fs.Sub to select a subdirectory", event.ErrConfig, model.Name())
+	if err := checkMigrations(model.Migrations()); err != nil {
+		return fmt.Errorf("%w: read model %s: %w", event.ErrConfig, model.Name(), err)
 	}
 
 	for view, table := range model.Views() {
 		if !identifier.MatchString(strings.TrimPrefix(view, "all_")) || !identifier.MatchString(table) {
 			return fmt.Errorf("%w: read model %s: view %q of %q must be lower case letters, digits and underscores",
 				event.ErrConfig, model.Name(), view, table)
+		}
+	}
+
+	if indexed, ok := model.(Indexed); ok {
+		for name := range indexed.Indexes() {
+			if len(name) > maxIndexName {
+				return fmt.Errorf("%w: read model %s: shorten the name of the index %s to %d bytes",
+					event.ErrConfig, model.Name(), name, maxIndexName)
+			}
+		}
+	}
+
+	return nil
+}
+
+// checkMigrations verifies that there are migrations, and that goose will run all of them. It would silently skip a
+// file whose name has another form.
+func checkMigrations(files fs.FS) error {
+	if files == nil {
+		return errors.New("it has no migrations to create its tables")
+	}
+
+	names, err := fs.Glob(files, "*.[sS][qQ][lL]")
+	if err != nil || len(names) == 0 {
+		return errors.New("its migrations have no file such as 00001_tables.sql in the top directory; use fs.Sub to " +
+			"select a subdirectory")
+	}
+
+	for _, name := range names {
+		digits, _, _ := strings.Cut(name, "_")
+		number, err := strconv.ParseUint(digits, 10, 63)
+		if err != nil || number == 0 || !strings.HasSuffix(name, ".sql") {
+			return fmt.Errorf("rename the migration %s: its name must consist of a number from 1, an underscore, a "+
+				"description and .sql, such as 00001_tables.sql", name)
 		}
 	}
 

@@ -5,7 +5,6 @@ package pgmigrate
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"io/fs"
 
@@ -91,9 +90,6 @@ func Apply(
 
 	provider, err := goose.NewProvider(goose.DialectCustom, db, files, goose.WithStore(versionStore{store}),
 		goose.WithDisableGlobalRegistry(true))
-	if errors.Is(err, goose.ErrNoMigrations) {
-		err = fmt.Errorf("%w; their names must begin with a number, such as 00001_create.sql", err)
-	}
 	if err != nil {
 		return false, fmt.Errorf("migrate schema %s: %w", schema, err)
 	}
