@@ -44,6 +44,7 @@ type Spec[T any] struct {
 	//   - event.ErrMalformed and event.ErrInvalid: 400. The caller sees the text of the error.
 	//   - event.ErrNotFound: 404.
 	//   - event.ErrUnavailable: 503.
+	//   - A table or a column that the views lack: 503 while a read model is being rebuilt, and 500 otherwise.
 	//   - Other errors: 500.
 	Handle func(ctx context.Context, r *Request) (T, error)
 }

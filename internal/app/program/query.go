@@ -62,6 +62,11 @@ func (r *resolver) addQuery(part Part) error {
 			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
 	}
 
+	resolved.SchemaVersions = map[string]int{}
+	for _, projection := range r.set.ReadModels() {
+		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()
+	}
+
 	if err := resolved.CheckRelations(); err != nil {
 		return err
 	}

@@ -18,6 +18,9 @@ var (
 // read model, and that version is still being filled.
 const undefinedColumn = "42703"
 
+// undefinedTable is the SQLSTATE for a missing table or view.
+const undefinedTable = "42P01"
+
 // undefinedFunction is the SQLSTATE for an operator that does not fit the type of a column.
 const undefinedFunction = "42883"
 

@@ -29,6 +29,8 @@ type Operation struct {
 	Params    map[string]string
 	// Type is the type of the response.
 	Type reflect.Type
+	// SchemaVersions contains the schema version of each of the program's read models, by name.
+	SchemaVersions map[string]int
 	// handle calls the Spec's Handle. It is nil if the Spec has none.
 	handle func(context.Context, *query.Request) (any, error)
 }
@@ -109,7 +111,67 @@ func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
 
 // Run calls the handler in a read-only transaction, which it stores in r.Tx. In this transaction, the views contain
 // only the rows of r.Tenant.
-func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (response any, err error) {
+//
+// A missing table or column is temporary while a read model does not have the program's schema version. The error then
+// wraps event.ErrUnavailable. Otherwise it is a mistake in the query, and has no category.
+func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (any, error) {
+	action := "run the query " + o.Path
+	response, err := o.runOnce(ctx, pool, r)
+	if !isUndefined(err) {
+		return response, StoreError(ctx, action, err)
+	}
+
+	isCurrent, checkErr := o.areModelsCurrent(ctx, pool)
+	if checkErr != nil {
+		return nil, StoreError(ctx, action, checkErr)
+	}
+	if !isCurrent {
+		return nil, fmt.Errorf("%s: %w: a read model is being rebuilt: %w", action, event.ErrUnavailable, err)
+	}
+
+	response, err = o.runOnce(ctx, pool, r) // a rebuild may have finished since the first attempt
+	if isUndefined(err) {
+		return nil, fmt.Errorf("%s: %w; a query sees only views, so check its SQL, and the field Views of the "+
+			"projection %s", action, err, o.Model)
+	}
+
+	return response, StoreError(ctx, action, err)
+}
+
+// isUndefined reports whether a statement has named a table or a column that does not exist.
+func isUndefined(err error) bool {
+	code := pgerror.Code(err)
+	return code == undefinedTable || code == undefinedColumn
+}
+
+// areModelsCurrent reports whether the views show the query's read model, and no read model in another schema version
+// than the program's. A query can join several read models.
+func (o Operation) areModelsCurrent(ctx context.Context, pool pgschema.DB) (bool, error) {
+	rows, _ := pool.Query(ctx, `SELECT consumer, schema_version
+		FROM {meta}.versions JOIN {meta}.consumers USING (consumer) WHERE state = 'active' AND NOT withdrawn`)
+	active := map[string]int{}
+	var model string
+	var schemaVersion int
+	_, err := pgx.ForEachRow(rows, []any{&model, &schemaVersion}, func() error {
+		active[model] = schemaVersion
+		return nil
+	})
+	if err != nil {
+		return false, err
+	}
+
+	for name, want := range o.SchemaVersions {
+		if got, isActive := active[name]; isActive && got != want {
+			return false, nil
+		}
+	}
+
+	_, isActive := active[o.Model]
+	return isActive, nil
+}
+
+// runOnce calls the handler in one transaction.
+func (o Operation) runOnce(ctx context.Context, pool pgschema.DB, r *query.Request) (response any, err error) {
 	// Put the schema of the views first in the search path, so that the handler can use unqualified names.
 	begin := pool.SQL(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY;
 		SELECT set_config('search_path', concat_ws(', ', '{views}', nullif(current_setting('search_path'), '')), true)`)
@@ -129,11 +191,7 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 		response, err = o.handleIn(ctx, tx, r)
 		return err
 	})
-	if pgerror.Code(err) == undefinedColumn {
-		err = fmt.Errorf("%w: the read model %s may be being rebuilt: %w", event.ErrUnavailable, o.Model, err)
-	}
-
-	return response, StoreError(ctx, "run the query "+o.Path, err)
+	return response, err
 }
 
 // handleIn calls the handler in a transaction. It fails if the handler has ignored a scope that restricts the caller.
