@@ -3,6 +3,7 @@ package keybackup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -49,13 +50,18 @@ func Recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (
 		return nil, err
 	}
 
-	return recordLostErasures(ctx, system, loss.Since, nil)
+	return recordLostErasures(ctx, system, loss.Since, nil, nil)
 }
 
 // recordLostErasures makes the command processors repeat the erasures that happened at or after a time, and those of
-// further Forgotten events. It returns a sentence for the operator if there are any.
+// further Forgotten events. It returns a sentence for the operator unless the log is known to have them all. inLog
+// contains the time of the last Forgotten event of streams in the log, by their addresses without a boundary.
 func recordLostErasures(
-	ctx context.Context, system app.BackupSystem, since time.Time, forgotten []*event.Envelope,
+	ctx context.Context,
+	system app.BackupSystem,
+	since time.Time,
+	forgotten []*event.Envelope,
+	inLog map[event.Address]time.Time,
 ) (notes []string, err error) {
 	var further keystore.Erasures
 	for _, e := range forgotten {
@@ -67,13 +73,19 @@ func recordLostErasures(
 	since = since.Add(-event.MaxClockSkew) // the erasures have the times of other machines
 	database := deployment.Database(system.Settings)
 	streams, err := keystore.RecordLostErasures(ctx, database, namesOf(system), since, &further)
-	if err != nil || streams == 0 {
+	if err != nil {
 		return nil, err
+	}
+
+	isInLog := func(stream event.Address, erasedAt time.Time) bool { return !erasedAt.After(inLog[stream]) }
+	maps.DeleteFunc(streams, isInLog)
+	if len(streams) == 0 {
+		return nil, nil
 	}
 
 	note := fmt.Sprintf("%d streams have erasures that the log may lack. Repeat these erasures, so that all "+
 		"consumers get their Forgotten events. If inbound topics, reactors, subscribers or schedules derive the "+
-		"erased data again, it is erased at once.", streams)
+		"erased data again, it is erased at once.", len(streams))
 	if len(system.Program.Inbounds()) > 0 {
 		note += " The stored records of inbound topics are clear text until they are processed or dropped."
 	}

@@ -3,6 +3,7 @@ package keybackup
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -34,12 +35,15 @@ type restorer struct {
 	// from is the input of the restore, and later indexes its field LaterErasures.
 	from  app.KeySource
 	later laterErasures
+	// forgottenAt contains the time of the last Forgotten event of each restored stream that has one.
+	forgottenAt map[event.Address]time.Time
 }
 
 // Restore implements app.KeyBackup.Restore.
 func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyRestorer, err error) {
 	r := &restorer{Target: target, keys: source{place: from.Place}, migration: newMigration(target.BackupSystem)}
 	r.from = from
+	r.forgottenAt = map[event.Address]time.Time{}
 	r.later = newLaterErasures(from.LaterErasures)
 	if from.Path != "" {
 		if r.keys.File, err = keyfile.Open(from.Path); err != nil {
@@ -78,6 +82,10 @@ func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
 	err = from.Events(func(e *event.Envelope) error {
 		if err := missing.add(ctx, e); err != nil {
 			return err
+		}
+
+		if e.Type == personal.ForgottenType {
+			r.forgottenAt[event.Address{Tenant: e.Tenant, Aggregate: e.Aggregate, Stream: e.Stream}] = e.RecordedTime
 		}
 
 		return r.migration.check(e)
@@ -149,7 +157,7 @@ func (r *restorer) Import(ctx context.Context) (notes []string, err error) {
 		return nil, nil
 	}
 
-	return recordLostErasures(ctx, r.BackupSystem, r.from.Taken, r.from.LaterErasures)
+	return recordLostErasures(ctx, r.BackupSystem, r.from.Taken, r.from.LaterErasures, r.forgottenAt)
 }
 
 // Prepare implements app.KeyRestorer.

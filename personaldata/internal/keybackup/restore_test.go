@@ -161,6 +161,17 @@ func TestErasureReachesAllIncrements(t *testing.T) {
 	})
 }
 
+// The backup follows the erasure closely, and contains it.
+func TestACleanRestoreWarnsOfNothing(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	output := newSystem(t, "hotel").run("restore", h.dir, "--key-file", h.keyFile)
+	require.Contains(t, output, "Restored and compared")
+	for _, alarm := range []string{"Warning", "may lack", "unfinished"} {
+		assert.NotContains(t, output, alarm)
+	}
+}
+
 func TestRestoreChecksKeysBeforeItWrites(t *testing.T) {
 	t.Parallel()
 	dir, keyFile := newPaths(t)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -16,17 +17,18 @@ func lostErasuresTable(names pgschema.Names) string {
 }
 
 // RecordLostErasures records the erasures that the log may lack: those of the keys that were erased at or after a time,
-// and further Forgotten events. It returns the number of streams with such erasures. It can be repeated. The tables
-// must exist.
+// and further Forgotten events. It returns the time of the last such erasure of each stream, by the stream's address
+// without a boundary. It can be repeated. The tables must exist.
 func RecordLostErasures(
 	ctx context.Context, database pgschema.Database, names pgschema.Names, since time.Time, further *Erasures,
-) (streams int64, err error) {
+) (map[event.Address]time.Time, error) {
 	conn, err := database.Connect(ctx)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer func() { _ = conn.Close(ctx) }()
 
+	latest := map[event.Address]time.Time{}
 	var batch pgx.Batch
 	batch.Queue(Durable)
 	batch.Queue(`
@@ -39,11 +41,20 @@ func RecordLostErasures(
 			) erasures GROUP BY tenant, aggregate, stream, subject
 			ON CONFLICT (stream, aggregate, tenant, subject)
 				DO UPDATE SET erased_at = greatest(old.erased_at, excluded.erased_at)
-			RETURNING tenant, aggregate, stream)
-		SELECT count(DISTINCT (tenant, aggregate, stream)) FROM recorded`, append(further.columns(), since)...).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&streams) })
+			RETURNING tenant, aggregate, stream, erased_at)
+		SELECT tenant, aggregate, stream, max(erased_at) FROM recorded GROUP BY tenant, aggregate, stream`,
+		append(further.columns(), since)...).Query(func(rows pgx.Rows) error {
+		var stream event.Address
+		var erasedAt time.Time
+		columns := []any{&stream.Tenant, &stream.Aggregate, &stream.Stream, &erasedAt}
+		_, err := pgx.ForEachRow(rows, columns, func() error {
+			latest[stream] = erasedAt
+			return nil
+		})
+		return err
+	})
 	err = conn.SendBatch(ctx, &batch).Close()
-	return streams, readstore.StoreError(ctx, "record the erasures that the log lacks", err)
+	return latest, readstore.StoreError(ctx, "record the erasures that the log lacks", err)
 }
 
 // LostErasures returns the erasures that RecordLostErasures has recorded.
