@@ -48,6 +48,7 @@ defaults:
 roles:
   command: {storage: {className: fast}, config: {processor: {workers: 8}}, kafka: {tls: {existingSecret: kafka-command}, sasl: {existingSecret: kafka-command}}}
   api:
+    allowPlainHTTP: true
     service: {type: LoadBalancer, port: 8443, annotations: {g: h}}
     ingress: {enabled: true, className: nginx, annotations: {i: j}, hosts: [shop.example], tls: [{hosts: [shop.example], secretName: shop-tls}]}
     autoscaling: {type: hpa, maxReplicas: 1000}
@@ -313,7 +314,8 @@ func TestGateway(t *testing.T) {
 				t.Errorf("the API lets in %v", got)
 			}
 
-			if got := from(render(t, c.values, "roles: {api: {ingress: {enabled: true, hosts: [a]}}}")); len(got) != 0 {
+			const withIngress = "roles: {api: {ingress: {enabled: true, hosts: [a], tls: [{hosts: [a]}]}}}"
+			if got := from(render(t, c.values, withIngress)); len(got) != 0 {
 				t.Errorf("an API with an Ingress lets in only %v", got)
 			}
 
@@ -775,7 +777,7 @@ func TestConfigurationRestartsItsPods(t *testing.T) {
 
 func TestAutoscalersOwnReplicas(t *testing.T) {
 	objects := render(t, extreme)
-	const name = "a-name-that-is-much-longer-than-anyb"
+	const name = "a-name-that-is-much-longer-e20f2953"
 	if h := find[autoscalingv2.HorizontalPodAutoscaler](t, objects,
 		name+"-api"); h.Spec.ScaleTargetRef.Name != name+"-api" || h.Spec.MaxReplicas != 1000 {
 		t.Errorf("got %+v, want the role api as the target and at most 1000 replicas", h.Spec)

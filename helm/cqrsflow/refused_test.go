@@ -118,6 +118,22 @@ func TestRefused(t *testing.T) {
 		},
 		"an Ingress to nothing":   {"roles: {react: {ingress: {enabled: true, hosts: [a]}}}", "such as api"},
 		"an Ingress without host": {"roles: {api: {ingress: {enabled: true}}}", "set roles.api.ingress.hosts"},
+		"an Ingress without TLS": {
+			"roles: {gateway: {ingress: {enabled: true, hosts: [a]}}}",
+			"roles.gateway.ingress has no TLS for a,",
+		},
+		"an Ingress with TLS for only one host": {
+			"roles: {api: {ingress: {enabled: true, hosts: [a, b], tls: [{hosts: [a], secretName: a}]}}}",
+			"roles.api.ingress has no TLS for b,",
+		},
+		"a route to all listeners": {
+			"roles: {api: {httpRoute: {enabled: true, parentRefs: [{name: public}]}}}",
+			"sectionName: https",
+		},
+		"a load balancer": {
+			"roles: {gateway: {service: {type: LoadBalancer}}}",
+			"set roles.gateway.allowPlainHTTP=true",
+		},
 		"a route without a Gateway": {
 			"roles: {api: {httpRoute: {enabled: true}}}",
 			"roles.api.httpRoute.parentRefs",

@@ -11,7 +11,8 @@ import (
 // paths.
 func TestRoutesOfOtherGateways(t *testing.T) {
 	objects := render(t,
-		`roles: {api: {service: {port: 8443}, ingress: {enabled: true, hosts: [shop.example], paths: [/v1, /openapi.json]},
+		`roles: {api: {allowPlainHTTP: true, service: {port: 8443},
+  ingress: {enabled: true, hosts: [shop.example], paths: [/v1, /openapi.json]},
   httpRoute: {enabled: true, parentRefs: [{name: public, namespace: infra}], hosts: [shop.example], paths: [/v1]}}}`)
 	var paths []string
 	for _, p := range find[networkingv1.Ingress](t, objects, "shop-cqrsflow-api").Spec.Rules[0].HTTP.Paths {
@@ -60,5 +61,26 @@ func TestProviders(t *testing.T) {
 		if !found {
 			t.Errorf("%s cannot reach the provider", name)
 		}
+	}
+}
+
+func TestRoutesWithTLSAreAccepted(t *testing.T) {
+	t.Parallel()
+	for name, role := range map[string]string{
+		"a wildcard":          `ingress: {enabled: true, hosts: [a.shop.example], tls: [{hosts: ["*.shop.example"]}]}`,
+		"two certificates":    `ingress: {enabled: true, hosts: [a, b], tls: [{hosts: [a]}, {hosts: [b]}]}`,
+		"one for all hosts":   `ingress: {enabled: true, hosts: [a], tls: [{secretName: shop-tls}]}`,
+		"a Gateway's section": `httpRoute: {enabled: true, parentRefs: [{name: public, sectionName: https}]}`,
+	} {
+		t.Run(name, func(t *testing.T) { render(t, "roles: {gateway: {"+role+"}}") })
+	}
+}
+
+func TestLongNamesStayDifferent(t *testing.T) {
+	t.Parallel()
+	const name = "fullnameOverride: a-name-that-is-much-longer-than-anybody-would-choose-"
+	first, second := render(t, name+"a")[0], render(t, name+"b")[0]
+	if first.name == second.name {
+		t.Errorf("two releases have the object %s", first)
 	}
 }

@@ -14,7 +14,7 @@ image:
 
 # Replaces the chart's name in the names of objects.
 nameOverride: ""
-# Replaces the whole name, of which the first 36 characters are used.
+# Replaces the whole name. A name of more than 36 characters is shortened, and ends in a hash.
 fullnameOverride: ""
 
 # Prefix of the names of all topics, consumer groups, transactional IDs and search indexes.
@@ -259,6 +259,9 @@ roles:
     needs: [postgres, principals]
     # Whether it serves HTTP: it then has a Service and, if enabled, an Ingress.
     http: true
+    # Permit an Ingress without TLS, an HTTPRoute without a listener, and another type of Service than ClusterIP. Set it
+    # only if TLS ends in front of them, for example at a load balancer.
+    allowPlainHTTP: false
     service:
       # Type of the Service.
       type: ClusterIP
@@ -277,14 +280,14 @@ roles:
       hosts: []
       # The paths below which requests reach this role, such as /v1 if other services serve the remaining paths.
       paths: [/]
-      # Its certificates, as in an Ingress.
+      # Its certificates, as in an Ingress. They must cover all hosts.
       tls: []
     httpRoute:
       # Create an HTTPRoute, for clusters with the Gateway API.
       enabled: false
       # Its annotations.
       annotations: {}
-      # The Gateways that it belongs to, as in an HTTPRoute, such as [{name: public, namespace: infra}].
+      # Its Gateways and their HTTPS listeners, such as [{name: public, namespace: infra, sectionName: https}].
       parentRefs: []
       # Its hosts; those of the Gateway if empty.
       hosts: []

@@ -6,11 +6,20 @@
 and the role's name (up to 15 characters). */}}
 {{- define "cqrsflow.fullname" -}}
 {{- if .Values.fullnameOverride -}}
-{{- .Values.fullnameOverride | trunc 36 | trimSuffix "-" -}}
+{{- include "cqrsflow.shorten" .Values.fullnameOverride -}}
 {{- else if contains (include "cqrsflow.name" .) .Release.Name -}}
-{{- .Release.Name | trunc 36 | trimSuffix "-" -}}
+{{- include "cqrsflow.shorten" .Release.Name -}}
 {{- else -}}
-{{- printf "%s-%s" .Release.Name (include "cqrsflow.name" .) | trunc 36 | trimSuffix "-" -}}
+{{- include "cqrsflow.shorten" (printf "%s-%s" .Release.Name (include "cqrsflow.name" .)) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Limits a name to 36 characters. A longer name ends in a hash, so that two releases never share their objects. */}}
+{{- define "cqrsflow.shorten" -}}
+{{- if gt (len .) 36 -}}
+{{- printf "%s-%s" (regexReplaceAll "[-.]+$" (trunc 27 .) "") (sha256sum . | trunc 8) -}}
+{{- else -}}
+{{- trimSuffix "-" . -}}
 {{- end -}}
 {{- end -}}
 
@@ -53,7 +62,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 
 {{/* The enabled roles by name, each merged over the defaults, as YAML. Fails if any value is invalid. */}}
 {{- define "cqrsflow.roles" -}}
-{{- $absent := dict "http" false "config" dict "kafka" .Values.kafka
+{{- $absent := dict "http" false "allowPlainHTTP" false "config" dict "kafka" .Values.kafka
     "storage" (dict "size" "" "className" "")
     "service" (dict "type" "ClusterIP" "port" 80 "annotations" dict)
     "ingress" (dict "enabled" false "className" "" "annotations" dict "hosts" list "paths" (list "/") "tls" list)

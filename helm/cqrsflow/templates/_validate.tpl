@@ -41,6 +41,39 @@
 {{- end -}}
 {{- end -}}
 
+{{/* Fails if clients outside the cluster could reach a role without TLS. Called with at and role. */}}
+{{- define "cqrsflow.validate.tls" -}}
+{{- $at := .at -}}
+{{- $role := .role -}}
+{{- $otherwise := printf "If TLS ends in front of it, set %s.allowPlainHTTP=true" $at -}}
+{{- if $role.ingress.enabled -}}
+{{- range $host := $role.ingress.hosts -}}
+{{- $wildcard := regexReplaceAll "^[^.]+" $host "*" -}}
+{{- $isCovered := false -}}
+{{- range $role.ingress.tls -}}
+{{- $hosts := get . "hosts" | default list -}}
+{{- /* An entry without hosts applies to all hosts. */ -}}
+{{- if or (has $host $hosts) (has $wildcard $hosts) (and (not $hosts) (get . "secretName")) -}}
+{{- $isCovered = true -}}
+{{- end -}}
+{{- end -}}
+{{- if not $isCovered -}}
+{{- fail (printf "%s.ingress has no TLS for %s, so passwords and tokens would be sent as clear text: add {hosts: [%s], secretName: NAME} to %s.ingress.tls. %s" $at $host $host $at $otherwise) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if $role.httpRoute.enabled -}}
+{{- range $role.httpRoute.parentRefs -}}
+{{- if not (or (get . "sectionName") (get . "port")) -}}
+{{- fail (printf "%s.httpRoute would attach to all listeners of the Gateway %s, also to those without TLS: name its HTTPS listener in parentRefs, such as sectionName: https. %s" $at (get . "name") $otherwise) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and $role.http (ne $role.service.type "ClusterIP") -}}
+{{- fail (printf "%s.service.type is %s, which exposes the role without TLS: use ClusterIP with an Ingress or an HTTPRoute. %s" $at $role.service.type $otherwise) -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Checks the rules that values.schema.json cannot express, or only with a regular expression. Called with root and
 roles. The first mistake ends the rendering, with a message that explains how to correct it. */}}
 {{- define "cqrsflow.validate" -}}
@@ -218,6 +251,9 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- end -}}
 {{- if and $role.ingress.enabled (not $role.ingress.hosts) -}}
 {{- fail (printf "%s.ingress is enabled: set %s.ingress.hosts" $at $at) -}}
+{{- end -}}
+{{- if not $role.allowPlainHTTP -}}
+{{- include "cqrsflow.validate.tls" (dict "at" $at "role" $role) -}}
 {{- end -}}
 {{- range $own, $instead := dict "kafka" "kafka, or roles.NAME.kafka for a role's own user" "postgres" "postgres" "elasticsearch" "elasticsearch" "roles" "roles" "prefix" "prefix" "partitions" "topics.partitions" "log_partitions" "topics.logPartitions" "replication" "topics.replication" "command_retention" "topics.commandRetention" "data" "roles.command.storage" "ops" "ops" "token" "ops.existingSecret" "start_wait" "startWaitSeconds" "log" "logLevel" -}}
 {{- range $where, $config := dict "config" $values.config (printf "%s.config" $at) $role.config -}}
