@@ -256,6 +256,29 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	})
 }
 
+func TestDevNamesTheSmallestReset(t *testing.T) {
+	d := newHotelDev(t)
+	bookings := cqrsflow.Aggregate(hotel.Bookings, cqrsflow.List())
+	guests := cqrsflow.Aggregate(hotel.Guests, cqrsflow.List())
+	d.use(bookings, guests, personaldata.Part())
+	d.start()
+	d.expect(t, 0, book("ada"), "accepted")
+	d.shutDown()
+
+	d.use(guests, personaldata.Part())
+	d.changeExecutable()
+	removed := d.failToStart()
+	assert.Contains(t, removed, "`dev --reset-aggregate booking`", "after an aggregate type was removed")
+	assert.NotContains(t, removed, "`dev --reset`", "after an aggregate type was removed")
+
+	d.use(bookings, guests, personaldata.Part(), cqrsflow.Tenants())
+	d.changeExecutable()
+	assert.Contains(t, d.failToStart(), "`dev --reset-aggregate booking,reception`", "after tenants were added")
+	d.start("--reset-aggregate", "booking,reception")
+	d.expect(t, 0, `publish acme/booking/ada book {"guestId":"ada"}`, "accepted")
+	d.shutDown()
+}
+
 func TestResetAggregateIsRefused(t *testing.T) {
 	for name, tc := range map[string]struct {
 		flags []string

@@ -118,7 +118,8 @@ func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, era
 	if p.Local {
 		for topic := range lifetimes {
 			lifetimes[topic] = topology.Lifetime{
-				Problem: "the embedded Kafka never deletes records; `cqrsflow dev --reset` deletes all data",
+				Problem: "the embedded Kafka never deletes records; `cqrsflow dev --reset-aggregate NAME` deletes " +
+					"all those of an aggregate type",
 			}
 		}
 	}

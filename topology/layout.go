@@ -3,7 +3,6 @@ package topology
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -51,53 +50,62 @@ func (l Layout) types(name string) []string {
 }
 
 // migrationHint ends the description of a layout that differs from the recorded one.
-const migrationHint = "; to change that, migrate the events to another prefix: `cqrsflow backup` with the old " +
-	"program, `cqrsflow restore` with this one (docs/guides/more-partitions.md). " +
-	"In development, `dev --reset` deletes them"
+const migrationHint = "to change that, migrate the events to another prefix: `cqrsflow backup` with the old " +
+	"program, `cqrsflow restore` with this one (docs/guides/more-partitions.md)"
 
 // checkLayouts returns an error that wraps event.ErrConfig if the layout of a log conflicts with the recorded layouts.
 func (o *observed) checkLayouts(names []string) error {
+	var problems, logs []string
 	for _, name := range names {
-		if problem := o.layoutConflict(name); problem != "" {
-			return fmt.Errorf("%w: the layout differs from the recorded one: %s", event.ErrConfig, problem)
+		for log, problem := range o.layoutConflicts(name) {
+			problems = append(problems, problem)
+			logs = append(logs, log)
 		}
 	}
 
-	return nil
+	if len(problems) == 0 {
+		return nil
+	}
+
+	slices.Sort(problems)
+	slices.Sort(logs)
+	return fmt.Errorf("%w: the layout differs from the recorded one: %s; %s. In development, `dev --reset-aggregate "+
+		"%s` deletes the affected events instead, and keeps the other aggregates and the users",
+		event.ErrConfig, strings.Join(problems, "; "), migrationHint, strings.Join(slices.Compact(logs), ","))
 }
 
-// layoutConflict describes how the application's layout of a log conflicts with the recorded layouts. It returns "" if
-// there is no conflict.
-func (o *observed) layoutConflict(name string) string {
+// layoutConflicts describes how the application's layout of a log conflicts with the recorded layouts. The keys are the
+// names of the recorded logs.
+func (o *observed) layoutConflicts(name string) map[string]string {
+	conflicts := map[string]string{}
 	want := o.layouts[name]
 	switch existing := o.recorded[name]; {
 	case existing == nil: // a new log can conflict only with other logs
 	case existing.Tenants && !want.Tenants:
-		return fmt.Sprintf("the streams in the topics of %s belong to tenants, but in this program they do not "+
-			"(cqrsflow.Tenants, decider.Shared)%s", name, migrationHint)
+		conflicts[name] = fmt.Sprintf("the streams in the topics of %s belong to tenants, but in this program they do "+
+			"not (cqrsflow.Tenants, decider.Shared)", name)
 	case !existing.Tenants && want.Tenants:
-		return fmt.Sprintf("the streams in the topics of %s have no tenants, but in this program they do "+
-			"(cqrsflow.Tenants, decider.Shared)%s", name, migrationHint)
+		conflicts[name] = fmt.Sprintf("the streams in the topics of %s have no tenants, but in this program they do "+
+			"(cqrsflow.Tenants, decider.Shared)", name)
 	case existing.isBoundary() != want.isBoundary():
-		return fmt.Sprintf("the topics of %s are those of %s, but this program has %s there%s",
-			name, strings.Join(existing.types(name), ", "), strings.Join(want.types(name), ", "), migrationHint)
+		conflicts[name] = fmt.Sprintf("the topics of %s are those of %s, but this program has %s there",
+			name, strings.Join(existing.types(name), ", "), strings.Join(want.types(name), ", "))
 	}
 
-	for _, other := range slices.Sorted(maps.Keys(o.recorded)) {
-		record := o.recorded[other]
+	for other, record := range o.recorded {
 		if record == nil || other == name {
 			continue
 		}
 
 		for _, aggregate := range want.types(name) {
 			if slices.Contains(record.types(other), aggregate) {
-				return fmt.Sprintf("the streams of %s are in the topics of %s, but this program has them in "+
-					"those of %s (decider.Boundary)%s", aggregate, other, name, migrationHint)
+				conflicts[other] = fmt.Sprintf("the streams of %s are in the topics of %s, but this program has them "+
+					"in those of %s (decider.Boundary)", aggregate, other, name)
 			}
 		}
 	}
 
-	return ""
+	return conflicts
 }
 
 // readOtherLogs adds the last topology records of all logs under the prefix to seen. They show whether an aggregate

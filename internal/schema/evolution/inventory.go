@@ -110,8 +110,7 @@ func (h History) checkInventory(ctx context.Context, program Program, recorded [
 	problems = append(problems, findReplacedConsumers(program, own, earlier)...)
 	if len(problems) > 0 {
 		return fmt.Errorf("%w: this program lacks parts of an earlier release:\n  %s\nSee \"Rename or remove a part\" "+
-			"in docs/guides/schema-evolution.md. In development, `dev --reset` deletes all data instead",
-			event.ErrConfig, strings.Join(problems, "\n  "))
+			"in docs/guides/schema-evolution.md", event.ErrConfig, strings.Join(problems, "\n  "))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(union(recorded[position:]).Logs)) {
