@@ -141,12 +141,13 @@ func explainInterruption(err error) error {
 func backupSystem(
 	env *subcommand.Env, settings *config.Settings, steps *progress.Steps, keys backup.KeyOptions,
 ) backup.System {
+	onlyWarnings := &slog.HandlerOptions{Level: slog.LevelWarn}
 	return backup.System{
 		Program:  env.Program,
 		Settings: settings,
 		Keys:     keys,
 		Progress: steps.Show,
-		Logger:   slog.New(slog.NewTextHandler(steps.Display, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Logger:   slog.New(slog.NewTextHandler(env.Renaming(steps.Display), onlyWarnings)),
 	}
 }
 
@@ -290,6 +291,11 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 // so the operator can still prevent unwanted side effects.
 func printConsumers(w io.Writer, restored *backup.Restored) {
 	for _, name := range slices.Sorted(maps.Keys(restored.Unpublished)) {
+		if restored.Unpublished[name] == 0 {
+			fmt.Fprintf(w, "The outbound topic %s will publish 0 events.\n", name)
+			continue
+		}
+
 		fmt.Fprintf(w, "The outbound topic %s will publish %s events that it had not published at the backup. "+
 			"If the former system has published them since, they are repeats, with the same ce_id.\n",
 			name, progress.Count(restored.Unpublished[name]))

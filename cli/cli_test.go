@@ -42,6 +42,31 @@ func runCLI(t *testing.T, stdin string, environ []string, args ...string) (code 
 	return code, out.String(), errs.String()
 }
 
+func TestAnApplicationUsesItsOwnName(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"--help":                    "Usage: helpdesk <command>",
+		"nothing":                   "See helpdesk --help",
+		"version":                   "helpdesk ",
+		"projection verify --help":  "'helpdesk",
+		"user forget ada@a.example": "`helpdesk ",
+		"consumer list":             "no `helpdesk dev` is running",
+	} {
+		t.Run(args, func(t *testing.T) {
+			var output bytes.Buffer
+			commandLine.Renamed(filepath.Join("bin", "helpdesk")).Run(t.Context(), &subcommand.Env{
+				Program: shop(),
+				Args:    strings.Fields(args),
+				Environ: []string{"CQRSFLOW_DATA=" + t.TempDir()},
+				Stdout:  &output,
+				Stderr:  &output,
+			})
+			require.Contains(t, output.String(), want)
+			require.NotRegexp(t, "(?m)(^|[`'])cqrsflow[ :]", output.String())
+		})
+	}
+}
+
 func TestAMissingCommandNamesItsPart(t *testing.T) {
 	withoutFeatures, err := app.NewProgram(cqrsflow.Aggregate(order.Aggregate))
 	require.NoError(t, err)

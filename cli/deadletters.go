@@ -168,7 +168,7 @@ func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	return c.Print(env, events, func(w io.Writer) {
+	return c.PrintData(env, events, func(w io.Writer) {
 		for _, letter := range events {
 			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
 			id := letter.ID

@@ -51,7 +51,7 @@ func (c *deadLettersShowCmd) showRecord(env *subcommand.Env) error {
 		return err
 	}
 
-	return c.Print(env, record, func(w io.Writer) {
+	return c.PrintData(env, record, func(w io.Writer) {
 		state := "dead-lettered"
 		if record.Waiting {
 			state = "waiting"

@@ -64,7 +64,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 		Reset:           c.Reset,
 		ResetAggregates: c.ResetAggregate,
 		Started:         session.onStarted,
-		Logger:          displayLogger(settings, session.display, env.Stderr),
+		Logger:          displayLogger(settings, session.display, env),
 	}
 
 	restoreOptions, err := c.options(c.Restore)
@@ -109,7 +109,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 				return explainInterruption(err)
 			}
 
-			printRestored(env.Stdout, restored)
+			printRestored(env.Renaming(env.Stdout), restored)
 			return nil
 		}
 	}

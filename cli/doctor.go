@@ -37,8 +37,8 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 
 	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.
 	if runningDev, _ := devfile.Find(settings.General.Data); runningDev != nil && !settings.Has("kafka.brokers") {
-		fmt.Fprintln(env.Stderr, "cqrsflow: doctor checks the settings for real servers, and ignores the running dev; "+
-			"`ready` and `smoke` check dev.")
+		fmt.Fprintf(env.Stderr, "%s: doctor checks the settings for real servers, and ignores the running dev; "+
+			"`ready` and `smoke` check dev.\n", env.Name())
 	}
 
 	checks := doctor.Run(env.Ctx, env.Program, settings)

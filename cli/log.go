@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -25,6 +26,6 @@ func newLogger(settings *config.Settings, w io.Writer, isTerminal bool) *slog.Lo
 }
 
 // displayLogger returns a logger that writes to a progress display, so that messages appear above the progress bars.
-func displayLogger(settings *config.Settings, display *progress.Display, stderr io.Writer) *slog.Logger {
-	return newLogger(settings, display, progress.IsTerminal(stderr))
+func displayLogger(settings *config.Settings, display *progress.Display, env *subcommand.Env) *slog.Logger {
+	return newLogger(settings, env.Renaming(display), progress.IsTerminal(env.Stderr))
 }

@@ -9,12 +9,17 @@
 // An application that has its own main function and HTTP router calls cqrsflow.New instead.
 package cli
 
-import "github.com/cqrsflow/cqrsflow"
+import (
+	"os"
 
-// Main runs the subcommand that os.Args names, and exits with the subcommand's exit code. It never returns.
+	"github.com/cqrsflow/cqrsflow"
+)
+
+// Main runs the subcommand that os.Args names, and exits with the subcommand's exit code. It never returns. Help
+// and messages use the name of the executable.
 //
 // If a part is invalid, Main prints the error and exits with 1 before it starts anything. For example, a part is
 // invalid if its name is already in use, or if it handles an event that no aggregate defines.
 func Main(parts ...cqrsflow.Part) {
-	commandLine.Main(parts...)
+	commandLine.Renamed(os.Args[0]).Main(parts...)
 }

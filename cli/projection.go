@@ -202,8 +202,8 @@ func (c *projectionVerifyCmd) Run(env *subcommand.Env) error {
 
 	if !c.Heal {
 		fmt.Fprintf(env.Stderr,
-			"cqrsflow: `cqrsflow projection rebuild %s` replaces the rows with those from the log.\n",
-			strings.Join(drifted, " "))
+			"%s: `%[1]s projection rebuild %s` replaces the rows with those from the log.\n",
+			env.Name(), strings.Join(drifted, " "))
 		return subcommand.Failed{}
 	}
 

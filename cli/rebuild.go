@@ -127,7 +127,7 @@ func reportRebuilds(
 	if wait {
 		if err := awaitRebuilds(env, api, results); err != nil {
 			if env.Ctx.Err() != nil {
-				printUnfinished(env.Stderr, results)
+				printUnfinished(env, results)
 				return subcommand.Failed{}
 			}
 
@@ -206,7 +206,7 @@ func (r *rebuildResult) printTables(w io.Writer) {
 }
 
 // printUnfinished explains that rebuilds continue although the subcommand has been interrupted.
-func printUnfinished(w io.Writer, results []*rebuildResult) {
+func printUnfinished(env *subcommand.Env, results []*rebuildResult) {
 	var names []string
 	for _, r := range results {
 		if r.State == rebuild.Building {
@@ -214,9 +214,9 @@ func printUnfinished(w io.Writer, results []*rebuildResult) {
 		}
 	}
 
-	fmt.Fprintf(w, "cqrsflow: the rebuild of %s continues.\n"+
+	fmt.Fprintf(env.Renaming(env.Stderr), "%s: the rebuild of %s continues.\n"+
 		"  `cqrsflow projection list` shows its progress, `cqrsflow projection cancel %s` cancels it.\n",
-		strings.Join(names, ", "), names[0])
+		env.Name(), strings.Join(names, ", "), names[0])
 }
 
 // awaitRebuilds waits until queries read the new version of every projection in results, and updates the states in
@@ -269,7 +269,7 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 				pending++
 				allHaveBuilders = allHaveBuilders && version.Members > 0
 				if stalls[i].observe(version, time.Now()) {
-					printStall(display, result.Projection)
+					printStall(env.Renaming(display), result.Projection)
 				}
 
 				continue

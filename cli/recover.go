@@ -33,7 +33,7 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 		return err
 	}
 
-	logger := newLogger(settings, env.Stderr, progress.IsTerminal(env.Stderr))
+	logger := newLogger(settings, env.Renaming(env.Stderr), progress.IsTerminal(env.Stderr))
 	if embedded := env.Program.Feature("embedded"); embedded != nil {
 		isDev := !settings.Has("kafka.brokers")
 		stop, startErr := embedded.Offline(env.Ctx, settings, logger)

@@ -40,7 +40,7 @@ func (c *serveCmd) Run(env *subcommand.Env) error {
 
 	application, err := app.New(env.Program, settings, app.Options{
 		Standalone: true,
-		Logger:     newLogger(settings, env.Stderr, progress.IsTerminal(env.Stderr)),
+		Logger:     newLogger(settings, env.Renaming(env.Stderr), progress.IsTerminal(env.Stderr)),
 	})
 	if err != nil {
 		return subcommand.UsageError{Err: err}

@@ -119,7 +119,7 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 	}
 
 	var decodeErr error
-	err = c.Print(env, items, func(w io.Writer) {
+	err = c.PrintData(env, items, func(w io.Writer) {
 		events := make([]shownEvent, len(items))
 		for i, raw := range items {
 			decodeErr = errors.Join(decodeErr, json.Unmarshal(raw, &events[i]))
@@ -206,7 +206,7 @@ func (c *streamStateCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	return c.Print(env, response, func(w io.Writer) {
+	return c.PrintData(env, response, func(w io.Writer) {
 		fmt.Fprintf(w, "version %d, recorded %s\n", response.Version, response.RecordedAt)
 		var state any
 		if json.Unmarshal(response.State, &state) != nil {
@@ -245,7 +245,7 @@ func (c *streamDiffCmd) Run(env *subcommand.Env) error {
 	}
 
 	changes := jsondiff.Diff(before, after)
-	return c.Print(env, changes, func(w io.Writer) {
+	return c.PrintData(env, changes, func(w io.Writer) {
 		for _, change := range changes {
 			fmt.Fprintf(w, "%s\t%s\t→ %s\n", change.Path, jsondiff.Text(change.Before), jsondiff.Text(change.After))
 		}

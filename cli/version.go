@@ -61,7 +61,7 @@ func version() versionInfo {
 func (c *versionCmd) Run(env *subcommand.Env) error {
 	info := version()
 	return c.Print(env, info, func(w io.Writer) {
-		fmt.Fprintf(w, "cqrsflow %s %s %s", info.Version, info.Go, info.Platform)
+		fmt.Fprintf(w, "%s %s %s %s", env.Name(), info.Version, info.Go, info.Platform)
 		if info.Revision != "" {
 			fmt.Fprintf(w, " %.12s", info.Revision)
 		}

@@ -31,17 +31,17 @@ func (d *devSession) printWelcome(process *app.Process) {
 	}
 
 	exampleLog := d.Program.Logs[len(d.Program.Logs)-1].Name
-	fmt.Fprintf(d.Stdout, `cqrsflow dev is ready (%.1f s)
+	fmt.Fprintf(d.Stdout, `%s dev is ready (%.1f s)
 
   Console     %s
-  HTTP API    %[3]s   docs: %[3]s/docs
+  HTTP API    %[4]s   docs: %[4]s/docs
   Operations  %s   /readyz /metrics
   Kafka       %s          topics %s.%s.events, …
   Data        %s
 
 %s%sCtrl-C stops; the data stays for the next start (--reset deletes it).
-`, time.Since(d.startTime).Seconds(), console, devFile.Server, devFile.Ops, devFile.Kafka, devFile.Prefix,
-		exampleLog, dir, d.exampleCommands(devFile.Server, dir), strings.Join(process.Notes, ""))
+`, d.Name(), time.Since(d.startTime).Seconds(), console, devFile.Server, devFile.Ops, devFile.Kafka, devFile.Prefix,
+		exampleLog, dir, d.exampleCommands(devFile.Server, dir), d.Rename(strings.Join(process.Notes, "")))
 }
 
 // exampleCommands returns shell commands that send an example command of the program and read the resulting state. It

@@ -295,7 +295,7 @@ func (e *Env) describeOutcome(outcome event.Outcome) *publishResult {
 }
 
 func (c *Publish) printResult(env *Env, result *publishResult) error {
-	return c.Print(env, result, func(w io.Writer) {
+	return c.PrintData(env, result, func(w io.Writer) {
 		if result.Outcome == "" {
 			fmt.Fprintf(w, "published\t%s, partition %d, offset %d\n",
 				result.CommandID, *result.Partition, *result.Offset)

@@ -38,7 +38,7 @@ func WithPublisher(env *Env, settings *config.Settings, aggregates []string, use
 		Settings:  settings,
 		Keys:      keys,
 		Publisher: publisher,
-		Logger:    slog.New(slog.NewTextHandler(env.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Logger:    slog.New(slog.NewTextHandler(env.Renaming(env.Stderr), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	return app.AsCommandLine(env.Ctx, commandLine, use)
 }

@@ -15,6 +15,9 @@ import (
 
 // Env contains the arguments, environment variables and standard streams of a subcommand. Tests replace them.
 type Env struct {
+	// Executable is the name of an application's executable. If it is empty, messages keep the name cqrsflow.
+	Executable string
+
 	Args    []string
 	Environ []string
 	Stdin   io.Reader
@@ -43,8 +46,13 @@ type OutputFlags struct {
 }
 
 // Print prints value as JSON if --json is set. Otherwise it calls writeTable and aligns the tab-separated columns of
-// the output.
+// the output. Commands in the table get the name of the executable (see Env.Rename).
 func (o OutputFlags) Print(env *Env, value any, writeTable func(w io.Writer)) error {
+	return o.PrintData(env, value, func(w io.Writer) { writeTable(env.Renaming(w)) })
+}
+
+// PrintData is like Print for the application's data, such as events, which must appear unchanged.
+func (o OutputFlags) PrintData(env *Env, value any, writeTable func(w io.Writer)) error {
 	if o.JSON {
 		enc := json.NewEncoder(env.Stdout)
 		enc.SetEscapeHTML(false)

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -35,6 +37,22 @@ type Tool struct {
 	Grammar func(*app.Program) (any, []kong.Option)
 	// Optional maps the name of each subcommand that only some programs have to the part that adds it.
 	Optional map[string]string
+	// isRenamed is true in the result of Renamed.
+	isRenamed bool
+}
+
+// plainName matches the names of executables that need no quotes in a shell, in a log or in a help text.
+var plainName = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// Renamed returns the tool for an application's executable, which has the given path. The tool's messages use the name
+// of that executable, also in the commands that they recommend.
+func (t Tool) Renamed(path string) Tool {
+	if name := strings.TrimSuffix(filepath.Base(path), ".exe"); plainName.MatchString(name) {
+		t.Name = name
+		t.isRenamed = true
+	}
+
+	return t
 }
 
 // Main runs the subcommand in os.Args for the program that consists of parts, and exits with the subcommand's exit
@@ -78,13 +96,33 @@ func (t Tool) Parser(env *subcommand.Env) (*kong.Kong, error) {
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}),
 		subcommand.Times(),
 		kong.Bind(env),
+		kong.PostBuild(func(parser *kong.Kong) error { return renameInHelp(parser.Model, env) }),
 	}
 	return kong.New(grammar, append(common, options...)...)
+}
+
+// renameInHelp applies subcommand.Env.Rename to the help of all subcommands, flags and arguments.
+func renameInHelp(model *kong.Application, env *subcommand.Env) error {
+	return kong.Visit(model, func(item kong.Visitable, next kong.Next) error {
+		switch item := item.(type) {
+		case *kong.Node:
+			item.Help = env.Rename(item.Help)
+			item.Detail = env.Rename(item.Detail)
+		case *kong.Value:
+			item.Help = env.Rename(item.Help)
+		}
+
+		return next(nil)
+	})
 }
 
 // Run runs the subcommand in env.Args and returns its exit code.
 func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 	env.Ctx = ctx
+	if t.isRenamed {
+		env.Executable = t.Name
+	}
+
 	defer func() {
 		switch value := recover().(type) {
 		case nil:
@@ -153,8 +191,9 @@ func (t Tool) report(ctx context.Context, env *subcommand.Env, parsed *kong.Cont
 		return ExitFailure
 	}
 
+	message := env.Rename(indent(err))
 	if _, ok := errors.AsType[subcommand.UsageError](err); ok {
-		fmt.Fprintf(env.Stderr, "%s: %v\nSee %s --help\n", t.Name, indent(err), parsed.Selected().FullPath())
+		fmt.Fprintf(env.Stderr, "%s: %v\nSee %s --help\n", t.Name, message, parsed.Selected().FullPath())
 		return ExitUsage
 	}
 
@@ -165,7 +204,7 @@ func (t Tool) report(ctx context.Context, env *subcommand.Env, parsed *kong.Cont
 		return ExitFailure
 	}
 
-	fmt.Fprintf(env.Stderr, "%s: %s\n", t.Name, indent(err))
+	fmt.Fprintf(env.Stderr, "%s: %s\n", t.Name, message)
 	return ExitFailure
 }
 
