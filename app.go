@@ -103,6 +103,15 @@ func FromContext(ctx context.Context) *App {
 	return nil
 }
 
+// Privileged returns the same App for code that works for the application itself, such as a main function that creates
+// initial data. If the context of a command or a read has no principal, the result acts as the service "app", which may
+// do everything. Without Privileged, such a call fails with event.ErrConfig, so that code which has lost the context of
+// its caller gains no permissions.
+//
+// Workers, schedules, subscribers and inbound handlers do not need Privileged, because their contexts have the
+// principal "app". Do not use the result in code that serves a request.
+func (a *App) Privileged() *App { return &App{app.HandleOf(app.Of(a).Privileged())} }
+
 // Run decides commands, and runs projections, reactors, subscribers and deadlines, until ctx ends. It returns nil after
 // an orderly shutdown. Stop your HTTP server before you cancel ctx. Run must be called only once.
 func (a *App) Run(ctx context.Context) error { return event.OneCategory(app.Of(a).Run(ctx)) }
@@ -127,8 +136,9 @@ func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 }
 
 // Client returns a client that sends commands to an aggregate type of the App. A command is sent as the principal in
-// its context (principal.NewContext), or as the service "app" if there is none. Calls wait until the App has started.
-// Policies apply as they do over HTTP, so a result contains no state that the principal may not read.
+// its context (principal.NewContext). If there is none, the error wraps event.ErrConfig: see [App.Privileged]. Calls
+// wait until the App has started. Policies apply as they do over HTTP, so a result contains no state that the principal
+// may not read.
 func Client[S proto.Message](a *App, aggregate *decider.Aggregate[S]) (*producer.Client[S], error) {
 	return producer.NewClient(app.Of(a), aggregate)
 }

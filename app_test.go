@@ -90,7 +90,7 @@ func runApp(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.A
 			t.Error(err)
 		}
 	})
-	return app
+	return app.Privileged()
 }
 
 const free = "127.0.0.1:0"

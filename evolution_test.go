@@ -46,7 +46,7 @@ func commandRole(t *testing.T, data string, part cqrsflow.Part) *cqrsflow.App {
 	}
 	app, err := cqrsflow.New(config, part, embedded.Config{Kafka: free}.Part())
 	require.NoError(t, err)
-	return app
+	return app.Privileged()
 }
 
 func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {

@@ -41,7 +41,9 @@ func ExampleNew() {
 	ended := make(chan error)
 	go func() { ended <- app.Run(ctx) }()
 
-	orders, err := cqrsflow.Client(app, order.Aggregate)
+	// This code serves no request, so it acts as the application itself. A handler would use principal.NewContext.
+	privileged := app.Privileged()
+	orders, err := cqrsflow.Client(privileged, order.Aggregate)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -50,7 +52,7 @@ func ExampleNew() {
 		{Sku: "cd-1", Name: "Kind of Blue", Quantity: 2, Price: &typev1.Money{Amount: "11.77", Currency: "USD"}},
 	}})
 	fmt.Println(placed.State.GetTotal().GetAmount(), err)
-	for row, err := range cqrsflow.Read(app, order.Aggregate).List(ctx, query.Equal("customer", "ada"),
+	for row, err := range cqrsflow.Read(privileged, order.Aggregate).List(ctx, query.Equal("customer", "ada"),
 		query.After(placed.Position)) {
 		fmt.Println(row.ID, row.State.GetStatus(), err)
 	}

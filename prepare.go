@@ -26,7 +26,8 @@ import (
 // ignored when a repetition is compared with the original command.
 //
 // The context contains the App ([FromContext]), the sender (principal.FromContext) and the tenant (principal.Tenant).
-// Queries with this context have the sender's permissions. The context ends after five seconds.
+// Queries with this context have the sender's permissions, and queries with context.Background() fail. The context ends
+// after five seconds.
 //
 // If the function fails, the command is not sent:
 //

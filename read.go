@@ -21,11 +21,11 @@ import (
 
 // Reader reads the streams of an aggregate type whose state has the type S. It is safe for concurrent use.
 //
-// A read runs as the principal in its context (principal.NewContext) or, if there is none, as the service "app".
+// A read runs as the principal in its context (principal.NewContext). Without one, it fails: see [App.Privileged].
 // Policies apply as they do over HTTP. With query.After, a read includes everything up to a position. If the App has
 // not started yet, a read waits for it. The process needs the "api" or "project" role.
 //
-// Errors wrap event.ErrNotFound, event.ErrInvalid, event.ErrUnavailable, or an error of package query.
+// Errors wrap event.ErrNotFound, event.ErrInvalid, event.ErrUnavailable, event.ErrConfig, or an error of package query.
 type Reader[S proto.Message] struct {
 	app       *App
 	aggregate *decider.Aggregate[S]

@@ -13,8 +13,8 @@ import (
 // RouteHandler handles the requests of a [Route]. It is called concurrently.
 //
 // The request's body is exactly as it was sent, and r.PathValue returns the variables of the path. Commands and reads
-// through app act as the route's principal, which principal.FromContext(r.Context()) returns. They never act as the
-// service "app", not even with a context that has no principal.
+// through app act as the route's principal, which principal.FromContext(r.Context()) returns. They need the
+// request's context, or one that is derived from it: a call with context.Background() fails.
 //
 // The response is sent when the handler has returned nil, so it cannot be streamed. Its Content-Type is never guessed:
 // the default is text/plain.

@@ -144,7 +144,7 @@ func echo(w http.ResponseWriter, r *http.Request, _ *cqrsflow.App) error {
 	return err
 }
 
-// annotate sends a command to the order in the path. It drops the request's context, as careless handlers do.
+// annotate sends a command to the order in the path.
 func annotate(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 	orders, err := cqrsflow.Client(app, order.Aggregate)
 	if err != nil {
@@ -161,15 +161,15 @@ func annotate(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 	}
 
 	note := &orderv1.AnnotateOrder{Text: "called"}
-	done, err := orders.Do(context.Background(), event.StreamID(r.PathValue("id")), note, options...)
+	done, err := orders.Do(r.Context(), event.StreamID(r.PathValue("id")), note, options...)
 	fmt.Fprintf(w, "by %s, replayed %t, for %s, in %s",
 		done.Principal, done.Replayed, done.CorrelationID, done.TraceParent)
 	return err
 }
 
-// readOrder reads the order in the path, also without the request's context.
+// readOrder reads the order in the path.
 func readOrder(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
-	row, err := cqrsflow.Read(app, order.Aggregate).State(context.Background(), event.StreamID(r.PathValue("id")))
+	row, err := cqrsflow.Read(app, order.Aggregate).State(r.Context(), event.StreamID(r.PathValue("id")))
 	fmt.Fprint(w, row.State.GetCustomer())
 	return err
 }
@@ -355,7 +355,7 @@ func runUntilCleanup(t *testing.T, cfg cqrsflow.Config, parts ...cqrsflow.Part) 
 		t.Fatal(err)
 	}
 
-	return app
+	return app.Privileged()
 }
 
 // metricText returns the series of a metric as text.

@@ -104,7 +104,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 
 	for stream, want := range map[event.StreamID]string{"imported": "file=old.csv", "p": "a=1,b=2"} {
 		var got []string
-		for recorded, err := range cqrsflow.Read(server, freight.Aggregate).Events(t.Context(), stream) {
+		for recorded, err := range cqrsflow.Read(server.Privileged(), freight.Aggregate).Events(t.Context(), stream) {
 			require.NoError(t, err)
 			got = append(got, recorded.Metadata.String())
 		}

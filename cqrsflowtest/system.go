@@ -33,7 +33,7 @@ const startTimeout = 3 * time.Minute
 
 // System is the system that a package's tests share.
 type System struct {
-	// App has all parts, and is running.
+	// App has all parts, and is running. It is privileged (cqrsflow.App.Privileged), so a test needs no principal.
 	App *cqrsflow.App
 	// URL is the base URL of the App's handler. The application's login and policies apply to requests.
 	URL string
@@ -142,7 +142,7 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := &System{App: application, clock: testClock, dir: dir, stop: stop, ended: make(chan error, 1)}
+	s := &System{App: application.Privileged(), clock: testClock, dir: dir, stop: stop, ended: make(chan error, 1)}
 	s.registry = schemaRegistry
 	s.server = httptest.NewServer(application)
 	s.URL = s.server.URL

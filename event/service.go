@@ -10,8 +10,8 @@ import (
 // ReactorService is the name of the service that signs the commands of reactors. Its principal is "service:react".
 const ReactorService = "react"
 
-// AppService is the name of the service that sends the application's commands and queries if their context has no
-// principal, such as those of subscribers. Its principal is "service:app".
+// AppService is the name of the service that sends the application's own commands and queries, such as those of
+// subscribers. Its principal is "service:app".
 const AppService = "app"
 
 // serviceName has no dot, so it cannot match the service of an inbound topic.

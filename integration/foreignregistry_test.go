@@ -254,7 +254,7 @@ func startDepot(t *testing.T, parts []cqrsflow.Part) depotSystem {
 
 	servers, err := devfile.Find(cfg.Data)
 	require.NoError(t, err)
-	return depotSystem{t: t, app: app, broker: servers.Kafka, ops: servers.Ops, token: servers.Token}
+	return depotSystem{t: t, app: app.Privileged(), broker: servers.Kafka, ops: servers.Ops, token: servers.Token}
 }
 
 func (s depotSystem) book(parcels []string) {

@@ -28,8 +28,8 @@ import (
 // Erase again. A call after a complete erasure appends nothing, and returns the receipt again. If a restore or a
 // recovery has lost the Forgotten events of an erasure, the next call appends them again.
 //
-// The principal in ctx needs the permission "personal_data.erase". Without a principal, the application itself is the
-// caller. The process needs the role "api", or the role "project" and the keys that sign commands.
+// The principal in ctx needs the permission "personal_data.erase". Without a principal, the call fails: see
+// cqrsflow.App.Privileged. The process needs the role "api", or the role "project" and the keys that sign commands.
 //
 // Errors wrap query.ErrDenied, event.ErrInvalid, event.ErrNoTenant, event.ErrConfig, event.ErrUnavailable or the error
 // of ctx. Erase is safe for concurrent use, also for the same subject.

@@ -88,7 +88,7 @@ func (s *erasureSystem) restart(t *testing.T, roles []string, parts ...cqrsflow.
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- app.Run(ctx) }()
-	s.App = app
+	s.App = app.Privileged()
 	s.stop = sync.OnceFunc(func() {
 		cancel()
 		assert.NoError(t, <-ended)

@@ -13,7 +13,8 @@ import (
 
 // A person asks for a copy of their data, and then for its erasure.
 func ExampleErase() {
-	var app *cqrsflow.App // a running App with personaldata.Part()
+	var app *cqrsflow.App  // a running App with personaldata.Part()
+	app = app.Privileged() // in a request, use the caller's context instead
 	ctx := context.Background()
 
 	data, err := personaldata.Export(ctx, app, "g-17")

@@ -81,7 +81,7 @@ func TestRemaindersOfARunningSystem(t *testing.T) {
 	dir := t.TempDir()
 	application, p, stop := runHotel(t, dir)
 	now := time.Now()
-	client, err := cqrsflow.Client(application, hotel.Bookings)
+	client, err := cqrsflow.Client(application.Privileged(), hotel.Bookings)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ func TestRunWaitsForTheReadModels(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	orders, err := cqrsflow.Client(app, order.Aggregate)
+	orders, err := cqrsflow.Client(app.Privileged(), order.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,8 +57,8 @@ type App struct {
 	hasRun *atomic.Bool
 	// started is closed when the roles have started. ended is closed when Run returns.
 	started, ended chan struct{}
-	// request is nil, except in the copy of the App that the handler of a custom route gets.
-	request *routeRequest
+	// isPrivileged is true only in the result of Privileged.
+	isPrivileged bool
 }
 
 // New returns an App without starting it. The App takes ownership of the settings and may change them. New returns the
@@ -85,7 +85,7 @@ func newApp(program *Program, settings *config.Settings, options Options) *App {
 		Backends: map[string]http.Handler{},
 		mounted:  map[string]http.Handler{},
 	}
-	created.process.preparer = preparer.New(program.Prepares, created.process.WithApp, options.Logger)
+	created.process.preparer = preparer.New(program.Prepares, created.newContext, options.Logger)
 	created.process.customPool = sync.OnceValues(created.process.openCustomPool)
 	return created
 }
@@ -176,12 +176,18 @@ func (a *App) Ready(ctx context.Context) error {
 // appKey is the key under which a context contains the App.
 type appKey struct{}
 
-// WithApp returns a context for calling the application's code, such as a subscriber. It contains the process's App.
-func (p *Process) WithApp(ctx context.Context) context.Context {
-	return context.WithValue(ctx, appKey{}, p.app)
+// newContext returns a context that contains the App.
+func (a *App) newContext(ctx context.Context) context.Context {
+	return context.WithValue(ctx, appKey{}, a)
 }
 
-// FromContext returns the App that Process.WithApp has added to ctx, or nil.
+// WithApp returns a context for code that works for the application itself, such as a subscriber. The context contains
+// the process's App, and acts as "service:app".
+func (p *Process) WithApp(ctx context.Context) context.Context {
+	return asApplication(p.app.newContext(ctx))
+}
+
+// FromContext returns the App that ctx contains, or nil.
 func FromContext(ctx context.Context) *App {
 	a, _ := ctx.Value(appKey{}).(*App)
 	return a

@@ -27,15 +27,18 @@ var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lack
 var errSendWhilePreparing = fmt.Errorf("%w: a function of cqrsflow.Prepare must not send commands, because it runs "+
 	"before the permission is checked, and again for each repetition", event.ErrConfig)
 
-// Do implements producer.Commands. It waits until the App has started. It sends the command as the principal in ctx,
-// or as "service:app" if ctx has no principal.
+// Do implements producer.Commands. It waits until the App has started. It sends the command as the principal in ctx.
 func (a *App) Do(
 	ctx context.Context,
 	command event.Command,
 	aggregate, contentType string,
 	body []byte,
 ) (event.Outcome, error) {
-	ctx = a.withActor(ctx)
+	ctx, err := a.withCaller(ctx)
+	if err != nil {
+		return event.Outcome{}, err
+	}
+
 	sender, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
 		return event.Outcome{}, err
@@ -54,7 +57,11 @@ func (a *App) Await(
 	body []byte,
 	until producer.Until,
 ) (first, last event.Outcome, err error) {
-	ctx = a.withActor(ctx)
+	ctx, err = a.withCaller(ctx)
+	if err != nil {
+		return first, last, err
+	}
+
 	for _, name := range until.Events {
 		if _, err := aggregates.FindAppender(a.process.Program.Types, name); err != nil {
 			return first, last, err
@@ -128,12 +135,11 @@ func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) 
 		return false
 	}
 
-	caller, hasCaller := principal.Lookup(ctx)
-	if !hasCaller || a.process.Policies == nil {
+	if a.process.Policies == nil {
 		return true
 	}
 
-	caller = aggregateType.Caller(caller)
+	caller := aggregateType.Caller(principal.FromContext(ctx))
 	scope := a.process.Policies.Scope(caller, aggregateType.Plural+"."+action)
 	if scope.ContainsInEveryState(aggregateType, outcome.Stream) {
 		return true
@@ -191,7 +197,7 @@ func (a *App) addressCommand(ctx context.Context, command *event.Command, aggreg
 
 	command.SendTo(aggregateType.At(tenant, command.Stream))
 	command.SourceTime = personal.SourceTime(ctx)
-	a.continueTrace(command)
+	continueTrace(ctx, command)
 	if err := a.awaitStart(ctx); err != nil {
 		return Signing{}, fmt.Errorf("%w: cqrsflow is not running: %w", event.ErrUnavailable, err)
 	}
@@ -201,11 +207,7 @@ func (a *App) addressCommand(ctx context.Context, command *event.Command, aggreg
 		return Signing{}, err
 	}
 
-	if caller, ok := principal.Lookup(ctx); ok {
-		return a.process.asPrincipal(caller), nil
-	}
-
-	return a.process.As(event.AppService), nil
+	return a.process.asPrincipal(principal.FromContext(ctx)), nil
 }
 
 // Partitions implements producer.Commands.
@@ -217,21 +219,20 @@ func (a *App) Partitions(aggregate string) int32 {
 	return deployment.TopologyConfig(a.process.Settings, a.process.Program.Set).PartitionsOf(aggregate)
 }
 
-// Reads returns the service that runs queries from Go, and the context for those queries. If ctx has no principal, the
-// returned context contains the principal "service:app". Reads waits until the App has started.
+// Reads returns the service that runs queries from Go, and the context for those queries. That context always has a
+// principal. Reads waits until the App has started.
 func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context, error) {
-	ctx = a.withActor(ctx)
+	ctx, err := a.withCaller(ctx)
+	if err != nil {
+		return nil, ctx, err
+	}
+
 	if err := a.awaitStart(ctx); err != nil {
 		return nil, ctx, err
 	}
 
 	if !a.process.Program.Tenants && principal.Tenant(ctx) != "" {
 		return nil, ctx, errNoTenants
-	}
-
-	if _, known := principal.Lookup(ctx); !known {
-		ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: event.AppService})
-		ctx = queryservice.WithoutQuota(ctx)
 	}
 
 	reads, err := a.process.reads()

@@ -191,6 +191,7 @@ func (s *system) start(roles ...string) {
 		Logger:        slog.New(slog.DiscardHandler),
 	}, append(programs[s.program], personaldata.Config{Keys: s.wrappingKeys}.Part())...)
 	require.NoError(s.t, err)
+	s.app = s.app.Privileged()
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -127,7 +127,7 @@ func runApplication(
 		return nil, errors.Join(err, context.Cause(runCtx))
 	}
 
-	return &application{App: created, env: env, halt: halt}, nil
+	return &application{App: created.Privileged(), env: env, halt: halt}, nil
 }
 
 // applyTopology creates the topics as `cqrsflow topology apply` does, so that they have the product's defaults.
