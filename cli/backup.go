@@ -22,7 +22,7 @@ type backupCmd struct {
 	subcommand.OutputFlags
 	Dir            string              `arg:"" type:"path" help:"Backup directory. If it already contains a backup, an increment with the new events is added."`
 	Verify         bool                `help:"Only verify the files and list the increments. Needs no server."`
-	Final          bool                `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until the next 'topology apply', and exits with 1 if a restore would lose unfinished work."`
+	Final          bool                `help:"The last backup before a migration. All roles must be stopped. Closes the commands topics until 'topology apply --reopen', and exits with 1 if a restore would lose unfinished work."`
 	Without        []string            `name:"without-aggregate" placeholder:"TYPE" help:"Skip the topics of an aggregate type or boundary that was removed from this program."`
 	KeyFile        string              `type:"path" placeholder:"FILE" help:"File for the keys of personal data, outside the backup directory. Each backup replaces it. Required if the program has personal data. With --verify, the file is checked, too."`
 	WithoutKeyFile bool                `help:"Do not save the keys of personal data, because they are saved in another way."`
@@ -64,7 +64,7 @@ func (c *backupCmd) Run(env *subcommand.Env) error {
 
 		printGaps(w, latest)
 		if c.Final {
-			fmt.Fprintln(w, "The commands topics are closed. `cqrsflow topology apply` opens them again.")
+			fmt.Fprintln(w, "The commands topics are closed. `cqrsflow topology apply --reopen` opens them again.")
 		}
 	})
 	if err == nil && c.Final && len(latest.Warnings) > 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
-// selectsRecord reports whether the arguments select the numbered copy of a foreign record instead of a stream. The form
-// of the selector counts, too, because only the server knows the inbounds that were removed from the program.
+// selectsRecord reports whether the arguments select the numbered copy of a foreign record instead of a stream. The
+// form of the selector counts, too, because only the server knows the inbounds that were removed from the program.
 func selectsRecord(env *subcommand.Env, consumer, selector string) bool {
 	_, err := recordRequest(consumer, selector)
 	return err == nil || isInbound(env, consumer)

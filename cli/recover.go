@@ -125,8 +125,8 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 const (
 	nextStepsAfterLoss = `
 Now start the roles. Command processors stop using the old local stores of these partitions and continue with the remaining log.
-Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them:
-  cqrsflow projection rebuild NAME
+Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them
+with ` + "`cqrsflow projection rebuild NAME`" + `.
 Commands that were published since the loss and have no outcome must be published again, with the same IDs.
 `
 	nextStepsAfterCopy = `

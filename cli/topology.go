@@ -25,7 +25,7 @@ func newTopologyCmd() topologyCmd {
 	}
 	return topologyCmd{
 		Plan:   topologyPlanCmd{newFlags()},
-		Apply:  topologyApplyCmd{newFlags()},
+		Apply:  topologyApplyCmd{topologyFlags: newFlags()},
 		Verify: topologyVerifyCmd{newFlags()},
 	}
 }
@@ -69,7 +69,10 @@ func (c *topologyPlanCmd) Run(env *subcommand.Env) error {
 	return c.report(env, plan)
 }
 
-type topologyApplyCmd struct{ topologyFlags }
+type topologyApplyCmd struct {
+	topologyFlags
+	Reopen bool `help:"Also open the commands topics that 'backup --final' has closed."`
+}
 
 func (c *topologyApplyCmd) Run(env *subcommand.Env) error {
 	topics, settings, closeClient, err := c.open(env, "topology apply")
@@ -85,6 +88,17 @@ func (c *topologyApplyCmd) Run(env *subcommand.Env) error {
 
 	if err != nil {
 		return err
+	}
+
+	if c.Reopen {
+		opened, err := topics.OpenCommands(env.Ctx)
+		for _, topic := range opened {
+			fmt.Fprintln(env.Stderr, "opened topic", topic)
+		}
+
+		if err != nil {
+			return err
+		}
 	}
 
 	return c.report(env, plan)

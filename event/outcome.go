@@ -93,8 +93,8 @@ type Outcome struct {
 	// After a rejection, it contains their unchanged states. For a repeated command, it contains the current states of
 	// the streams in Events.
 	Streams []StreamState
-	// Digest is a hash of the command's type, time and body. It distinguishes a repeated command from a different command
-	// with the same ID.
+	// Digest is a hash of the command's type, time and body. It distinguishes a repeated command from a different
+	// command with the same ID.
 	Digest []byte
 	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
 	// identify the command.
@@ -112,8 +112,8 @@ type Outcome struct {
 	Hold Hold
 	// Correction is true if the command was accepted in addition to a different command with the same ID.
 	Correction bool
-	// Restricted is true for the repetition of a command whose sender is no longer permitted to send it. Such an outcome
-	// has the original version, only the events of the command's own stream, and no state.
+	// Restricted is true for the repetition of a command whose sender is no longer permitted to send it. Such an
+	// outcome has the original version, only the events of the command's own stream, and no state.
 	Restricted bool
 	// Received is when the broker received the command. It is zero unless the command has waited for longer than
 	// MaxClockSkew.

@@ -433,7 +433,8 @@ func TestEraseInApplication(t *testing.T) {
 		assert.ErrorIs(t, err, query.ErrDenied)
 
 		forget := event.Command{Type: "cqrsflow.v1.Forget", Stream: "clerk"}
-		outcome, err := internalapp.Of(s.App).Do(ctx, forget, "stay", "application/json", []byte(`{"allSubjects": true}`))
+		body := []byte(`{"allSubjects": true}`)
+		outcome, err := internalapp.Of(s.App).Do(ctx, forget, "stay", "application/json", body)
 		require.NoError(t, err)
 		assert.Equal(t, event.Denied, outcome.Kind)
 	})

@@ -240,7 +240,8 @@ func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) 
 	return []Remainder{{
 		Place: "unverified-dead-letters",
 		Description: fmt.Sprintf("The erasure has not waited for %d dead-lettered commands that lack the signature of "+
-			"a reactor. If such a command is genuine and needs the erased data, it can no longer be retried.", len(letters)),
+			"a reactor. If such a command is genuine and needs the erased data, it can no longer be retried.",
+			len(letters)),
 	}}, nil
 }
 

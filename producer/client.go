@@ -284,7 +284,7 @@ func (c *Client[S]) send(
 	}
 
 	if caused != nil {
-		if _, err := caused.Held(); err != nil {
+		if err := caused.Held().Err; err != nil {
 			return result, last, wrap(err)
 		}
 
@@ -316,6 +316,10 @@ func (c *Client[S]) send(
 		}
 	}
 
+	if caused != nil {
+		caused.Mark(&cmd)
+	}
+
 	result.Outcome = event.Outcome{
 		Tenant:    cmd.Tenant,
 		Boundary:  cmd.Boundary,
@@ -337,7 +341,7 @@ func (c *Client[S]) send(
 
 	if caused != nil && outcome.Code == CodeHeld {
 		err := consumers.DeadLetter(fmt.Errorf("%s: %s", outcome.Code, outcome.Message))
-		caused.Hold(outcome.Hold, wrap(err))
+		caused.Hold(&cmd, outcome.Hold, wrap(err))
 		return result, last, wrap(err)
 	}
 

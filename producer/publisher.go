@@ -231,7 +231,7 @@ func (p *Publisher) Publish(
 	err = <-done
 	endSpan(span, rec, err)
 	if err != nil {
-		return Receipt{CommandID: cmd.ID}, produceError(aggregate, err)
+		return Receipt{CommandID: cmd.ID}, produceError(aggregate, rec, err)
 	}
 
 	return Receipt{CommandID: cmd.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
@@ -425,7 +425,7 @@ func (p *Publisher) send(
 	p.produce(context.WithoutCancel(ctx), rec, func(err error) {
 		endSpan(span, rec, err)
 		if err != nil {
-			p.waiters.finish(pending, event.Outcome{}, produceError(aggregate, err))
+			p.waiters.finish(pending, event.Outcome{}, produceError(aggregate, rec, err))
 			return
 		}
 
@@ -448,7 +448,14 @@ func (p *Publisher) produce(ctx context.Context, rec *kgo.Record, onResult func(
 
 // produceError categorizes an error of the Kafka client by whether the record may have been stored. The client reports
 // a timeout only if no attempt to send the record can have succeeded (see kgo.RecordDeliveryTimeout).
-func produceError(aggregate string, err error) error {
+func produceError(aggregate string, rec *kgo.Record, err error) error {
+	// No working system rejects a record of this size. The command is valid, and its sender must keep it.
+	const smallValueBytes = 64 << 10
+	if errors.Is(err, kerr.MessageTooLarge) && len(rec.Value) < smallValueBytes {
+		return fmt.Errorf("%w: publish to %s: %w; `cqrsflow backup --final` has probably closed the topic %s",
+			event.ErrUnavailable, aggregate, err, rec.Topic)
+	}
+
 	category := event.ErrOutcomeUnknown
 	switch {
 	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):

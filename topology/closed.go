@@ -3,6 +3,8 @@ package topology
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -25,12 +27,13 @@ func (t observedTopic) isClosed() bool { return t.settings[maxMessageBytes] == c
 // DescribeClosed returns the message for operators about a topic that [Topology.CloseCommands] has closed.
 func DescribeClosed(topic string) string {
 	return fmt.Sprintf("topic %s accepts no commands, because `cqrsflow backup --final` has closed it for a "+
-		"migration: use the new prefix or cluster; to continue with this one, run `cqrsflow topology apply`", topic)
+		"migration: use the new prefix or cluster; to continue with this one, run "+
+		"`cqrsflow topology apply --reopen`", topic)
 }
 
 // CloseCommands makes Kafka reject all further records for the commands topics, with the error MESSAGE_TOO_LARGE. After
-// a migration, Kafka would otherwise acknowledge commands that no process decides. CloseCommands can be repeated. Apply
-// opens the topics again, and leaves them with the brokers' default for max.message.bytes.
+// a migration, Kafka would otherwise acknowledge commands that no process decides. CloseCommands can be repeated. Only
+// OpenCommands opens the topics again, because Apply also runs in every deployment.
 //
 // The error wraps event.ErrConfig if a role is running or if Kafka rejects the change, and event.ErrUnavailable if
 // Kafka does not respond. Some topics may be closed after an error.
@@ -58,24 +61,36 @@ func (t *Topology) CloseCommands(ctx context.Context) error {
 	return nil
 }
 
-// openTopics makes the OpenTopic changes.
-func (t *Topology) openTopics(ctx context.Context, changes []Change) error {
+// OpenCommands reverses CloseCommands, and leaves the topics with the brokers' default for max.message.bytes. It
+// returns the topics that were closed. The errors are those of CloseCommands, but roles may be running.
+func (t *Topology) OpenCommands(ctx context.Context) (opened []string, err error) {
+	topics := map[string]observedTopic{}
+	for _, aggregate := range t.aggregates {
+		topics[TopicsOf(t.cfg.Prefix, aggregate).Commands] = observedTopic{}
+	}
+
+	if err := t.loadSettings(ctx, topics); err != nil {
+		return nil, t.wrapError("describe the commands topics", err)
+	}
+
 	reset := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: maxMessageBytes}
-	for _, change := range changes {
-		if change.Action != OpenTopic {
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		if !topics[topic].isClosed() {
 			continue
 		}
 
-		if err := t.alterSetting(ctx, change.Topic, reset); err != nil {
-			return t.wrapError("open topic "+change.Topic, err)
+		if err := t.alterSetting(ctx, topic, reset); err != nil {
+			return opened, t.wrapError("open topic "+topic, err)
 		}
 
-		if err := t.awaitClosed(ctx, change.Topic, false); err != nil {
-			return err
+		if err := t.awaitClosed(ctx, topic, false); err != nil {
+			return opened, err
 		}
+
+		opened = append(opened, topic)
 	}
 
-	return nil
+	return opened, nil
 }
 
 // awaitClosed waits until Kafka reports a topic as closed, or as open. Brokers apply settings asynchronously.

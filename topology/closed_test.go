@@ -45,9 +45,15 @@ func TestCloseCommands(t *testing.T) {
 		assert.Equal(t, "problem: "+DescribeClosed("cqrsflow.order.commands"), findings[0].String())
 	})
 
-	t.Run("Apply opens the topic", func(t *testing.T) {
-		want := []Change{{Action: OpenTopic, Aggregate: "order", Topic: "cqrsflow.order.commands"}}
-		assert.Equal(t, want, apply(t, top).Changes)
+	t.Run("Apply leaves the topic closed", func(t *testing.T) {
+		assert.Empty(t, apply(t, top).Changes)
+		assert.ErrorIs(t, publishSmallCommand(t, top), kerr.MessageTooLarge)
+	})
+
+	t.Run("OpenCommands opens the topic", func(t *testing.T) {
+		opened, err := top.OpenCommands(testContext(t))
+		require.NoError(t, err)
+		assert.Equal(t, []string{"cqrsflow.order.commands"}, opened)
 		assert.NoError(t, publishSmallCommand(t, top))
 	})
 }

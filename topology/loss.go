@@ -3,6 +3,7 @@ package topology
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,6 +111,24 @@ type groupOffsets struct {
 	groups map[string]kadm.Offsets
 	// truncated contains the result of TruncatedOffsets by group.
 	truncated map[string]kadm.Offsets
+}
+
+// mayBeInReplay reports whether an offset in an events topic may be that of a reactor in an unfinished replay.
+func (g *groupOffsets) mayBeInReplay(offset kadm.Offset) bool {
+	_, isSubscriber := ParseSubscriberState(offset.Metadata)
+	end, _ := g.ends.Lookup(offset.Topic, offset.Partition)
+	return !isSubscriber && offset.At < end.Offset
+}
+
+// hasUnreadEvents reports whether mayBeInReplay is true for any offset in an events topic.
+func (g *groupOffsets) hasUnreadEvents(topic string) bool {
+	for _, offsets := range g.groups {
+		if slices.ContainsFunc(slices.Collect(maps.Values(offsets[topic])), g.mayBeInReplay) {
+			return true
+		}
+	}
+
+	return false
 }
 
 // readGroupOffsets returns the committed offsets of all groups under the prefix, and the bounds of the topics. It reads

@@ -23,8 +23,6 @@ const (
 	CreateTopic Action = "create_topic"
 	// SetConfig changes Settings of a topic. Was has the current values.
 	SetConfig Action = "set_config"
-	// OpenTopic lets a commands topic accept records again (see Topology.CloseCommands).
-	OpenTopic Action = "open_topic"
 	// RecordTopology records the partition count and topic IDs of the aggregate type.
 	RecordTopology Action = "record_topology"
 	// RegisterSchemas registers Schemas in the schema registry. Topology does not make this change.
@@ -69,8 +67,6 @@ func (c Change) String() string {
 			c.Topic, c.Partitions, replicas, strings.Join(details, ", "))
 	case SetConfig:
 		return fmt.Sprintf("change topic %s: %s", c.Topic, strings.Join(details, ", "))
-	case OpenTopic:
-		return fmt.Sprintf("open topic %s, which a final backup has closed: reset %s", c.Topic, maxMessageBytes)
 	case RegisterSchemas:
 		return fmt.Sprintf("register schemas for %s: %s", c.Topic, strings.Join(c.Schemas, ", "))
 	}
@@ -125,10 +121,6 @@ func (c Config) plan(seen *observed, aggregates []string) Plan {
 
 			partitions := c.partitionsForNewTopic(seen, aggregate, topics)
 			plan.Changes = append(plan.Changes, c.createChange(aggregate, name, topicKind(kind), partitions))
-		}
-
-		if seen.topics[topics.Commands].isClosed() {
-			plan.Changes = append(plan.Changes, Change{Action: OpenTopic, Aggregate: aggregate, Topic: topics.Commands})
 		}
 
 		c.planRecord(&plan, seen, aggregate, topics)
@@ -327,10 +319,6 @@ func (t *Topology) Apply(ctx context.Context, plan *Plan) error {
 
 			plan.Problems = append(plan.Problems, rejected...)
 		}
-	}
-
-	if err := t.openTopics(ctx, plan.Changes); err != nil {
-		return err
 	}
 
 	plan.Changes = slices.DeleteFunc(plan.Changes, func(change Change) bool {

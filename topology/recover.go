@@ -120,8 +120,13 @@ func (t *Topology) recover(
 			return fail(fmt.Errorf("%w: %s", event.ErrConfig, problem))
 		}
 
-		// Nothing is built from the dead-letter topic, so its loss needs only a new record of the topics.
-		logLosses := slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool { return l.Topic == topics.DeadLetters })
+		// The dead-letter topic records the replays of reactors. Its loss needs only a new record of the topics, unless
+		// a reactor has unread events, which may belong to a replay.
+		logLosses := slices.Clone(losses)
+		if !committed.hasUnreadEvents(topics.Events) {
+			logLosses = slices.DeleteFunc(logLosses, func(l Loss) bool { return l.Topic == topics.DeadLetters })
+		}
+
 		recoveries := seen.recoveries(aggregate, topics, logLosses, committed, previous, time.Now())
 		if err := t.writeRecoveries(ctx, seen.topics[topics.Events].replicas, recoveries); err != nil {
 			return fail(err)
@@ -232,6 +237,7 @@ func (t *Topology) correctGroupOffsets(
 	committed *groupOffsets,
 ) error {
 	admin := kadm.NewClient(t.client)
+	hasLostDeadLetters := slices.ContainsFunc(losses, func(l Loss) bool { return l.Topic == topics.DeadLetters })
 	for group, offsets := range committed.groups {
 		toCommit := kadm.Offsets{}
 		toDelete := kadm.TopicsSet{}
@@ -239,6 +245,10 @@ func (t *Topology) correctGroupOffsets(
 			affectsOffset := func(l Loss) bool { return l.Topic == offset.Topic && l.affects(offset.Partition) }
 			lossIndex := slices.IndexFunc(losses, affectsOffset)
 			if lossIndex < 0 {
+				if hasLostDeadLetters && offset.Topic == topics.Events && committed.mayBeInReplay(offset) {
+					toDelete.Add(offset.Topic, offset.Partition)
+				}
+
 				return
 			}
 

@@ -107,7 +107,16 @@ func TestEveryFieldIsSigned(t *testing.T) {
 		case *event.Version:
 			f.Set(reflect.ValueOf(new(*v + 1)))
 		case time.Time:
-			f.Set(reflect.ValueOf(v.Add(time.Nanosecond)))
+			step := time.Microsecond
+			if reflect.TypeFor[Message]().Field(i).Name == "Time" {
+				step = time.Nanosecond
+			}
+
+			f.Set(reflect.ValueOf(v.Add(step)))
+		case event.Cause:
+			f.Set(reflect.ValueOf(event.Cause{Reactor: v.Reactor + "x"}))
+		case event.Replay:
+			f.Set(reflect.ValueOf(v.Release(event.HoldFailed)))
 		case []byte:
 			f.SetBytes(append(slices.Clone(v), ' '))
 		default:

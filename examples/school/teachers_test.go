@@ -141,9 +141,9 @@ func TestTeachersWhoLeaveLoseAccess(t *testing.T) {
 
 	removed := call(t, alan, `POST /v1/courses/go/remove-teacher {"teacher": "teacher-grace"}`).is(t, 200)
 
-	t.Run("commands, even repeated ones, before any read model has the event", func(t *testing.T) {
+	t.Run("commands, and the state in a repeated one, before any read model has the event", func(t *testing.T) {
 		call(t, grace, `POST /v1/courses/go/add-teacher {"teacher": "teacher-grace"}`).is(t, 403, "!Gophers")
-		call(t, grace, addEve, "Idempotency-Key: earlier").is(t, 403, "!Gophers")
+		call(t, grace, addEve, "Idempotency-Key: earlier").is(t, 200, "!Gophers")
 	})
 
 	t.Run("reads with Cqrs-After", func(t *testing.T) { checkSeesGo(t, grace, false, removed.after()) })

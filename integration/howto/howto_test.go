@@ -143,7 +143,7 @@ func TestMorePartitions(t *testing.T) {
 	t.Run("roll back", func(t *testing.T) {
 		s.run(t, strings.NewReplacer("depot2", "depot", "depot", "depot2").Replace(moveAccounts))
 		s.settings = append(s.settings, "CQRSFLOW_PREFIX=depot", "CQRSFLOW_PARTITIONS=2")
-		s.run(t, "cqrsflow topology apply")
+		s.run(t, "cqrsflow topology apply --reopen")
 		defer s.serve(t).Stop(t)
 
 		require.Contains(t, s.run(t, "cqrsflow user list"), "grace@example.org")

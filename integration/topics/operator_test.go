@@ -50,7 +50,7 @@ func TestSubcommandsOnDev(t *testing.T) {
 
 	awaitOutput(t, target, `no consumer "credit"`, "dead-letters", "list", "credit")
 	awaitOutput(t, target, "no dead letters", "dead-letters", "list", "credits")
-	awaitOutput(t, target, "write AGGREGATE/ID", "dead-letters", "drop", "history", "all")
+	awaitOutput(t, target, "drop them one at a time", "dead-letters", "drop", "history", "all")
 	awaitOutput(t, target, "only a removed consumer", "consumer", "forget", "credits")
 
 	awaitOutput(t, target, "Nothing has been changed", "consumer", "seek", "credits", "--to", "start")

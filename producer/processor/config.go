@@ -99,8 +99,8 @@ type Config struct {
 	Cipher personal.Cipher
 	// LostErasures are repeated for commands that derive the erased data again. It may be nil.
 	LostErasures personal.Erasures
-	// FindErasures returns the erasures that concern the subjects of new keys. It is called for the commands of replays,
-	// so that they bring no erased data back. It is nil in a program without personal data.
+	// FindErasures returns the erasures that concern the subjects of new keys. It is called for the commands of
+	// replays, so that they bring no erased data back. It is nil in a program without personal data.
 	FindErasures func(context.Context, []personal.Key) (personal.Erasures, error)
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format

@@ -29,13 +29,15 @@ func shouldDeadLetter(o *event.Outcome) bool {
 // dead letter.
 //
 // The record only points to the event, from which the reactor derives the command again. So an attacker who forges a
-// cause cannot get an arbitrary command signed, but could get a real command repeated. A cause without a valid signature
-// cannot be ignored either, because its key may just have been revoked. It makes an unverified dead letter, which only
-// an operator can retry.
+// cause cannot get an arbitrary command signed, but could get a real command repeated. A cause without a valid
+// signature cannot be ignored either, because its key may just have been revoked. It makes an unverified dead letter,
+// which only an operator can retry.
 func (s *step) deadLetter(part *partition, cmd *event.Command, outcome *event.Outcome) {
 	signer := &s.scratch.sender
 	outcome.Unverified = cmd.Cause.Reactor != "" && !signer.reactor
-	if cmd.Cause.Reactor == "" || errors.Is(signer.verifyErr, errCopiedRecord) {
+	// No reactor signs with a service key, or sends a copy of a record.
+	isForged := signer.serviceKey || errors.Is(signer.verifyErr, errCopiedRecord)
+	if cmd.Cause.Reactor == "" || isForged {
 		return
 	}
 
@@ -70,7 +72,9 @@ func (s *step) deadLetter(part *partition, cmd *event.Command, outcome *event.Ou
 		letter.Hold = outcome.Hold
 	default:
 		letter.Automatic = outcome.Code != producer.CodeRejectedByOperator && outcome.Code != producer.CodeStreamDeleted
-		if s.scratch.isReleased { // This failure must not hold the retries of the released command.
+
+		// This failure must not hold the retries of a released command.
+		if s.scratch.released != 0 && outcome.Hold == event.HoldFailed {
 			letter.Replay = letter.Replay.Release(event.HoldFailed)
 		}
 	}

@@ -72,8 +72,8 @@ type scratch struct {
 	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
-	// isReleased is true if the command belongs to a replay, and an operator has released its hold.
-	isReleased bool
+	// released is the hold despite which the command of a replay is decided, or 0.
+	released event.Hold
 	// singleTypeLists caches the type lists of commands that append one event, by event type.
 	singleTypeLists map[string][]string
 }
@@ -131,13 +131,15 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 	s.warnOfSkew(rec, now)
 	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
 	outcome.Received = delayedSince(s.clock, rec, outcome.RecordedTime)
-	s.scratch.isReleased = false
+	s.scratch.released = 0
 	if err := s.decide(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
 	}
 
 	s.rememberSignature(part, outcome)
-	s.rememberAttempt(part, cmd, outcome)
+	if err := s.rememberAttempt(part, cmd, outcome); err != nil {
+		return *outcome, err
+	}
 	if part.overlay.lastAppend >= 0 {
 		outcome.Position = event.Position{
 			Aggregate: part.typ.Name,
@@ -280,14 +282,15 @@ func (s *step) decide(
 			return err
 		}
 
-		s.scratch.isReleased = isReleased(cmd, hold, previous)
-		if hold != 0 && !s.scratch.isReleased {
+		if hold != 0 && !isReleased(cmd, hold, previous) {
 			setHeld(outcome, hold, previous)
 			return nil
 		}
+
+		s.scratch.released = hold
 	}
 
-	if previous != nil && !s.scratch.isReleased {
+	if previous != nil && s.scratch.released == 0 {
 		if previous.HasDigest && previous.Digest != s.scratch.digest {
 			return invalid(producer.CodeCommandIDReused,
 				fmt.Sprintf("the command ID %s was used for another command of %s", cmd.ID, cmd.Stream), nil)

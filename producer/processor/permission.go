@@ -135,7 +135,7 @@ func (s *step) verifySender(
 		signer.principal, signer.verifyErr = s.auth.services.Verify(cmd, contentType, rec.Value, receivedAt(rec, now))
 		signer.signed = signer.verifyErr == nil
 		signer.serviceKey = true
-		cmd.Cause = event.Cause{} // so that the denial of a forged cause leaves no dead letter
+		signer.reactor = false
 	case s.auth.keys != nil && cmd.Auth != "":
 		message := principal.MessageOf(cmd, contentType, rec.Value)
 		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(rec, now))
@@ -217,7 +217,12 @@ func (s *step) isOwnRepetition(cmd *event.Command, previous *store.Accepted) boo
 		return false
 	}
 
-	return !previous.HasDigest || previous.Digest == s.scratch.digest
+	// Without a digest, the ID has to suffice, as for a permitted sender. In a replay, that could lose a correction.
+	if !previous.HasDigest {
+		return cmd.Replay == 0
+	}
+
+	return previous.Digest == s.scratch.digest
 }
 
 // setOwnRepetition sets the outcome for isOwnRepetition. It reveals only what the command did to its subject.

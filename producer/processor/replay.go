@@ -2,6 +2,7 @@ package processor
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -38,7 +39,7 @@ func (s *step) holdOf(
 		return 0, err
 	}
 
-	if attempt != nil {
+	if attempt != nil && attempt.Hold != event.HoldMissing {
 		return attempt.Hold, nil
 	}
 
@@ -103,7 +104,7 @@ func isCorrection(accepted *store.Accepted) bool {
 var holdMessages = map[event.Hold]string{
 	event.HoldDifferent: "a different command was sent to this stream before the replay",
 	event.HoldFailed:    "the command was sent before the replay, and was not accepted",
-	event.HoldRestored:  "a command with this ID was accepted before the restore, and it is not known whether it differs",
+	event.HoldRestored:  "a command with this ID was accepted before the restore, and cannot be compared",
 	event.HoldUnknown: "the command may have had its effect, because its cause is older than the deduplication " +
 		"window or the last restore",
 	event.HoldMissing: "the command was not sent before the replay",
@@ -123,19 +124,18 @@ func setHeld(outcome *event.Outcome, hold event.Hold, previous *store.Accepted) 
 }
 
 // rememberAttempt records in the window why a later replay of a caused command must be held, although the command has
-// not been accepted anew.
-func (s *step) rememberAttempt(part *partition, cmd *event.Command, outcome *event.Outcome) {
+// not been accepted anew. An error means that the store has failed.
+func (s *step) rememberAttempt(part *partition, cmd *event.Command, outcome *event.Outcome) (err error) {
 	isTrusted := s.scratch.sender.signed || s.auth.keys == nil
 	if !isTrusted || sourceTimeOf(cmd).IsZero() {
-		return
+		return nil
 	}
 
 	switch {
 	case outcome.Code == producer.CodeHeld:
-	case cmd.Replay != 0 && !s.scratch.isReleased: // It is a repetition, or has failed before its hold was checked.
 	case outcome.Kind != event.Accepted:
-		outcome.Hold = event.HoldFailed
-	case outcome.Replayed:
+		outcome.Hold, err = s.holdAfterFailure(part, cmd)
+	case outcome.Replayed && cmd.Replay == 0:
 		// The accepted command may come from an older record with the same ID, and leave the window first.
 		outcome.Hold = event.HoldUnknown
 	}
@@ -143,11 +143,39 @@ func (s *step) rememberAttempt(part *partition, cmd *event.Command, outcome *eve
 	if key, entry, ok := attemptEntryOf(outcome); ok {
 		part.remember(key, entry)
 	}
+
+	return err
+}
+
+// holdAfterFailure returns the hold to remember for a caused command that has just failed.
+func (s *step) holdAfterFailure(part *partition, cmd *event.Command) (event.Hold, error) {
+	key := commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID)
+	accepted, acceptedErr := part.lookup(key)
+	earlier, earlierErr := part.lookup(attemptKey(key))
+	if err := errors.Join(acceptedErr, earlierErr); err != nil {
+		return 0, err
+	}
+
+	isUnchecked := cmd.Replay != 0 && s.scratch.released == 0
+	switch {
+	case earlier != nil && (isUnchecked || earlier.Hold.MayHaveHadEffect()):
+		return earlier.Hold, nil
+	case accepted != nil, s.scratch.released.MayHaveHadEffect():
+		// This entry can outlast that of the accepted command, and must not claim that there has been no effect.
+		return event.HoldUnknown, nil
+	case isUnchecked:
+		// The command has failed before its hold was checked. The entry says nothing about the command itself, but
+		// holds the next command of the event (see holdOfUnsent).
+		return event.HoldMissing, nil
+	default:
+		return event.HoldFailed, nil
+	}
 }
 
 // attemptEntryOf returns the entry that rememberAttempt adds to the window for an outcome, if there is one.
 func attemptEntryOf(outcome *event.Outcome) (key store.CommandKey, entry store.Accepted, ok bool) {
-	if outcome.Hold == 0 || outcome.Hold == event.HoldMissing {
+	isUnsent := outcome.Code == producer.CodeHeld && outcome.Hold == event.HoldMissing
+	if outcome.Hold == 0 || isUnsent {
 		return key, entry, false
 	}
 

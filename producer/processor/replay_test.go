@@ -210,6 +210,10 @@ func TestAnInsertedCommandDoesNotRepeatTheNextOne(t *testing.T) {
 	e.failOver()
 	requireHeld(t, event.HoldDifferent, e.react(cause.IndexedID("inserted", 1), "withdraw", 70, sendMissing))
 
+	requireNewEffect(t, e.react("invalid", "withdraw", 10, 0))
+	require.Equal(t, event.Invalid, e.react("invalid", "deposit", -1, sendMissing).Kind)
+	requireHeld(t, event.HoldDifferent, e.react(cause.IndexedID("invalid", 1), "withdraw", 10, sendMissing))
+
 	requireNewEffect(t, e.react("appended", "withdraw", 70, 0))
 	requireRepetition(t, e.react("appended", "withdraw", 70, sendMissing))
 	requireNewEffect(t, e.react(cause.IndexedID("appended", 1), "deposit", 1, sendMissing))
@@ -289,4 +293,23 @@ func TestACopyOfARepetitionHasNoEffect(t *testing.T) {
 	}
 
 	assert.Equal(t, producer.CodePrincipalInvalid, e.do(e.commands, captured, amount(5)).Code)
+}
+
+func TestAFailedCorrectionDoesNotHideTheFirstEffect(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	e.deposit(10)
+	requireNewEffect(t, e.react("debit", "withdraw", 5, 0))
+
+	rejected := e.react("debit", "withdraw", 50, event.Replayed.Release(event.HoldDifferent))
+	assert.Equal(t, event.Rejected, rejected.Kind)
+	assert.Equal(t, event.HoldUnknown, rejected.Hold)
+}
+
+func TestACauseWithAServiceKeyIsUnverified(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	forged := e.caused("forged", "deposit", 0)
+	forged.Auth = "v1;service-key=any;expires=1;mac=x"
+
+	assert.True(t, e.do(e.commands, forged, amount(1)).Unverified)
+	assert.Empty(t, e.deadLetters())
 }

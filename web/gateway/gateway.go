@@ -151,7 +151,7 @@ func checkBackendKeys(principalKeys *principal.Keyring, external []proxy.Backend
 		signed := b.Keys.SignSource(from, http.MethodGet, "/", now.Add(time.Minute))
 		if _, err := principalKeys.VerifySource(signed, http.MethodGet, "/", now); err == nil {
 			return fmt.Errorf("%w: keys_file of the backend %s has a key of principal.keys, with which it could "+
-				"send commands as any principal; create a separate key with cqrsflow keys",
+				"send commands as any principal; create a separate key with `cqrsflow keys`",
 				event.ErrConfig, b.Name)
 		}
 	}

@@ -67,6 +67,9 @@
 {{- if not (or (get . "sectionName") (get . "port")) -}}
 {{- fail (printf "%s.httpRoute would attach to all listeners of the Gateway %s, also to those without TLS: name its HTTPS listener in parentRefs, such as sectionName: https. %s" $at (get . "name") $otherwise) -}}
 {{- end -}}
+{{- if or (eq (toString (get . "sectionName")) "http") (eq (toString (get . "port")) "80") -}}
+{{- fail (printf "%s.httpRoute would attach to the listener of the Gateway %s for plain HTTP: name its HTTPS listener in parentRefs, such as sectionName: https. %s" $at (get . "name") $otherwise) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- if and $role.http (ne $role.service.type "ClusterIP") -}}

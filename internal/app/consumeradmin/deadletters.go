@@ -120,8 +120,8 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 	return newDeadLetterResult(consumer.Retry(ctx, request))
 }
 
-// applyDeadLetters releases the hold of the selected dead letters, and retries them. The error wraps event.ErrNotFound if
-// none of them is held.
+// applyDeadLetters releases the hold of the selected dead letters, and retries them. The error wraps event.ErrNotFound
+// if none of them is held.
 func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
 	consumer, isRemoved, err := a.consumerOf(ctx, request)
 	if err != nil {
@@ -172,14 +172,16 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 			return DeadLetterResult{}, fmt.Errorf("%w: nothing was changed, because some dead letters are held; drop "+
 				"these first, with --held %s", event.ErrInvalid, hold)
 		}
+
+		request.Hold = hold
 	}
 
 	return newDeadLetterResult(consumer.Drop(ctx, request))
 }
 
-// selectHold returns the hold that a request concerns, or 0 if no selected dead letter is held. For one stream or record,
-// that is the first hold. For all dead letters, the request must name the hold unless there is only one, because holds
-// differ in what their release can do.
+// selectHold returns the hold that a request concerns, or 0 if no selected dead letter is held. For one stream or
+// record, that is the first hold. For all dead letters, the request must name the hold unless there is only one,
+// because holds differ in what their release can do.
 func selectHold(ctx context.Context, consumer Consumer, request DeadLetterRequest) (event.Hold, error) {
 	if request.Stream == "" && request.Record == 0 && !request.All {
 		return 0, fmt.Errorf("%w: a stream, a record or all is required", event.ErrInvalid)

@@ -182,12 +182,12 @@ func (t *Transactional) Retry(ctx context.Context, request DeadLetterRequest) (i
 func (t *Transactional) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
 	defer t.expire()
 	switch {
+	case request.Hold != 0:
+		return t.reactor.DropHeld(ctx, request.Aggregate, request.Stream, request.Hold)
+	case request.Unverified:
+		return t.reactor.DropCommands(ctx, func(c record.DeadLetter) bool { return c.Unverified })
 	case !request.All:
 		return t.reactor.Drop(ctx, request.Aggregate, request.Stream)
-	case request.Hold != 0 || request.Unverified:
-		return t.reactor.DropCommands(ctx, func(c record.DeadLetter) bool {
-			return c.Hold == request.Hold && c.Unverified == request.Unverified
-		})
 	default:
 		return t.reactor.DropAll(ctx)
 	}

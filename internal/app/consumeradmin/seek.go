@@ -42,7 +42,8 @@ func (a *Admin) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, e
 
 	if plan.Old > request.MaxDeadLetters {
 		return seek.Plan{}, fmt.Errorf("%w: nothing was changed: %s; choose a later time, or confirm with "+
-			"--max-dead-letters %d (in the API, maxDeadLetters)", event.ErrInvalid, describeOld(plan, planned), plan.Old)
+			"--max-dead-letters %d (in the API, maxDeadLetters)",
+			event.ErrInvalid, describeOld(plan, planned), plan.Old)
 	}
 
 	if err := a.requireStopped(ctx, request.Consumer); err != nil {
@@ -83,7 +84,8 @@ func (a *Admin) knownSince(ctx context.Context) (time.Time, error) {
 // explain adds the notes that all kinds of consumers share.
 func (a *Admin) explain(plan *seek.Plan, request seek.Request) {
 	if at := request.To.Time; !at.IsZero() { // This reveals a wrong date or time zone.
-		plan.Note("The time is %s, which was %v ago.", at.UTC().Format(time.RFC3339), a.Now().Sub(at).Round(time.Second))
+		plan.Note("The time is %s, which was %v ago.",
+			at.UTC().Format(time.RFC3339), a.Now().Sub(at).Round(time.Second))
 	}
 
 	if plan.SkipsWaiting > 0 {

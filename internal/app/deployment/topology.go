@@ -145,6 +145,11 @@ func (c TopicCheck) createTopics(ctx context.Context) error {
 		return err
 	}
 
+	// The embedded Kafka runs only with this process, so no other command could open its topics.
+	if _, err := c.Topics.OpenCommands(ctx); err != nil {
+		return err
+	}
+
 	for _, finding := range plan.Problems {
 		reportedByVerify := finding.Level == topology.Note && finding.Setting == "partitions"
 		if !reportedByVerify {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 
@@ -21,15 +22,16 @@ type Cause struct {
 	Event      *event.Envelope
 	// Replay is the mark of the commands. It is set if an operator has made the subscriber handle the event again.
 	Replay event.Replay
+	// Applied contains the HeldCommand.Name of the single commands whose holds an operator has released.
+	Applied []string
 	// CanWait is true if the subscriber has RetryFor, so that the event can be retried without stopping the others.
 	CanWait bool
 
 	mu sync.Mutex
 	// claims contains, by stream, the type and body of the command that uses the derived ID in this call, or usedUp.
 	claims map[event.Address]string
-	// hold and holdErr describe the first command that was held.
-	hold    event.Hold
-	holdErr error
+	// held is the first command that was held.
+	held HeldCommand
 }
 
 // usedUp differs from the content of every command.
@@ -58,25 +60,46 @@ func (c *Cause) Link(command *event.Command) {
 	command.Awaited = c.Event.Awaited
 	command.After = c.Event.RecordedTime
 	command.Reactions = c.Event.Reactions + 1
-	command.Replay = c.Replay
 }
 
-// Hold records that the processor has held a command, with the error that the handler gets.
-func (c *Cause) Hold(hold event.Hold, err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.holdErr == nil {
-		c.hold = hold
-		c.holdErr = err
+// HeldCommand is a command that the processor has held. The zero value means that there is none.
+type HeldCommand struct {
+	Hold event.Hold
+	// Name identifies the command and the reason for its hold.
+	Name string
+	// Err is the error that the handler gets.
+	Err error
+}
+
+func heldName(hold event.Hold, command *event.Command) string {
+	return hold.String() + " " + command.Address().String() + " " + command.ID
+}
+
+// Mark sets the replay mark of a command, which must have its ID.
+func (c *Cause) Mark(command *event.Command) {
+	command.Replay = c.Replay
+	for hold := event.HoldDifferent; hold <= event.HoldMissing && len(c.Applied) > 0; hold++ {
+		if slices.Contains(c.Applied, heldName(hold, command)) {
+			command.Replay = command.Replay.Release(hold)
+		}
 	}
 }
 
-// Held returns the arguments of the first call of Hold, or 0 and nil. A handler must send no command after a hold,
-// because it might take the hold for a failure, and compensate for a command that has had its effect.
-func (c *Cause) Held() (event.Hold, error) {
+// Hold records that the processor has held a command, with the error that the handler gets.
+func (c *Cause) Hold(command *event.Command, hold event.Hold, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.hold, c.holdErr
+	if c.held.Err == nil {
+		c.held = HeldCommand{Hold: hold, Name: heldName(hold, command), Err: err}
+	}
+}
+
+// Held returns the first command that was held. A handler must send no command after a hold, because it might take the
+// hold for a failure, and compensate for a command that has had its effect.
+func (c *Cause) Held() HeldCommand {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held
 }
 
 // namespace is the namespace of the derived IDs (UUIDv5, RFC 9562). It must never change.

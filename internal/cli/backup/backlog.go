@@ -34,8 +34,8 @@ type backlog struct {
 	replayBounds map[event.Position]*replayBounds
 }
 
-// replayBounds are the first and the last event of a partition that belong to an unfinished replay. If the partition has
-// events of several former partitions, other unread events can lie between them. Their commands are then held, too.
+// replayBounds are the first and the last event of a partition that belong to an unfinished replay. If the partition
+// has events of several former partitions, other unread events can lie between them. Their commands are then held, too.
 type replayBounds struct {
 	first, last eventKey
 	// seek gets the offsets of these events when the restore reads the topics back.

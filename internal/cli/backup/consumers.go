@@ -295,11 +295,15 @@ func (t *incrementWriter) subscriberProgress(
 	isSubscriber = len(checkpoints) > 0
 	for _, p := range t.Partitions {
 		stored, isStored := checkpoints[p.at(0)]
-		progress.AddReplay(p.Log, p.Partition, topology.Seek{First: stored.ReplayFirst, From: stored.ReplayEnd})
+		lastSeek := topology.Seek{Number: stored.Seek, First: stored.ReplayFirst, From: stored.ReplayEnd}
 		next := stored.Next
 		offset, isCommitted := committed.Lookup(t.topics(p.Log).Events, p.Partition)
 		if isCommitted && offset.At >= 0 {
-			_, hasState := topology.ParseSubscriberState(offset.Metadata)
+			state, hasState := topology.ParseSubscriberState(offset.Metadata)
+			if state.Seek.Number > lastSeek.Number { // PostgreSQL has lost the checkpoint.
+				lastSeek = state.Seek
+			}
+
 			isSubscriber = isSubscriber || hasState
 			if next, err = t.resumeOffset(ctx, name, p, offset.Offset, stored, isStored); err != nil {
 				return progress, false, err
@@ -309,6 +313,7 @@ func (t *incrementWriter) subscriberProgress(
 		}
 
 		progress.Offsets = append(progress.Offsets, p.at(next))
+		progress.AddReplay(p.Log, p.Partition, lastSeek)
 	}
 
 	return progress, isSubscriber, nil

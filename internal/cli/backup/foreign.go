@@ -257,7 +257,9 @@ func (s *sorter) sortKey(line *foreignLine, previous lastEvent) (int64, error) {
 	case positioned != *s.positioned:
 		return 0, errors.New(`either all lines must have a "sourceposition", or none`)
 	case !positioned:
-		return max(cmp.Or(line.RecordedTime, line.Time).UnixNano(), previous.sortKey), nil
+		// Unlike UnixNano, Sub does not overflow for a time before 1678 or after 2262.
+		sinceEpoch := cmp.Or(line.RecordedTime, line.Time).Sub(time.Unix(0, 0))
+		return max(sinceEpoch.Nanoseconds(), previous.sortKey), nil
 	case *line.SourcePosition < previous.sortKey:
 		return 0, fmt.Errorf(`"sourceposition" is %d, but the previous version of its stream has %d`,
 			*line.SourcePosition, previous.sortKey)

@@ -454,7 +454,9 @@ func (w *writer) pendingReactionRecords() (records []*kgo.Record) {
 // reactionRecords returns the records that restore what a reactor had not finished for an event, or had dropped.
 func (w *writer) reactionRecords(progress *consumerProgress, e batchEvent) (records []*kgo.Record) {
 	at := positionOf(e.log, e.original)
-	restored := reactors.RestoredEvent{Prefix: w.prefix, Reactor: progress.name, Original: e.original, Restored: e.placed}
+	restored := reactors.RestoredEvent{
+		Prefix: w.prefix, Reactor: progress.name, Original: e.original, Restored: e.placed,
+	}
 	if progress.dropped[at] {
 		return []*kgo.Record{reactors.DroppedRecord(w.prefix, progress.name, e.placed)}
 	}
@@ -466,7 +468,8 @@ func (w *writer) reactionRecords(progress *consumerProgress, e batchEvent) (reco
 	}
 
 	for _, command := range progress.deadCommands[at] {
-		to, err := w.address(event.Address{Tenant: command.Tenant, Aggregate: command.Aggregate, Stream: command.Stream})
+		former := event.Address{Tenant: command.Tenant, Aggregate: command.Aggregate, Stream: command.Stream}
+		to, err := w.address(former)
 		if err != nil { // The application has no such stream, but the operator must still see the dead letter.
 			to = e.placed.Address()
 		}

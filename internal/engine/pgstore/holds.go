@@ -8,7 +8,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // This file stores what operators decide about the events of a subscriber's replay (docs/adr/0073).
@@ -20,10 +22,13 @@ var holdsWithEffect = fmt.Sprintf("(%d, %d, %d)", event.HoldDifferent, event.Hol
 type Verdict struct {
 	// IsDropped is true if an operator has dropped the event before the replay.
 	IsDropped bool
+	// WasHeld is true if any of the following fields is stored.
+	WasHeld bool
 	// Hold is the reason why the last call was held.
 	Hold event.Hold
-	// Released contains the holds that an operator has released.
+	// Released contains the holds that an operator has released for all commands. Applied is cause.Cause.Applied.
 	Released event.Replay
+	Applied  []string
 	// Dismissed is the hold for which an operator has dropped the event in advance.
 	Dismissed event.Hold
 }
@@ -31,11 +36,12 @@ type Verdict struct {
 // Verdict returns the state of the replayed event at an offset.
 func (q Queue) Verdict(ctx context.Context, offset int64) (verdict Verdict, err error) {
 	const read = `SELECT EXISTS (SELECT FROM {meta}.dropped WHERE` + inPartition + `AND "offset" = $6),
-			coalesce(max(hold), 0), coalesce(max(released), 0), coalesce(max(dismissed), 0)
-		FROM {meta}.holds WHERE` + inPartition + `AND "offset" = $6`
+			hold IS NOT NULL, coalesce(hold, 0), coalesce(released, 0), applied, coalesce(dismissed, 0)
+		FROM (SELECT) one LEFT JOIN {meta}.holds ON` + inPartition + `AND "offset" = $6`
 
-	err = q.session.sink.store.pool.QueryRow(ctx, read, append(q.session.key(), offset)...).Scan(&verdict.IsDropped,
-		(*uint8)(&verdict.Hold), (*uint8)(&verdict.Released), (*uint8)(&verdict.Dismissed))
+	err = q.session.sink.store.pool.QueryRow(ctx, read, append(q.session.key(), offset)...).Scan(
+		&verdict.IsDropped, &verdict.WasHeld, (*uint8)(&verdict.Hold), (*uint8)(&verdict.Released), &verdict.Applied,
+		(*uint8)(&verdict.Dismissed))
 	if err != nil {
 		return verdict, q.session.sink.wrapError(ctx, "read the state of a replayed event", err)
 	}
@@ -43,11 +49,13 @@ func (q Queue) Verdict(ctx context.Context, offset int64) (verdict Verdict, err 
 	return verdict, nil
 }
 
-// SetHold stores why the last call for a replayed event was held, or 0 if it was not.
-func (q Queue) SetHold(ctx context.Context, offset int64, hold event.Hold) error {
+// SetHold stores the held command of the last call for a replayed event. held is the zero value if there was none.
+func (q Queue) SetHold(ctx context.Context, e *event.Envelope, held cause.HeldCommand) error {
 	return q.change(ctx, "store a hold", func(statements *pgx.Batch) {
-		q.session.queue(statements, `INSERT INTO {meta}.holds (`+eventColumns+`, hold) VALUES ($1, $2, $3, $4, $5, $6, $7)
-			ON CONFLICT (`+eventColumns+`) DO UPDATE SET hold = excluded.hold`, offset, int(hold))
+		q.session.queue(statements, `INSERT INTO {meta}.holds (`+eventColumns+`, hold, command, erasure)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (`+eventColumns+`)
+			DO UPDATE SET hold = excluded.hold, command = excluded.command, erasure = excluded.erasure`,
+			e.Offset, int(held.Hold), held.Name, e.Type == personal.ForgottenType)
 	})
 }
 
@@ -73,19 +81,24 @@ const (
 	markHeldStreams = `UPDATE {meta}.dead_letters SET retry = true WHERE` + inHeldStreams
 )
 
-// Apply releases a hold of the selected dead letters, and marks their streams for a retry. If the selection has no
-// stream, the release also applies to the events behind these dead letters, which have not been tried yet. Apply returns
-// the number of held dead letters.
+// Apply releases a hold of the selected dead letters, and marks their streams for a retry. If the selection has a
+// stream, only the held command is released. Otherwise, the release applies to all commands of these events, and of the
+// events behind them. Apply returns the number of held dead letters.
 func (s *Store) Apply(ctx context.Context, selection Selection, hold event.Hold) (count int, err error) {
 	args := append(selection.args(), int(hold))
 	var statements pgx.Batch
 	statements.Queue(s.SQL(`SELECT count(*) FROM (`+heldLetters+`) h`), args...).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&count) })
-	statements.Queue(s.SQL(`INSERT INTO {meta}.holds AS old (`+eventColumns+`, released)
-		SELECT `+eventColumns+`, $6 FROM {meta}.dead_letters LEFT JOIN {meta}.holds USING (`+eventColumns+`)
-		WHERE`+inHeldStreams+` AND ($4 = '' OR hold = $5)
-		ON CONFLICT (`+eventColumns+`) DO UPDATE SET released = old.released | excluded.released, dismissed = 0`),
-		append(slices.Clone(args), int(event.Replayed.Release(hold)))...)
+	if selection.Stream != "" {
+		statements.Queue(s.SQL(`UPDATE {meta}.holds SET applied = applied || command, dismissed = 0
+			WHERE (`+eventColumns+`) IN (SELECT `+eventColumns+` FROM (`+heldLetters+`) h)`), args...)
+	} else {
+		statements.Queue(s.SQL(`INSERT INTO {meta}.holds AS old (`+eventColumns+`, released)
+			SELECT `+eventColumns+`, $6 FROM {meta}.dead_letters WHERE`+inHeldStreams+`
+			ON CONFLICT (`+eventColumns+`) DO UPDATE SET released = old.released | excluded.released, dismissed = 0`),
+			append(slices.Clone(args), int(event.Replayed.Release(hold)))...)
+	}
+
 	statements.Queue(s.SQL(markHeldStreams), args...)
 
 	err = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return tx.SendBatch(ctx, &statements).Close() })
@@ -96,8 +109,8 @@ func (s *Store) Apply(ctx context.Context, selection Selection, hold event.Hold)
 	return count, nil
 }
 
-// DropHeld drops the dead letters of a subscriber that have a hold, and returns their number. The events behind them are
-// retried, and are dropped, too, if they are held for the same reason.
+// DropHeld drops the dead letters of a subscriber that have a hold, and returns their number. The events behind them
+// are retried, and are dropped, too, if they are held for the same reason.
 func (s *Store) DropHeld(ctx context.Context, consumer string, hold event.Hold) (int, error) {
 	args := append(Selection{Consumer: consumer}.args(), int(hold))
 	return s.dropInTransaction(ctx, func(tx pgx.Tx) (int, error) {

@@ -23,8 +23,8 @@ type RestoredEvent struct {
 // PendingRecord returns a dead letter that is marked to be retried. It makes the reactor react to the event, although
 // the reactor's offset is beyond it. commands are those of its runner.PendingEvent.
 //
-// The commands of a replay keep their mark, but no hold stays released: a pending command may have been decided, and the
-// restored log may not show that any more.
+// The commands of a replay keep their mark, but no hold stays released: a pending command may have been decided, and
+// the restored log may not show that any more.
 func (e RestoredEvent) PendingRecord(commands []runner.PendingCommand, isReplay bool) *kgo.Record {
 	ptr := pointer{
 		version: e.Restored.Version,
@@ -51,8 +51,8 @@ func (e RestoredEvent) PendingRecord(commands []runner.PendingCommand, isReplay 
 	return rec
 }
 
-// DeadCommandRecord returns the dead letter of a command that only an operator may send again. to is the command's stream
-// in the new log, and partition is the number of that stream's partition.
+// DeadCommandRecord returns the dead letter of a command that only an operator may send again. to is the command's
+// stream in the new log, and partition is the number of that stream's partition.
 func (e RestoredEvent) DeadCommandRecord(command runner.DeadCommand, to event.Address, partition int32) *kgo.Record {
 	source := event.Position{
 		Aggregate: e.Restored.Address().Log(), Partition: e.Restored.Partition, Offset: e.Restored.Offset,
@@ -60,6 +60,7 @@ func (e RestoredEvent) DeadCommandRecord(command runner.DeadCommand, to event.Ad
 	letter := record.DeadLetter{
 		Cause:          event.Cause{Reactor: e.Reactor, Event: source, Failures: 1, Count: command.Count},
 		CommandID:      e.commandID(command.ID),
+		Aggregate:      to.Log(),
 		Partition:      partition,
 		Stream:         to.Key(),
 		Command:        command.Type,
@@ -70,6 +71,8 @@ func (e RestoredEvent) DeadCommandRecord(command runner.DeadCommand, to event.Ad
 	}
 
 	switch {
+	case command.Dropped:
+		return droppedCommandRecord(e.Prefix, letter)
 	case command.Unverified:
 		letter.Reason = "no valid signature of a reactor at the time of the backup, so it may be forged"
 	case command.Hold != 0:

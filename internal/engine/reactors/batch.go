@@ -151,7 +151,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 	}
 
 	replay := assigned.deadLetters.seek.Replay(recorded.Offset)
-	if replay != 0 && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset), recorded) {
+	if replay != 0 && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset)) {
 		// An erasure does not stay dropped, because only its handling can complete its receipt.
 		if recorded.Type != personal.ForgottenType {
 			return nil
@@ -273,7 +273,7 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 		}
 
 		for _, ptr := range changes.dropped {
-			tx.kafka.Produce(assigned.deadLetterPartition.drop(name, droppedEvent(ptr.Offset)))
+			tx.kafka.Produce(assigned.deadLetterPartition.dropEvent(name, ptr.Offset))
 		}
 
 		for _, stream := range changes.unmark {

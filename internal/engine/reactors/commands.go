@@ -81,7 +81,7 @@ func (c *commandTarget) records(enc *record.Encoder, e *event.Recorded, wanted s
 	out := make([]*kgo.Record, 0, len(caused))
 	for i := range caused {
 		command := &caused[i]
-		if wanted.replay != 0 && wanted.dropped.contains(droppedCommand(command.ID, command.Address()), e) {
+		if wanted.replay != 0 && wanted.dropped.contains(droppedCommand(command.ID, command.Address())) {
 			continue
 		}
 
@@ -140,8 +140,8 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 	}
 
 	out := make([]outgoing, 0, len(caused))
-	// An ID needs to be unique only in its stream. So it does not depend on the commands to other streams, and stays the
-	// same if a new release adds or removes such a command.
+	// An ID needs to be unique only in its stream. So it does not depend on the commands to other streams, and stays
+	// the same if a new release adds or removes such a command.
 	firstID := CommandID(r.cfg.Name, &recorded.Envelope, 0)
 	earlier := map[event.Address]int{}
 	for _, command := range caused {

@@ -2,6 +2,7 @@ package reactors
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -9,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -22,6 +25,8 @@ const droppedSeparator = "-"
 type droppedValue struct {
 	Format    int       `json:"format"`
 	DroppedAt time.Time `json:"droppedAt"`
+	// Command is set for a command, so that a backup can translate the drop.
+	Command *runner.DeadCommand `json:"command,omitempty"`
 }
 
 // droppedEvent returns the name of the event at an offset.
@@ -32,20 +37,35 @@ func droppedCommand(id string, to event.Address) string { return id + "#" + to.S
 
 func droppedKey(reactor, name string) []byte { return []byte(reactor + droppedSeparator + name) }
 
-// drop returns the record of a drop.
-func (p topicPartition) drop(reactor, name string) *kgo.Record {
-	value, _ := json.Marshal(droppedValue{Format: format, DroppedAt: time.Now().UTC()}) // the current time cannot fail
-	return p.record(droppedKey(reactor, name), value)
+// dropEvent returns the record for the drop of the event at an offset.
+func (p topicPartition) dropEvent(reactor string, offset int64) *kgo.Record {
+	return p.drop(droppedKey(reactor, droppedEvent(offset)), nil)
+}
+
+func (p topicPartition) drop(key []byte, command *runner.DeadCommand) *kgo.Record {
+	dropped := droppedValue{Format: format, DroppedAt: time.Now().UTC(), Command: command}
+	value, _ := json.Marshal(dropped) // the current time cannot fail
+	return p.record(key, value)
+}
+
+// droppedCommandRecord returns the record for the drop of a dead-lettered command.
+func droppedCommandRecord(prefix string, letter record.DeadLetter) *kgo.Record {
+	source := letter.Cause.Event
+	partition := topicPartition{topology.TopicsOf(prefix, source.Aggregate).DeadLetters, source.Partition}
+	command := deadCommandOf(letter)
+	command.Dropped = true
+	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
+	return partition.drop(droppedKey(letter.Cause.Reactor, name), &command)
 }
 
 // DroppedRecord returns the record which says that an operator has dropped an event for a reactor.
 func DroppedRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
 	partition := topicPartition{topology.TopicsOf(prefix, e.Address().Log()).DeadLetters, e.Partition}
-	return partition.drop(reactor, droppedEvent(e.Offset))
+	return partition.dropEvent(reactor, e.Offset)
 }
 
-// droppedSet contains the times of the drops in a partition, by the names of what was dropped.
-type droppedSet map[string]time.Time
+// droppedSet contains the drops in a partition, by the names of what was dropped.
+type droppedSet map[string]droppedValue
 
 // apply adds or removes a drop. It ignores a value that cannot be read, because the processor still holds the commands.
 func (s droppedSet) apply(name string, value []byte) {
@@ -55,14 +75,42 @@ func (s droppedSet) apply(name string, value []byte) {
 		return
 	}
 
-	s[name] = decoded.DroppedAt
+	s[name] = decoded
 }
 
-// contains reports whether an event, or one of its commands, has been dropped. A drop does not apply to a later event,
-// which has taken the place of the dropped one after a loss of data.
-func (s droppedSet) contains(name string, e *event.Recorded) bool {
-	droppedAt, found := s[name]
-	return found && e.RecordedTime.Sub(droppedAt) <= event.MaxClockSkew
+// contains reports whether an event or a command has been dropped.
+func (s droppedSet) contains(name string) bool {
+	_, found := s[name]
+	return found
+}
+
+// removeLost removes and returns the drops from before a loss of events that concern the offsets from firstNew on.
+// Other events have these offsets now.
+func (s droppedSet) removeLost(lostAt time.Time, firstNew int64) (names []string) {
+	for name, dropped := range s {
+		offset, _ := strconv.ParseInt(name, 10, 64) // the name of a command is no number
+		if dropped.Command != nil {
+			offset = dropped.Command.Event.Offset
+		}
+
+		if dropped.DroppedAt.Before(lostAt) && offset >= firstNew {
+			names = append(names, name)
+			delete(s, name)
+		}
+	}
+
+	return names
+}
+
+// commands returns the dropped commands, ordered by their names.
+func (s droppedSet) commands() (commands []runner.DeadCommand) {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		if command := s[name].Command; command != nil {
+			commands = append(commands, *command)
+		}
+	}
+
+	return commands
 }
 
 // eventOffsets returns the offsets of the dropped events, in order.

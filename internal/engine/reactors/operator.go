@@ -82,7 +82,7 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 
 // sortDeadLetters sorts letters in place by aggregate type, partition and offset, and returns them.
 func sortDeadLetters(letters []DeadLetter) []DeadLetter {
-	slices.SortFunc(letters, func(a, b DeadLetter) int {
+	slices.SortStableFunc(letters, func(a, b DeadLetter) int {
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(a.Offset, b.Offset))
 	})
@@ -103,7 +103,42 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 		return count, err
 	}
 
-	return count + len(commands), r.resend(ctx, commands, byOperator)
+	count += len(commands)
+	if commands, err = r.withoutDropped(ctx, commands); err != nil {
+		return count, err
+	}
+
+	return count, r.resend(ctx, commands, byOperator)
+}
+
+// withoutDropped drops the unverified commands whose cause is a dropped event or command, and returns the others.
+func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLetter) ([]record.DeadLetter, error) {
+	if !slices.ContainsFunc(commands, func(c record.DeadLetter) bool { return c.Unverified }) {
+		return commands, nil
+	}
+
+	drops := map[event.Position]droppedSet{}
+	addDrops := func(aggregate string, at topicPartition, index *deadLetterIndex) {
+		drops[event.Position{Aggregate: aggregate, Partition: at.partition}] = index.dropped
+	}
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addDrops); err != nil {
+		return nil, err
+	}
+
+	var kept, dropped []record.DeadLetter
+	for _, c := range commands {
+		source := c.Cause.Event
+		set := drops[event.Position{Aggregate: source.Aggregate, Partition: source.Partition}]
+		isDropped := set.contains(droppedEvent(source.Offset)) ||
+			set.contains(droppedCommand(c.CommandID, c.Stream.In(c.Aggregate)))
+		if c.Unverified && isDropped {
+			dropped = append(dropped, c)
+		} else {
+			kept = append(kept, c)
+		}
+	}
+
+	return kept, r.dropCommands(ctx, dropped)
 }
 
 // Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
@@ -152,19 +187,15 @@ func (r *Reactor) DropCommands(ctx context.Context, isSelected func(record.DeadL
 	return len(commands), r.dropCommands(ctx, commands)
 }
 
-// dropCommands removes dead-lettered commands, and records that they stay dropped. That does not apply to a command that
-// may be forged, or whose replay the operator declines because the event may have had its effect.
+// dropCommands removes dead-lettered commands, and records that they stay dropped. That does not apply to a command
+// that may be forged, or whose replay the operator declines because the event may have had its effect.
 func (r *Reactor) dropCommands(ctx context.Context, commands []record.DeadLetter) error {
 	var drops, tombstones []*kgo.Record
 	for _, c := range commands {
 		tombstones = append(tombstones, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).DeadLetters))
-		source := c.Cause.Event
-		if c.Unverified || c.Hold.MayHaveHadEffect() || r.wants[source.Aggregate] == nil {
-			continue
+		if !c.Unverified && !c.Hold.MayHaveHadEffect() && r.wants[c.Cause.Event.Aggregate] != nil {
+			drops = append(drops, droppedCommandRecord(r.cfg.Prefix, c))
 		}
-
-		partition := topicPartition{topology.TopicsOf(r.cfg.Prefix, source.Aggregate).DeadLetters, source.Partition}
-		drops = append(drops, partition.drop(r.cfg.Name, droppedCommand(c.CommandID, c.Stream.In(c.Aggregate))))
 	}
 
 	if err := r.write(ctx, drops); err != nil {
@@ -174,17 +205,38 @@ func (r *Reactor) dropCommands(ctx context.Context, commands []record.DeadLetter
 	return r.write(ctx, tombstones)
 }
 
-// Apply releases a hold of the commands that have it, and sends them again. If a stream is given, that concerns only
-// the first such command to the stream. It returns the number of commands.
-func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold) (int, error) {
+// heldCommands returns the commands with a hold. If a stream is given, it returns only the first such command to that
+// stream.
+func (r *Reactor) heldCommands(
+	ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold,
+) ([]record.DeadLetter, error) {
 	commands, err := r.commandsTo(ctx, aggregate, stream)
+	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return c.Hold != hold })
+	if stream != "" && len(commands) > 0 {
+		commands = commands[:1]
+	}
+
+	return commands, err
+}
+
+// DropHeld drops the commands that Apply would send, and returns their number.
+func (r *Reactor) DropHeld(
+	ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold,
+) (int, error) {
+	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
 	if err != nil {
 		return 0, err
 	}
 
-	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return c.Hold != hold })
-	if stream != "" && len(commands) > 0 {
-		commands = commands[:1]
+	return len(commands), r.dropCommands(ctx, commands)
+}
+
+// Apply releases a hold of the commands that have it, and sends them again. If a stream is given, that concerns only
+// the first such command to the stream. It returns the number of commands.
+func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold) (int, error) {
+	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
+	if err != nil {
+		return 0, err
 	}
 
 	for i := range commands {

@@ -66,6 +66,7 @@ func (r *Reactor) readPending(
 			pending.Dropped = append(pending.Dropped, at(offset))
 		}
 
+		work.dead = append(work.dead, index.dropped.commands()...)
 		for _, ptr := range index.list() {
 			if ptr.Dropped {
 				pending.Dropped = append(pending.Dropped, at(ptr.Offset))
@@ -126,16 +127,12 @@ func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
 
 // addCommand adds a dead-lettered or undecided command.
 func (w *pendingWork) addCommand(c record.DeadLetter) {
-	to := c.Stream.In(c.Aggregate)
-	command := runner.PendingCommand{ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count}
 	if !c.Automatic {
-		w.dead = append(w.dead, runner.DeadCommand{
-			Event: c.Cause.Event, PendingCommand: command, Tenant: to.Tenant, Aggregate: to.Aggregate,
-			Replay: c.Replay, Hold: c.Hold, Unverified: c.Unverified,
-		})
+		w.dead = append(w.dead, deadCommandOf(c))
 		return
 	}
 
+	command := deadCommandOf(c).PendingCommand
 	known := w.events[c.Cause.Event]
 	switch {
 	case known == nil:
@@ -149,7 +146,7 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 }
 
 // Unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
-// events of DeadCommands are among the result's Events, unless anybody may have named them as a cause.
+// events of DeadCommands are among the result's Events, unless the command is unverified or dropped.
 func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 	logs := map[string]string{} // by commands topic
 	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
@@ -178,7 +175,7 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 	withoutOutcomes := func(context.Context, event.Position, []record.DeadLetter) error { return nil }
 	pending, err := r.readPending(ctx, decided, withoutOutcomes)
 	for _, command := range pending.DeadCommands {
-		if !command.Unverified {
+		if !command.Unverified && !command.Dropped {
 			pending.Events = append(pending.Events, runner.PendingEvent{Event: command.Event})
 		}
 	}
@@ -186,8 +183,8 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 	return pending, err
 }
 
-// readUndecided returns the reactor's commands in a partition of a commands topic, starting at firstOffset. They have the
-// form of dead letters, whose time is that of the record.
+// readUndecided returns the reactor's commands in a partition of a commands topic, starting at firstOffset. They have
+// the form of dead letters, whose time is that of the record.
 //
 // Only the reactor's own transactions count as verified here. A command that is sent again is not in a transaction, but
 // its dead letter remains until it has been decided.
@@ -259,6 +256,20 @@ func (r *Reactor) findUnverified(ctx context.Context, partition event.Position, 
 
 		return nil
 	})
+}
+
+func deadCommandOf(c record.DeadLetter) runner.DeadCommand {
+	to := c.Stream.In(c.Aggregate)
+	command := runner.PendingCommand{ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count}
+	return runner.DeadCommand{
+		Event:          c.Cause.Event,
+		PendingCommand: command,
+		Tenant:         to.Tenant,
+		Aggregate:      to.Aggregate,
+		Replay:         c.Replay,
+		Hold:           c.Hold,
+		Unverified:     c.Unverified,
+	}
 }
 
 func pendingFormOf(c *event.Command) runner.PendingCommand {

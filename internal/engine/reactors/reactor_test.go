@@ -347,11 +347,13 @@ func TestSeekToATime(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 3)...)
-	appended := time.Now().UnixMilli()
-	logtest.Until(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > appended })
 	cfg := config(t, log)
-	since := time.Now()
-	log.Append(t, "order", paid("o-later", "c-1"))
+
+	// As after a restore, the broker's timestamps of all events are later than their recorded times.
+	since := time.Now().Add(-time.Minute)
+	later := paid("o-later", "c-1")
+	later.Recorded = since
+	log.Append(t, "order", later)
 	seekTo(t, cfg, seek.Target{Time: since})
 
 	r, stop := start(t, cfg)

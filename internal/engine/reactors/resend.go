@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -111,8 +112,12 @@ func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []re
 	}
 
 	slices.SortFunc(out, func(a, b record.DeadLetter) int {
+		// Restored dead letters have no offset.
+		_, indexOfA := cause.SplitID(a.CommandID)
+		_, indexOfB := cause.SplitID(b.CommandID)
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
-			cmp.Compare(a.Offset, b.Offset))
+			cmp.Compare(a.Offset, b.Offset), comparePositions(a.Cause.Event, b.Cause.Event),
+			cmp.Compare(indexOfA, indexOfB), cmp.Compare(a.Stream, b.Stream))
 	})
 	return out
 }
@@ -148,9 +153,9 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 		}
 
 		own := letters.list(func(command record.DeadLetter) bool {
-			cause := command.Cause.Event
-			topic := topology.TopicsOf(r.cfg.Prefix, cause.Aggregate).Events
-			return r.assignments.Load().get(topicPartition{topic, cause.Partition}) != nil
+			source := command.Cause.Event
+			topic := topology.TopicsOf(r.cfg.Prefix, source.Aggregate).Events
+			return r.assignments.Load().get(topicPartition{topic, source.Partition}) != nil
 		})
 		r.commandDeadLetters.Store(int64(len(own)))
 		var due []record.DeadLetter

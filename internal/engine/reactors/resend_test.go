@@ -109,7 +109,6 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 		"erased event":                        {paying(pay, "a", "b", "c"), true, "have been erased"},
 		"an earlier command is omitted":       {paying(pay, "b", "c"), false, "does not cause the same commands"},
 		"one command fewer, the same stream":  {paying(pay, "b", "b"), false, "does not cause the same commands"},
-		"another order":                       {paying(pay, "a", "c", "b"), false, "does not cause the same commands"},
 		"another type in the command's place": {paying("customer.v1.Other", "a", "b", "c"), false, "does not cause"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -128,6 +127,19 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 			require.Len(t, listDeadLetters(t, r), 1, "the dead letter must remain")
 		})
 	}
+
+	t.Run("the order of commands to different streams does not matter", func(t *testing.T) {
+		changed := cfg
+		changed.React = paying(pay, "a", "c", "b")
+		r, err := reactors.New(changed)
+		require.NoError(t, err)
+
+		_, err = r.Retry(t.Context(), "", "")
+		require.NoError(t, err)
+		sent := commands(t, log)
+		require.Len(t, sent, 4)
+		require.Equal(t, "b", string(sent[3].Key))
+	})
 }
 
 func TestOnlyAnOperatorRedirectsACommand(t *testing.T) {

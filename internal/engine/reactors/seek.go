@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,6 +51,8 @@ type seeker struct {
 	// deadLetterPartition contains the records of index.
 	deadLetterPartition topicPartition
 	index               *deadLetterIndex
+	// lostDrops are the names of the drops whose events the log has lost.
+	lostDrops []string
 }
 
 // Seek moves the offsets of the reactor's group, or only plans that. No process may run the reactor. A former owner
@@ -81,6 +84,10 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 		s := seekers[slices.IndexFunc(positions, move.IsOf)]
 		offsets.AddOffset(move.Topic, move.Partition, move.To, unknownEpoch)
 		seeks = append(seeks, s.seekRecord(request, move.To))
+		for _, name := range s.lostDrops {
+			seeks = append(seeks, s.deadLetterPartition.record(droppedKey(r.cfg.Name, name), nil))
+		}
+
 		for _, ptr := range s.index.list() {
 			isRepeated := ptr.Offset >= move.To
 			if isRepeated {
@@ -92,7 +99,7 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 			}
 
 			if isRepeated && ptr.Dropped { // The paused reactor has not carried out the drop yet.
-				seeks = append(seeks, s.deadLetterPartition.drop(r.cfg.Name, droppedEvent(ptr.Offset)))
+				seeks = append(seeks, s.deadLetterPartition.dropEvent(r.cfg.Name, ptr.Offset))
 			}
 		}
 	}
@@ -118,8 +125,8 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 	return plan, nil
 }
 
-// checkErasures returns an error if a seek would make an outbound topic skip an erasure that it publishes. The erasure's
-// receipt would then be complete, although the topic's readers keep the data.
+// checkErasures returns an error if a seek would make an outbound topic skip an erasure that it publishes. The
+// erasure's receipt would then be complete, although the topic's readers keep the data.
 func (r *Reactor) checkErasures(ctx context.Context, request seek.Request, all []seek.Position) error {
 	var positions []seek.Position
 	for _, position := range all {
@@ -179,7 +186,6 @@ func (r *Reactor) openForSeek(ctx context.Context) ([]seeker, error) {
 		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).Events
 		i := slices.IndexFunc(positions, seek.Move{Topic: topic, Partition: partition.partition}.IsOf)
 		position := positions[i]
-		position.Dropped = index.dropped.eventOffsets()
 		for _, ptr := range index.list() {
 			if ptr.Retry {
 				position.Waiting = append(position.Waiting, ptr.Offset)
@@ -191,7 +197,37 @@ func (r *Reactor) openForSeek(ctx context.Context) ([]seeker, error) {
 		seekers[i] = seeker{position: position, isNew: isNew, deadLetterPartition: partition, index: index}
 	}
 
-	return seekers, r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, open)
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, open); err != nil {
+		return nil, err
+	}
+
+	return seekers, r.addDrops(ctx, seekers)
+}
+
+// addDrops completes the seekers with the drops. A loss of events is always followed by a seek, which removes the drops
+// of the lost events.
+func (r *Reactor) addDrops(ctx context.Context, seekers []seeker) error {
+	recoveries, err := topology.ReadRecoveries(ctx, r.cfg.Admin, r.cfg.Prefix)
+	if err != nil {
+		return err
+	}
+
+	for i := range seekers {
+		s := &seekers[i]
+		topic, partition := s.position.Topic, s.position.Partition
+		if lostAt := recoveries.Of(r.topics[topic], partition).LostAt(topic); lostAt > 0 {
+			firstNew, err := partitionlog.Since(ctx, r.admin, partition, lostAt, topic)
+			if err != nil {
+				return err
+			}
+
+			s.lostDrops = s.index.dropped.removeLost(time.UnixMilli(lostAt), firstNew[topic])
+		}
+
+		s.position.Dropped = s.index.dropped.eventOffsets()
+	}
+
+	return nil
 }
 
 // positions returns the reactor's position in each partition. It waits for the transactions that commit offsets.

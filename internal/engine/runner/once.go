@@ -218,7 +218,9 @@ func (r *Runner) afterLostProgress(
 }
 
 // IsRecentOffset reports whether a subscriber may handle the events from an offset on again without an operator.
-func IsRecentOffset(ctx context.Context, client *kgo.Client, topic string, partition int32, offset int64) (bool, error) {
+func IsRecentOffset(
+	ctx context.Context, client *kgo.Client, topic string, partition int32, offset int64,
+) (bool, error) {
 	ends, err := partitionlog.Ends(ctx, kadm.NewClient(client), partition, topic)
 	if err != nil {
 		return false, err

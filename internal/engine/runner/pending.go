@@ -16,7 +16,8 @@ type Pending struct {
 	Dropped []event.Position `json:"dropped,omitempty"`
 	// Replays are the ranges of events whose commands are marked as replays.
 	Replays []ReplayRange `json:"replays,omitempty"`
-	// DeadCommands are the dead-lettered commands of a reactor that only an operator may send again.
+	// DeadCommands are the dead-lettered commands of a reactor that only an operator may send again, or has
+	// dropped.
 	DeadCommands []DeadCommand `json:"deadCommands,omitempty"`
 }
 
@@ -40,7 +41,7 @@ func (r ReplayRange) Contains(at event.Position) bool {
 	return isInPartition && r.First.Offset <= at.Offset && at.Offset < r.End
 }
 
-// DeadCommand is a dead-lettered command of a reactor. The last three fields are those of record.DeadLetter.
+// DeadCommand is a dead-lettered command of a reactor. Replay, Hold and Unverified are those of record.DeadLetter.
 type DeadCommand struct {
 	Event event.Position `json:"event"`
 	PendingCommand
@@ -51,6 +52,8 @@ type DeadCommand struct {
 	Replay     event.Replay `json:"replay,omitempty"`
 	Hold       event.Hold   `json:"hold,omitempty"`
 	Unverified bool         `json:"unverified,omitempty"`
+	// Dropped is true if an operator has dropped the command.
+	Dropped bool `json:"dropped,omitempty"`
 }
 
 // PendingEvent is an event that a consumer has read, but not finished.

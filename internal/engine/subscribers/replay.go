@@ -23,20 +23,20 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 		return nil
 	}
 
-	caused := &cause.Cause{Replay: mark | verdict.Released}
+	caused := &cause.Cause{Replay: mark | verdict.Released, Applied: verdict.Applied}
 	callErr := s.call(ctx, e, caused)
-	hold, holdErr := caused.Held()
-	if holdErr != nil { // The handler may have ignored the error, or taken it for a rejection.
-		callErr = holdErr
+	held := caused.Held()
+	if held.Err != nil { // The handler may have ignored the error, or taken it for a rejection.
+		callErr = held.Err
 	}
 
 	switch {
-	case hold != 0 && hold == verdict.Dismissed:
-		return unavailable(dismiss(ctx, queue, e, hold))
-	case callErr == nil && verdict != pgstore.Verdict{}:
+	case held.Hold != 0 && held.Hold == verdict.Dismissed:
+		return unavailable(dismiss(ctx, queue, e, held.Hold))
+	case callErr == nil && (verdict.WasHeld || verdict.IsDropped):
 		return unavailable(queue.ClearVerdict(ctx, e.Offset))
-	case hold != verdict.Hold:
-		if err := queue.SetHold(ctx, e.Offset, hold); err != nil {
+	case held.Hold != 0 || verdict.Hold != 0:
+		if err := queue.SetHold(ctx, &e.Envelope, held); err != nil {
 			return unavailable(err)
 		}
 	}
@@ -44,9 +44,9 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 	return callErr
 }
 
-// dismiss drops a held event, as pgstore.Store.DropHeld has requested in advance.
+// dismiss drops a held event in the same way as pgstore.Store.DropHeld, which has requested that in advance.
 func dismiss(ctx context.Context, queue pgstore.Queue, e *event.Recorded, hold event.Hold) error {
-	if hold.MayHaveHadEffect() {
+	if hold.MayHaveHadEffect() && e.Type != personal.ForgottenType {
 		return queue.ClearVerdict(ctx, e.Offset)
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
@@ -202,4 +203,25 @@ func TestRecoveryWithALostDatabaseRepeatsNothing(t *testing.T) {
 
 	f.run(w, consumers.Start)
 	logtest.Until(t, "only the unread event is handled", w.handledExactly("a/1", "a/2"))
+}
+
+// Restored events have the broker's timestamp of their restore.
+func TestOldEventsAreNotRepeatedWithoutAnOperator(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w := &recorder{fails: func(string) error { return consumers.DeadLetter(errors.New("no such address")) }}
+	stop := f.run(w, consumers.Start)
+	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
+	old := logtest.One("a", &orderv1.OrderShipped{})
+	old.Recorded = time.Now().Add(-2 * time.Hour)
+	f.log.Append(t, "order", old)
+	logtest.Until(t, "the event is a dead letter", func() bool {
+		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
+		return err == nil && len(streams) == 1
+	})
+	stop()
+
+	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
+		DELETE FROM cqrsflow_meta.dead_letters`)
+	f.requireWaiting(w, "PostgreSQL was lost or restored to an earlier time")
 }

@@ -110,7 +110,9 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) ship(ids ...string) {
 	f.t.Helper()
 	for _, id := range ids {
-		f.log.Append(f.t, "order", logtest.One(id, &orderv1.OrderShipped{}))
+		shipped := logtest.One(id, &orderv1.OrderShipped{})
+		shipped.Recorded = time.Now()
+		f.log.Append(f.t, "order", shipped)
 	}
 }
 

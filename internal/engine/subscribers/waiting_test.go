@@ -137,13 +137,15 @@ func TestAKeyWithoutAFailingEventDoesNotStayBlocked(t *testing.T) {
 	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
 }
 
-func TestAFailoverAfterASeekDoesNotLoseWaitingEvents(t *testing.T) {
+func TestAFailoverAfterASeekDoesNotLoseDeadLetters(t *testing.T) {
 	t.Parallel()
 	f, w := newFixture(t), &recorder{retryFor: time.Hour}
 	f.leaveWaiting()
+	f.exec(`WITH moved AS (DELETE FROM cqrsflow_meta.waiting RETURNING *) INSERT INTO cqrsflow_meta.dead_letters
+		SELECT consumer, version, aggregate, source, partition, "offset", stream, 'failed', 1, false, now() FROM moved`)
 	f.seek(seek.Target{Name: seek.End})
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
-		DELETE FROM cqrsflow_meta.waiting`)
+		DELETE FROM cqrsflow_meta.dead_letters`)
 	f.requireWaiting(w, "PostgreSQL has lost a seek")
 
 	f.seek(seek.Target{Name: seek.Start})

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -197,14 +199,18 @@ func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
 		}
 	})
 
-	t.Run("a transaction does not show its sender the streams that it has changed", func(t *testing.T) {
+	t.Run("a transaction does not show its sender the other streams that it has changed", func(t *testing.T) {
 		f.history.outcome = event.Outcome{
 			Boundary: "shop", Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 9,
-			Principal: "user:bea", Events: []event.Ref{{Aggregate: "order", Stream: "o1", Version: 9}},
+			Principal: "user:bea",
+			Events: []event.Ref{
+				{Aggregate: "order", Stream: "o1", Version: 9}, {Aggregate: "order", Stream: "other", Version: 3},
+			},
 		}
-		if r := f.as("bea/customer", http.MethodGet, path, ""); r.status != 404 {
-			t.Errorf("got %d, want 404: %s", r.status, r.body)
-		}
+		r := f.as("bea/customer", http.MethodGet, path, "")
+		require.Equal(t, http.StatusOK, r.status, r.body)
+		require.Contains(t, r.body, `"state":null`)
+		require.NotContains(t, r.body, "other")
 	})
 
 	t.Run("nor if the history has derived the outcome from the events of one stream", func(t *testing.T) {

@@ -161,7 +161,7 @@ func (o Operation) areModelsCurrent(ctx context.Context, pool pgschema.DB) (bool
 	}
 
 	for name, want := range o.SchemaVersions {
-		if got, isActive := active[name]; isActive && got != want {
+		if got, isActive := active[name]; !isActive || got != want {
 			return false, nil
 		}
 	}

@@ -106,7 +106,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	if outcome.Code == producer.CodeHeld {
 		decided.hold = outcome.Hold
 	} else {
-		decided.isReleased = record.Replay != 0 && outcome.Hold == event.HoldFailed
+		decided.isReleased = record.Replay.Releases(event.HoldMissing) && outcome.Hold == event.HoldFailed
 	}
 
 	if outcome.Code == producer.CodeInternal { // Only the log has the cause.
@@ -139,7 +139,8 @@ func (e *Engine) commandFor(ctx context.Context, record *store.Record, slots cha
 	}
 }
 
-// resultOfReusedID classifies a record outside a replay whose command differs from an accepted command with the same ID.
+// resultOfReusedID classifies a record outside a replay whose command differs from an accepted command with the same
+// ID.
 func resultOfReusedID(command Command) result {
 	if command.RecordID == "" {
 		// The ID is the record's position, so this very record has been accepted before a crash. Its command differs

@@ -220,7 +220,7 @@ func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
 }
 
 func TestRepeatedRecordWithoutIDIsADuplicate(t *testing.T) {
-	if got := resultOfReusedID(&store.Record{}, Command{}).verdict; got != duplicate {
+	if got := resultOfReusedID(Command{}).verdict; got != duplicate {
 		t.Errorf("got %s, want %s", got, duplicate)
 	}
 }

@@ -289,7 +289,7 @@ func (e *Engine) offsetAtTime(ctx context.Context, extent Extent, partition int,
 	case previous.Timestamp.UnixMilli() <= 0:
 		return 0, ambiguous(previous.Offset, "no timestamp")
 	case previous.Timestamp.UTC().Year() == 1970:
-		return 0, ambiguous(previous.Offset, "a timestamp in 1970, which is probably in seconds instead of milliseconds")
+		return 0, ambiguous(previous.Offset, "a timestamp in 1970, which is probably in seconds")
 	}
 
 	return offset, nil

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Dropped, or Doubt.
-// The line with the offsets of an inbound comes before the lines with its records.
+// line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Dropped, or
+// Doubt. The line with the offsets of an inbound comes before the lines with its records.
 type line struct {
 	Inbound    string         `json:"inbound"`
 	TopicID    []byte         `json:"topicId"`

@@ -102,8 +102,8 @@ type Selection struct {
 	Waiting bool
 }
 
-// Drop deletes the selected records, and returns their number. They stay dropped in a replay, except for held records that
-// may have had their effect: the operator has declined their replay, but has not given them up.
+// Drop deletes the selected records, and returns their number. They stay dropped in a replay, except for held records
+// that may have had their effect: the operator has declined their replay, but has not given them up.
 func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err error) {
 	const condition = `(` + selected + ` OR inbound = $1 AND $4) AND ($3 = '' OR hold = $3)`
 	args := []any{selection.ID, selection.Hold.String(), selection.Waiting}
@@ -158,8 +158,8 @@ func (s *Store) deleteRecords(ctx context.Context, t tables, condition string, a
 	return count, t.removeIdleKeys(ctx, orderKeys)
 }
 
-// These are conditions on the records of the inbound $1 and the topic $2, for a seek that moves the partitions $3 to the
-// corresponding offsets in $4.
+// These are conditions on the records of the inbound $1 and the topic $2, for a seek that moves the partitions $3 to
+// the corresponding offsets in $4.
 const (
 	inMoved       = `inbound = $1 AND topic_id = $2 AND partition = ANY ($3::integer[])`
 	isReadAgain   = `"offset" >= ($4::bigint[])[array_position($3::integer[], partition)]`

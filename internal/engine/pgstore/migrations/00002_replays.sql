@@ -8,8 +8,8 @@ ALTER TABLE checkpoints
     ADD skips_waiting boolean NOT NULL DEFAULT false;
 
 -- The replayed events of subscribers whose commands are held, and what an operator has decided about them. hold is the
--- reason why the last call was held, or 0. released is the mark for the next call. An event that is held for the reason
--- dismissed is dropped.
+-- reason why the last call was held, or 0, and command names the held command. released is the mark for all commands of the
+-- next call, and applied names the single commands that are released. An event that is held for the reason dismissed is dropped.
 CREATE TABLE holds (
     consumer  text     NOT NULL,
     version   integer  NOT NULL,
@@ -18,6 +18,9 @@ CREATE TABLE holds (
     partition integer  NOT NULL,
     "offset"  bigint   NOT NULL,
     hold      smallint NOT NULL DEFAULT 0,
+    command   text     NOT NULL DEFAULT '',
+    erasure   boolean  NOT NULL DEFAULT false,
+    applied   text[]   NOT NULL DEFAULT '{}',
     released  smallint NOT NULL DEFAULT 0,
     dismissed smallint NOT NULL DEFAULT 0,
     PRIMARY KEY (consumer, version, aggregate, source, partition, "offset")
