@@ -1,16 +1,15 @@
-package producer_test
+package producer
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 func TestWithIdempotencyKey(t *testing.T) {
 	idOf := func(key string, command event.Command) string {
-		producer.WithIdempotencyKey(key)(&command)
+		WithIdempotencyKey(key).apply(&command)
 		return command.ID
 	}
 	pay := event.Command{Tenant: "acme", Aggregate: "order", Stream: "o-1", Type: "order.v1.PayOrder"}

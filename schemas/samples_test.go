@@ -77,6 +77,12 @@ func samples() []proto.Message {
 			Signature:    []byte{0xca, 0xfe},
 			DeadLettered: true,
 			Streams:      []*cqrsflowv1.StreamState{other},
+			Unverified:   true,
+			Hold:         "failed",
+			Correction:   true,
+			Restricted:   true,
+
+			ReceivedUnixMicro: 1_790_000_000_000_000,
 		},
 		&cqrsflowv1.EventBody{ContentType: "application/json", Data: []byte("{}")},
 		&cqrsflowv1.Snapshot{

@@ -31,7 +31,6 @@ type replayEnv struct {
 }
 
 func newReplayEnv(t *testing.T, change func(*Config)) *replayEnv {
-	t.Parallel()
 	e := &replayEnv{testEnv: newTestEnv(t, 1), t: t, change: change, sourceTime: time.Now()}
 	e.keys = keyring(t, "k:"+base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32))))
 	e.commands = e.publisher()

@@ -31,7 +31,7 @@ func TestDigestIgnoresTheEncoding(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		return s.digestOf("t", m, []byte(data))
+		return s.digestOf(&event.Command{Type: "t"}, m, []byte(data))
 	}
 	deposit := func(contentType, data string) store.Digest { return of(&benchv1.Deposit{}, contentType, data) }
 	const json, protobuf = schemas.ContentTypeJSON, schemas.ContentTypeProtobuf
@@ -71,9 +71,9 @@ func TestDigestIgnoresTheEncoding(t *testing.T) {
 		deposit(json, `{"amount":7}`),
 		deposit(protobuf, "\x08\x07\x78\x01"),
 		deposit(protobuf, "\x08\x07\x78\x02"),
-		s.digestOf("u", &benchv1.Deposit{}, nil),
-		s.digestOf("t", 1, []byte("1")),
-		s.digestOf("t", 1, []byte("1 ")),
+		s.digestOf(&event.Command{Type: "u"}, &benchv1.Deposit{}, nil),
+		s.digestOf(&event.Command{Type: "t"}, 1, []byte("1")),
+		s.digestOf(&event.Command{Type: "t"}, 1, []byte("1 ")),
 	} {
 		if other, ok := seen[d]; ok {
 			t.Errorf("%d and %d have the same digest", other, i)

@@ -259,7 +259,7 @@ type seekPlan struct {
 	}
 	Repeats, Skips, DeadLetters int64
 	UpperBound, Executed        bool
-	MayLoseCorrections          bool
+	Old                         int64
 	Notes                       []string
 }
 

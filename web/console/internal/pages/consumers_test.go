@@ -132,12 +132,13 @@ func TestSeek(t *testing.T) {
 		expectPosts(t, b, "")
 	})
 
-	t.Run("lost corrections need consent", func(t *testing.T) {
+	t.Run("dead letters and missing commands need consent", func(t *testing.T) {
 		b := newConsumersFixture(t)
-		b.api.responses["/v1/pipeline/billing/seek"] = `{"mayLoseCorrections":true,` + plan
-		form := url.Values{"to": {"start"}, "acceptLostCorrections": {"true"}}
-		expectPage(t, b.post("/console/pipeline/billing/seek", form), http.StatusOK, `name="acceptLostCorrections"`)
-		expectPosts(t, b, "/v1/pipeline/billing/seek?acceptLostCorrections=true&to=start")
+		b.api.responses["/v1/pipeline/billing/seek"] = `{"old":12,` + plan
+		form := url.Values{"to": {"start"}, "sendMissing": {"true"}, "maxDeadLetters": {"12"}}
+		expectPage(t, b.post("/console/pipeline/billing/seek", form), http.StatusOK,
+			`name="maxDeadLetters" value="12"`, `type="hidden" name="sendMissing"`)
+		expectPosts(t, b, "/v1/pipeline/billing/seek?maxDeadLetters=12&sendMissing=true&to=start")
 	})
 
 	t.Run("the plan comes first", func(t *testing.T) {
