@@ -409,7 +409,8 @@ func TestOperatorSaysHowToGoOn(t *testing.T) {
 			func(f *fixture) {
 				f.Delete()
 				f.Create(1)
-				f.Write(&kgo.Record{Key: []byte("a"), Value: []byte("a0"), Timestamp: time.UnixMilli(1)})
+				old := time.Date(2019, 1, 1, 0, 0, 0, 0, time.UTC)
+				f.Write(&kgo.Record{Key: []byte("a"), Value: []byte("a0"), Timestamp: old})
 				f.write("a1", "a2")
 			},
 			"consumer seek scans", "2020-01-01T00:00:00Z",
