@@ -114,16 +114,16 @@ type groupOffsets struct {
 }
 
 // mayBeInReplay reports whether an offset in an events topic may be that of a reactor in an unfinished replay.
-func (g *groupOffsets) mayBeInReplay(offset kadm.Offset) bool {
+func (c *groupOffsets) mayBeInReplay(offset kadm.Offset) bool {
 	_, isSubscriber := ParseSubscriberState(offset.Metadata)
-	end, _ := g.ends.Lookup(offset.Topic, offset.Partition)
+	end, _ := c.ends.Lookup(offset.Topic, offset.Partition)
 	return !isSubscriber && offset.At < end.Offset
 }
 
 // hasUnreadEvents reports whether mayBeInReplay is true for any offset in an events topic.
-func (g *groupOffsets) hasUnreadEvents(topic string) bool {
-	for _, offsets := range g.groups {
-		if slices.ContainsFunc(slices.Collect(maps.Values(offsets[topic])), g.mayBeInReplay) {
+func (c *groupOffsets) hasUnreadEvents(topic string) bool {
+	for _, offsets := range c.groups {
+		if slices.ContainsFunc(slices.Collect(maps.Values(offsets[topic])), c.mayBeInReplay) {
 			return true
 		}
 	}

@@ -159,7 +159,7 @@ func TestRecover(t *testing.T) {
 	})
 
 	s.must(t, "projection", "rebuild", "--all")
-	s.seek(t, reactor, recovered)
+	s.seek(t, reactor, recovered, "--send-missing")
 	s.seek(t, outbound, recovered)
 	s.seek(t, inbound, "committed")
 	s.awaitDone(t, "before", "after")

@@ -394,7 +394,7 @@ func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 	})
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.must(t, "consumer", "pause", c.name)
-		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes")
+		s.must(t, "consumer", "seek", c.name, "--to", "start", "--send-missing", "--yes")
 	})
 
 	// An orderly stop stores everything that the process still has.
