@@ -58,7 +58,7 @@ func TestSubcommandsOnDev(t *testing.T) {
 	target.Must(t, "consumer", "pause", "credits")
 	target.Must(t, "consumer", "seek", "credits", "--to", "start", "--yes")
 	target.Must(t, "consumer", "resume", "credits")
-	awaitOutput(t, target, "credits inbound running 0 0 1", "consumer", "list")
+	awaitOutput(t, target, "credits inbound running 0 0 0", "consumer", "list")
 	events := string(target.Do(t, "GET", "/v1/purses/ada/events", "").Body)
 	if strings.Count(events, "Credited") != 1 || !strings.Contains(events, "service:inbound.credits") {
 		t.Errorf("got %s, want one credit from the service inbound.credits", events)

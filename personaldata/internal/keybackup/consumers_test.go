@@ -264,7 +264,7 @@ func TestBackupWarnsOfErasedDataThatConsumersNeed(t *testing.T) {
 	})
 
 	t.Run("the warning ends when the consumers have finished", func(t *testing.T) {
-		s.run("topology", "apply")
+		s.run("topology", "apply", "--reopen")
 		s.start()
 		s.resume("crm")
 		s.resume("contacts")
