@@ -59,7 +59,9 @@ func TestFinalBackup(t *testing.T) {
 	})
 
 	t.Run("the warning ends when the commands are decided", func(t *testing.T) {
-		stop := live.startProcessor(stores) // this also opens the topics
+		_, openErr := live.topology.OpenCommands(t.Context())
+		require.NoError(t, openErr)
+		stop := live.startProcessor(stores)
 		live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
 		stop()
 		awaitIdle()
