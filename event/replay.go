@@ -37,10 +37,11 @@ func (h Hold) String() string {
 	return holdNames[h]
 }
 
+// HoldsWithEffect returns the holds for which [Hold.MayHaveHadEffect] is true.
+func HoldsWithEffect() []Hold { return []Hold{HoldDifferent, HoldRestored, HoldUnknown} }
+
 // MayHaveHadEffect reports whether the event or record may have had its effect on the stream before the replay.
-func (h Hold) MayHaveHadEffect() bool {
-	return h == HoldDifferent || h == HoldRestored || h == HoldUnknown
-}
+func (h Hold) MayHaveHadEffect() bool { return slices.Contains(HoldsWithEffect(), h) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (h Hold) MarshalText() ([]byte, error) { return []byte(h.String()), nil }

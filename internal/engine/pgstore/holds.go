@@ -2,8 +2,9 @@ package pgstore
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -16,14 +17,21 @@ import (
 // This file stores what operators decide about the events of a subscriber's replay (docs/adr/0073).
 
 // holdsWithEffect is the SQL list of the holds for which event.Hold.MayHaveHadEffect is true.
-var holdsWithEffect = fmt.Sprintf("(%d, %d, %d)", event.HoldDifferent, event.HoldRestored, event.HoldUnknown)
+var holdsWithEffect = func() string {
+	var numbers []string
+	for _, hold := range event.HoldsWithEffect() {
+		numbers = append(numbers, strconv.Itoa(int(hold)))
+	}
+
+	return "(" + strings.Join(numbers, ", ") + ")"
+}()
 
 // Verdict is the stored state of a replayed event. The zero value means that nothing is stored.
 type Verdict struct {
 	// IsDropped is true if an operator has dropped the event before the replay.
 	IsDropped bool
-	// WasHeld is true if any of the following fields is stored.
-	WasHeld bool
+	// HasHoldState is true if any of the following fields is stored.
+	HasHoldState bool
 	// Hold is the reason why the last call was held.
 	Hold event.Hold
 	// Released contains the holds that an operator has released for all commands. Applied is cause.Cause.Applied.
@@ -40,7 +48,7 @@ func (q Queue) Verdict(ctx context.Context, offset int64) (verdict Verdict, err 
 		FROM (SELECT) one LEFT JOIN {meta}.holds ON` + inPartition + `AND "offset" = $6`
 
 	err = q.session.sink.store.pool.QueryRow(ctx, read, append(q.session.key(), offset)...).Scan(
-		&verdict.IsDropped, &verdict.WasHeld, (*uint8)(&verdict.Hold), (*uint8)(&verdict.Released), &verdict.Applied,
+		&verdict.IsDropped, &verdict.HasHoldState, (*uint8)(&verdict.Hold), (*uint8)(&verdict.Released), &verdict.Applied,
 		(*uint8)(&verdict.Dismissed))
 	if err != nil {
 		return verdict, q.session.sink.wrapError(ctx, "read the state of a replayed event", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -103,42 +104,29 @@ func (p Position) span(from, to int64) partitionlog.Span {
 }
 
 // addMove adds the move of a partition to an offset, with the numbers of the events that it repeats and skips.
-func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position Position, to int64) error {
-	var errs []error
-	count := func(from, end int64, isCounted func(offset int64) bool) (events int64) {
-		if end-from > maxCountedOffsets {
-			plan.UpperBound = true
-			return countOffsets(from, end, isCounted)
-		}
-
-		err := partitionlog.Read(ctx, l.Client, position.span(from, end), nil, func(record *kgo.Record) error {
-			if position.Wants(record) && isCounted(record.Offset) {
-				events++
-			}
-
-			return nil
-		})
-		errs = append(errs, err)
-		return events
-	}
-	isKept := func(offset int64) bool { return !contains(position.Dropped, offset) }
-
+func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position Position, to int64) (err error) {
 	move := Move{Topic: position.Topic, Partition: position.Partition, To: to}
 	if position.Doubt == "" {
 		move.From = &position.Latest
 	}
 
-	move.Repeats = count(to, position.Latest, isKept)
-	move.Skips = count(position.Earliest, to, isKept)
-	if len(position.Waiting) > 0 && position.SkipsWaiting(request) {
-		isWaiting := func(offset int64) bool { return contains(position.Waiting, offset) }
-		skipped := count(position.Waiting[0], min(to, position.Earliest), isWaiting)
-		move.Skips += skipped
-		plan.SkipsWaiting += skipped
+	if move.Repeats, err = l.countEvents(ctx, plan, position, to, position.Latest); err != nil {
+		return err
 	}
 
-	earlier, _ := slices.BinarySearch(position.Dropped, to)
-	plan.Dropped += int64(len(position.Dropped) - earlier)
+	if move.Skips, err = l.countEvents(ctx, plan, position, position.Earliest, to); err != nil {
+		return err
+	}
+
+	if position.SkipsWaiting(request) {
+		waiting, err := l.countWaiting(ctx, plan, position, min(to, position.Earliest))
+		if err != nil {
+			return err
+		}
+
+		move.Skips += waiting
+		plan.SkipsWaiting += waiting
+	}
 
 	if move.Repeats > 0 && !request.KnownSince.IsZero() {
 		firstKnown, err := OffsetAt(ctx, l.Client, position.span(to, position.Latest), request.KnownSince)
@@ -146,21 +134,63 @@ func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position 
 			return err
 		}
 
-		plan.Old += count(to, firstKnown, isKept)
+		old, err := l.countEvents(ctx, plan, position, to, firstKnown)
+		if err != nil {
+			return err
+		}
+
+		plan.Old += old
 	}
 
+	plan.Dropped += countBetween(position.Dropped, to, math.MaxInt64)
 	plan.Add(move)
-	return errors.Join(errs...)
+	return nil
 }
 
-func countOffsets(from, end int64, isCounted func(offset int64) bool) (count int64) {
-	for offset := from; offset < end; offset++ {
-		if isCounted(offset) {
-			count++
-		}
+// countEvents counts the wanted events in a range of offsets, except for dropped events. For a long range, it returns
+// an upper bound, and sets plan.UpperBound.
+func (l Log) countEvents(ctx context.Context, plan *Plan, position Position, from, end int64) (int64, error) {
+	if end-from > maxCountedOffsets {
+		plan.UpperBound = true
+		return end - from - countBetween(position.Dropped, from, end), nil
 	}
 
-	return count
+	return l.countWanted(ctx, position, from, end, func(offset int64) bool { return !contains(position.Dropped, offset) })
+}
+
+// countWaiting is like countEvents for the waiting events before an offset.
+func (l Log) countWaiting(ctx context.Context, plan *Plan, position Position, end int64) (int64, error) {
+	if len(position.Waiting) == 0 {
+		return 0, nil
+	}
+
+	from := position.Waiting[0]
+	if end-from > maxCountedOffsets {
+		plan.UpperBound = true
+		return countBetween(position.Waiting, from, end), nil
+	}
+
+	return l.countWanted(ctx, position, from, end, func(offset int64) bool { return contains(position.Waiting, offset) })
+}
+
+func (l Log) countWanted(
+	ctx context.Context, position Position, from, end int64, isCounted func(offset int64) bool,
+) (count int64, err error) {
+	err = partitionlog.Read(ctx, l.Client, position.span(from, end), nil, func(record *kgo.Record) error {
+		if position.Wants(record) && isCounted(record.Offset) {
+			count++
+		}
+
+		return nil
+	})
+	return count, err
+}
+
+// countBetween counts the offsets from first up to, but not including, end.
+func countBetween(sorted []int64, first, end int64) int64 {
+	beforeFirst, _ := slices.BinarySearch(sorted, first)
+	beforeEnd, _ := slices.BinarySearch(sorted, end)
+	return int64(beforeEnd - beforeFirst)
 }
 
 func contains(sorted []int64, offset int64) bool {

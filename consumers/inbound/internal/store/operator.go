@@ -107,7 +107,11 @@ type Selection struct {
 func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err error) {
 	const condition = `(` + selected + ` OR inbound = $1 AND $4) AND ($3 = '' OR hold = $3)`
 	args := []any{selection.ID, selection.Hold.String(), selection.Waiting}
-	withEffect := []string{event.HoldDifferent.String(), event.HoldRestored.String(), event.HoldUnknown.String()}
+
+	var withEffect []string
+	for _, hold := range event.HoldsWithEffect() {
+		withEffect = append(withEffect, hold.String())
+	}
 
 	err = s.transact(ctx, "drop records", func(t tables) error {
 		if err := s.beginIntervention(ctx, t); err != nil {
