@@ -105,7 +105,7 @@ linters:
           files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/examples/depot/**/*.go", "**/examples/depot/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
-            - {pkg: github.com/cqrsflow/cqrsflow/producer/processor, desc: "rule 3: the shop uses only what is promised"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/processor, desc: "rule 3: the shop uses only what is promised"}
         3-no-examples:
           files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!$test"]
           deny:
@@ -122,7 +122,7 @@ linters:
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
         5-features:
-          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/schedule/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/postgrestest/**", "!**/examples/**", "!$test"]
+          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/schedule/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/projectiontest/**", "!**/examples/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/auth/accounts, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/auth/oidc, desc: "rule 5: the core imports no feature"}
@@ -150,7 +150,7 @@ linters:
         6-elasticsearch:
           files: ["**/*.go", "!**/internal/elastic/*.go", "!**/integration/internal/containers/*.go"]
           deny:
-            - {pkg: github.com/elastic, desc: "rule 6: only consumers/elasticsearch/internal/elastic talks to Elasticsearch"}
+            - {pkg: github.com/elastic, desc: "rule 6: only internal/engine/searchindex/elastic talks to Elasticsearch"}
         6-esapi:
           files: ["**/internal/elastic/*.go"]
           deny:

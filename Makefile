@@ -12,6 +12,7 @@ ACTIONLINT ?= go run github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VE
 # Generates the Go code for the protobuf files of schemas/ and the examples.
 generate: third-party
 	$(BUF) generate schemas --output schemas
+	$(BUF) generate internal/schemas --output internal/schemas
 	$(BUF) generate examples/shop --output examples/shop
 	$(BUF) generate examples/school --output examples/school
 	$(BUF) generate examples/depot --output examples/depot
@@ -56,7 +57,7 @@ test:
 # The packages that start goroutines.
 RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./variants/compare/... ./auth/accounts/... \
 	./web/gateway/... ./embedded/... ./internal/app/... ./internal/base/lifecycle ./internal/base/usercode \
-	./internal/cli/backup ./internal/engine/... ./internal/http/... ./internal/kafka/txn ./internal/readside/... \
+	./internal/logcopy/backup ./internal/engine/... ./internal/http/... ./internal/kafka/txn ./internal/readside/... \
 	./internal/security/... ./internal/telemetry/... ./personaldata/...
 
 # The root package runs whole applications on embedded servers. The other packages run only their tests without servers.

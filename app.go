@@ -12,9 +12,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -26,14 +28,13 @@ import (
 // Several processes can run the same App with the same Kafka cluster and database, and then share the work.
 type App struct{ handle }
 
-// handle is embedded under an unexported name, so that only package app can read it. See app.AnyHandle.
-type handle = app.Handle
+type handle = hidden.Value[*app.App]
 
 // New returns an App that consists of the given parts. It starts nothing; call [App.Run] for that. Errors wrap
 // event.ErrConfig, and name the invalid part, field or environment variable.
 func New(c Config, parts ...Part) (*App, error) {
 	a, err := newApp(c, parts)
-	return a, event.OneCategory(err)
+	return a, wire.OneCategory(err)
 }
 
 func newApp(c Config, parts []Part) (*App, error) {
@@ -65,7 +66,7 @@ func newApp(c Config, parts []Part) (*App, error) {
 		return nil, err
 	}
 
-	return &App{app.HandleOf(a)}, nil
+	return &App{hidden.Of(a)}, nil
 }
 
 // loadSettings combines c with the environment, the configuration file and the defaults.
@@ -97,7 +98,7 @@ func loadSettings(c Config, schema *config.Schema, hasEmbeddedServers bool) (*co
 // other context.
 func FromContext(ctx context.Context) *App {
 	if a := app.FromContext(ctx); a != nil {
-		return &App{app.HandleOf(a)}
+		return &App{hidden.Of(a)}
 	}
 
 	return nil
@@ -110,16 +111,16 @@ func FromContext(ctx context.Context) *App {
 //
 // Workers, schedules, subscribers and inbound handlers do not need Privileged, because their contexts have the
 // principal "app". Do not use the result in code that serves a request.
-func (a *App) Privileged() *App { return &App{app.HandleOf(app.Of(a).Privileged())} }
+func (a *App) Privileged() *App { return &App{hidden.Of(app.Of(a).Privileged())} }
 
 // Run decides commands, and runs projections, reactors, subscribers and deadlines, until ctx ends. It returns nil after
 // an orderly shutdown. Stop your HTTP server before you cancel ctx. Run must be called only once.
-func (a *App) Run(ctx context.Context) error { return event.OneCategory(app.Of(a).Run(ctx)) }
+func (a *App) Run(ctx context.Context) error { return wire.OneCategory(app.Of(a).Run(ctx)) }
 
 // Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a
 // subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns ctx.Err() if
 // ctx ends first, or event.ErrUnavailable if Run has returned.
-func (a *App) Ready(ctx context.Context) error { return event.OneCategory(app.Of(a).Ready(ctx)) }
+func (a *App) Ready(ctx context.Context) error { return wire.OneCategory(app.Of(a).Ready(ctx)) }
 
 // ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { app.Of(a).ServeHTTP(w, r) }
@@ -132,7 +133,7 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { app.Of(a).Serv
 // event.ErrUnavailable if the App has stopped.
 func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 	pool, err := app.Of(a).Pool(ctx)
-	return pool, event.OneCategory(err)
+	return pool, wire.OneCategory(err)
 }
 
 // Client returns a client that sends commands to an aggregate type of the App. A command is sent as the principal in
@@ -140,5 +141,7 @@ func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 // wait until the App has started. Policies apply as they do over HTTP, so a result contains no state that the principal
 // may not read.
 func Client[S proto.Message](a *App, aggregate *decider.Aggregate[S]) (*producer.Client[S], error) {
-	return producer.NewClient(app.Of(a), aggregate)
+	var publisher producer.Publisher
+	hidden.Set[publish.Transport](&publisher, app.Of(a))
+	return producer.NewClient(&publisher, aggregate)
 }

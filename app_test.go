@@ -15,14 +15,13 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel/sdk/trace/tracetest"
-
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -32,19 +31,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/web/console"
-	"github.com/cqrsflow/cqrsflow/web/gateway"
-
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/query"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
+	"github.com/cqrsflow/cqrsflow/web/console"
+	"github.com/cqrsflow/cqrsflow/web/gateway"
 )
 
 // login is the login of a program: whoever names themselves.
@@ -73,7 +70,7 @@ func runWith(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.
 func runApp(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
 	c.Logger = slog.New(slog.DiscardHandler)
-	c.Data = cmp.Or(c.Data, t.TempDir())
+	c.DataDir = cmp.Or(c.DataDir, t.TempDir())
 	c.OpsAddr = free
 	c.Partitions = 2
 	app, err := cqrsflow.New(c, append(parts, embedded.Config{Kafka: free}.Part())...)
@@ -231,7 +228,7 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 	metrics := prometheus.NewRegistry()
 	spans := tracetest.NewSpanRecorder()
 	c := cqrsflow.Config{
-		Data:           t.TempDir(),
+		DataDir:        t.TempDir(),
 		Postgres:       pool,
 		Metrics:        metrics,
 		TracerProvider: sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)),
@@ -253,7 +250,7 @@ func TestOwnDatabaseWithEmbeddedKafka(t *testing.T) {
 		return err == nil && strings.Contains(fmt.Sprint(all), "cqrsflow_command_outcomes_total")
 	})
 
-	f, err := devfile.Find(c.Data)
+	f, err := devfile.Find(c.DataDir)
 	if f == nil {
 		t.Fatal("the command line does not find it:", err)
 	}
@@ -301,7 +298,7 @@ func TestDatabaseOfAnotherKafkaIsRefused(t *testing.T) {
 	rows(t, cqrsflow.Read(first, order.Aggregate).List(t.Context(), query.After(place(t, first, "o-1", "ada"))))
 	second, err := cqrsflow.New(cqrsflow.Config{
 		Postgres:     pool,
-		Data:         t.TempDir(),
+		DataDir:      t.TempDir(),
 		OpsAddr:      free,
 		Partitions:   2,
 		Authenticate: login,
@@ -388,7 +385,7 @@ func TestDevTenantIsRejectedOnRealServers(t *testing.T) {
 }
 
 func TestInvalidDevTenantIsRejected(t *testing.T) {
-	_, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Data: t.TempDir()}, cqrsflow.Tenants(),
+	_, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, DataDir: t.TempDir()}, cqrsflow.Tenants(),
 		cqrsflow.Aggregate(order.Aggregate), accounts.Config{DevTenant: "acme/west"}.Part(),
 		embedded.Config{Kafka: free}.Part())
 	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "acme/west") {
@@ -398,7 +395,7 @@ func TestInvalidDevTenantIsRejected(t *testing.T) {
 
 func TestDevTenantNeedsTenants(t *testing.T) {
 	t.Parallel()
-	cfg := cqrsflow.Config{Authenticate: login, Data: t.TempDir(), OpsAddr: free, Logger: slog.New(slog.DiscardHandler)}
+	cfg := cqrsflow.Config{Authenticate: login, DataDir: t.TempDir(), OpsAddr: free, Logger: slog.New(slog.DiscardHandler)}
 	app, err := cqrsflow.New(cfg, cqrsflow.Aggregate(order.Aggregate), accounts.Config{DevTenant: "acme"}.Part(),
 		embedded.Config{Kafka: free}.Part())
 	if err != nil {
@@ -490,7 +487,7 @@ func TestFeaturesUnderNew(t *testing.T) {
 
 // What waits for an App that ends gets an error.
 func TestEnded(t *testing.T) {
-	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, Data: t.TempDir(), OpsAddr: free},
+	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login, DataDir: t.TempDir(), OpsAddr: free},
 		cqrsflow.Aggregate(order.Aggregate), embedded.Config{Kafka: free}.Part())
 	if err != nil {
 		t.Fatal(err)
@@ -532,8 +529,8 @@ func TestNewReportsMistakes(t *testing.T) {
 		`cqrsflow.Config.Processor.Workers is "99"`: {
 			Config: cqrsflow.Config{Processor: cqrsflow.ProcessorConfig{Workers: 99}},
 		},
-		`cqrsflow.Config.Roles is "identity"`: {
-			Config: cqrsflow.Config{Roles: []string{"identity"}},
+		`cqrsflow.Config.ProcessRoles is "identity"`: {
+			Config: cqrsflow.Config{ProcessRoles: []string{"identity"}},
 		},
 		"needs accounts.Config.Issuer (or": {parts: []cqrsflow.Part{accounts.Part()}},
 		`accounts.Config.Idle is "48h0m0s"`: {

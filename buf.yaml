@@ -2,6 +2,7 @@
 version: v2
 modules:
   - path: schemas
+  - path: internal/schemas
   - path: examples/shop
   - path: examples/school
     lint: # one package, whose folder is the module

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -46,7 +46,7 @@ func requireRefusedWithoutPrincipal(t *testing.T, app *cqrsflow.App) {
 func TestADetachedContextGainsNoPermissions(t *testing.T) {
 	t.Parallel()
 	t.Run("the App from New", func(t *testing.T) {
-		cfg := cqrsflow.Config{Data: t.TempDir(), Authenticate: login}
+		cfg := cqrsflow.Config{DataDir: t.TempDir(), Authenticate: login}
 		app, err := cqrsflow.New(cfg, append(freight.Parts(fillNothing[*freightv1.Book]), embedded.Servers())...)
 		require.NoError(t, err)
 		requireRefusedWithoutPrincipal(t, app)
@@ -70,12 +70,12 @@ func TestADetachedContextGainsNoPermissions(t *testing.T) {
 		contexts["route"] <- r.Context()
 		return nil
 	})
-	onBooked := subscribe.On(func(ctx context.Context, _ *event.Recorded, _ *freightv1.Booked) error {
+	onBooked := subscriber.On(func(ctx context.Context, _ *event.Recorded, _ *freightv1.Booked) error {
 		contexts["subscriber"] <- ctx
 		return nil
 	})
-	subscriber := cqrsflow.Subscriber(
-		subscribe.Spec{Name: "labels", First: consumers.Start, On: []subscribe.Handler{onBooked}})
+	subscriber := subscriber.Part(
+		subscriber.Spec{Name: "labels", BeginAt: consumers.Start, On: []subscriber.Handler{onBooked}})
 	worker := cqrsflow.Worker("tariffs", func(ctx context.Context, _ *cqrsflow.App) error {
 		contexts["worker"] <- ctx
 		return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
@@ -50,5 +51,5 @@ func Compose(c Composite) Part {
 		r.Parts = append(r.Parts, compose.Part(p))
 	}
 
-	return newPart(program.Part{Composite: &r})
+	return app.PartOf(program.Part{Composite: &r})
 }

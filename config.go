@@ -50,7 +50,7 @@ type Config struct {
 	// processes need the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
 	PrincipalKeys string `key:"principal.keys"`
 	// ServiceKeys are the keys with which other services sign the commands that they publish to Kafka. See
-	// principal.ParseServices for the format. Only processes with the role "command" need them. Optional.
+	// signature.ParseServices for the format. Only processes with the role "command" need them. Optional.
 	ServiceKeys string `key:"principal.service_keys"`
 	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`
@@ -81,10 +81,10 @@ type Config struct {
 	Source string `key:"source"`
 	// Roles are the roles of this process: "command", "project", "react", "api", and the roles of its features. The
 	// default is all roles.
-	Roles []string `key:"roles"`
+	ProcessRoles []string `key:"roles"`
 	// Data is the directory for the command processor's local stores and for embedded servers. The default is
 	// "./.cqrsflow".
-	Data string `key:"data"`
+	DataDir string `key:"data"`
 
 	// Partitions is the number of partitions of each log, which is the five topics of an aggregate type or boundary.
 	// The default is 2. Built-in aggregate types and boundaries without tenants get one partition. The number cannot
@@ -107,7 +107,7 @@ type Config struct {
 	// public. The default is "127.0.0.1:9080", or the next free port.
 	OpsAddr string `key:"ops.addr"`
 	// Token is the bearer token that the command line sends to the operations port. It needs at least 16 characters.
-	Token string `key:"token"`
+	OpsToken string `key:"token"`
 
 	// Origins are the sites whose pages may use the HTTP API (CORS), such as "https://shop.example".
 	Origins []string `key:"http.origins"`

@@ -35,29 +35,21 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/part"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // Part is something that an application adds to cqrsflow, such as an aggregate type, a projection or a feature. The
 // order of the parts does not matter.
 //
-// Create parts with the functions of this package, such as [Aggregate], or with the Part function of a feature. The
-// zero Part is invalid, and [New] returns an error for it.
-type Part struct{ part }
-
-// part is embedded under an unexported name, so that only package app can read and write it. See app.AnyPart.
-type part = app.Part
-
-func newPart(p program.Part) Part { return Part{app.PartOf(p)} }
+// Create parts with the functions of this package, such as [Aggregate], or with the function Part of a consumer's or a
+// feature's package. The zero Part is invalid, and [New] returns an error for it.
+type Part = part.Part
 
 // Aggregate adds an aggregate type. If the aggregate is invalid, [New] returns an error.
 func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOption) Part {
@@ -67,7 +59,7 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 		o.apply(&p)
 	}
 
-	return newPart(p)
+	return app.PartOf(p)
 }
 
 // AggregateOption is an option of [Aggregate], such as [List].
@@ -126,28 +118,17 @@ func Deadline(field string, command proto.Message) AggregateOption {
 	}}
 }
 
-// Projection adds a custom projection, which fills a read model in PostgreSQL. Like the built-in projections, it has
-// migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After.
-func Projection(spec postgres.Spec) Part { return newPart(program.Part{Projection: &spec}) }
-
-// Reactor adds a reactor, which runs in the "react" role.
-func Reactor(s reactor.Spec) Part { return newPart(program.Part{Reactor: &s}) }
-
-// Subscriber adds functions that are called at least once for each event, for example to send mail or to call other
-// systems. A subscriber runs in the "project" role.
-func Subscriber(s subscribe.Spec) Part { return newPart(program.Part{Subscriber: &s}) }
-
 // Query adds an HTTP query on the read model of a custom projection. It has the same authentication, policies and
 // limits as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
 	o := readstore.OperationOf(s)
-	return newPart(program.Part{Query: &o})
+	return app.PartOf(program.Part{Query: &o})
 }
 
 // Policies adds Cedar policies for the application's parts to the built-in policies. A folder of policies (the setting
 // policy.dir) replaces both these policies and the built-in ones. If a policy contains a mistake, the application fails
 // to start. Run `policy check` to find mistakes beforehand.
-func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
+func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}) }
 
 // Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is decider.Shared. The same ID in
 // two tenants names two different streams.
@@ -156,10 +137,10 @@ func Policies(text string) Part { return newPart(program.Part{Policies: text}) }
 // Connect token. A service selects a tenant with principal.WithTenant or with the header Cqrs-Tenant. A caller without
 // a tenant gets event.ErrNoTenant, which is 403 over HTTP.
 //
-// Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see postgres.Spec) stay within the
+// Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see projection.Spec) stay within the
 // tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics already
 // exist. See docs/guides/tenants.md for details.
-func Tenants() Part { return newPart(program.Part{Tenants: true}) }
+func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 
 // Removed declares that the aggregate types, reactors, subscribers, outbound topics or schedules with these names are
 // missing on purpose, and were not renamed. Their data is neither deleted nor read. Keep the declaration in later
@@ -168,13 +149,9 @@ func Tenants() Part { return newPart(program.Part{Tenants: true}) }
 // Streams and progress are stored under names, so a renamed part would start without its data. An application therefore
 // fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new
 // part of the same kind. A rollback needs no declaration. See docs/guides/schema-evolution.md for how to rename a part.
-func Removed(names ...string) Part { return newPart(program.Part{Removed: names}) }
+func Removed(names ...string) Part { return app.PartOf(program.Part{Removed: names}) }
 
 // Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because
 // generated Go code does not provide the comments at run time. The application fails to start if a .proto file no
 // longer matches the Go code that was generated from it.
-func Schema(schemas fs.FS) Part { return newPart(program.Part{Schema: schemas}) }
-
-// Import adds the subcommand `import NAME FILE`, which sends the commands in a file and waits until the projections
-// have applied their events. `dev --import FILE` does the same with the application's first Import.
-func Import(i producer.Import) Part { return newPart(program.Part{Import: &i}) }
+func ProtoFiles(schemas fs.FS) Part { return app.PartOf(program.Part{Schema: schemas}) }

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -59,12 +59,12 @@ func TestZeroPartIsReported(t *testing.T) {
 }
 
 func TestConflictingProjectionFieldsAreReported(t *testing.T) {
-	apply := func(context.Context, pgx.Tx, *postgres.Batch) error { return nil }
-	for want, spec := range map[string]postgres.Spec{
-		"both On and Apply": {Name: "notes", On: []postgres.Handler{{}}, Apply: apply},
-		"which need Apply":  {Name: "notes", On: []postgres.Handler{{}}, Outcomes: true},
+	apply := func(context.Context, pgx.Tx, *projection.Batch) error { return nil }
+	for want, spec := range map[string]projection.Spec{
+		"both On and Apply": {Name: "notes", On: []projection.Handler{{}}, Apply: apply},
+		"which need Apply":  {Name: "notes", On: []projection.Handler{{}}, Outcomes: true},
 	} {
-		_, err := New(Config{}, Projection(spec))
+		_, err := New(Config{}, projection.Part(spec))
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}

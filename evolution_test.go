@@ -17,17 +17,18 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // timer is an aggregate with a deadline. PayOrder sets the field paidAt to the command's time, and ShipOrder, the
 // command of the deadline, checks nothing.
 var timer = decider.New[*orderv1.OrderState]("timer",
-	decider.Handle(func(c decider.Command, _ *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
+	decider.Handle(func(c decider.CommandInfo, _ *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
 		return decider.Events{timestamppb.New(c.Time)}, nil
 	}),
-	decider.Handle(func(decider.Command, *orderv1.OrderState, *orderv1.ShipOrder) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *orderv1.OrderState, *orderv1.ShipOrder) (decider.Events, error) {
 		return decider.Events{&orderv1.OrderShipped{}}, nil
 	}),
 	decider.Apply(func(s *orderv1.OrderState, due *timestamppb.Timestamp) { s.PaidAt = due }),
@@ -38,11 +39,11 @@ var timer = decider.New[*orderv1.OrderState]("timer",
 func commandRole(t *testing.T, data string, part cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
 	config := cqrsflow.Config{
-		Roles:      []string{"command"},
-		Logger:     slog.New(slog.DiscardHandler),
-		Data:       data,
-		OpsAddr:    free,
-		Partitions: 1,
+		ProcessRoles: []string{"command"},
+		Logger:       slog.New(slog.DiscardHandler),
+		DataDir:      data,
+		OpsAddr:      free,
+		Partitions:   1,
 	}
 	app, err := cqrsflow.New(config, part, embedded.Config{Kafka: free}.Part())
 	require.NoError(t, err)
@@ -67,9 +68,9 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 		_, err := timers.Do(ctx, "t-1", &orderv1.PayOrder{}, producer.WithTime(due))
 		require.NoError(t, err)
 	}
-	fire := func(t *testing.T, field string) event.Outcome {
-		command := event.Command{Type: "order.v1.ShipOrder", Stream: "t-1", Deadline: field}
-		outcome, err := internalapp.Of(app).Do(ctx, command, "timer", schemas.ContentTypeJSON, []byte("{}"))
+	fire := func(t *testing.T, field string) wire.Outcome {
+		command := wire.Command{Type: "order.v1.ShipOrder", Stream: "t-1", Deadline: field}
+		outcome, err := internalapp.Of(app).Do(ctx, command, "timer", codec.ContentTypeJSON, []byte("{}"))
 		require.NoError(t, err)
 		return outcome
 	}
@@ -77,16 +78,16 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 	t.Run("a deadline that was moved is not due", func(t *testing.T) {
 		moveTo(t, 2020)
 		moveTo(t, 2199)
-		require.Equal(t, producer.CodeNotDue, fire(t, "paidAt").Code)
+		require.Equal(t, wire.CodeNotDue, fire(t, "paidAt").Code)
 	})
 	t.Run("an unknown deadline is not due", func(t *testing.T) {
 		moveTo(t, 2020)
-		require.Equal(t, producer.CodeNotDue, fire(t, "renamed").Code)
+		require.Equal(t, wire.CodeNotDue, fire(t, "renamed").Code)
 	})
 	t.Run("a deadline that is due fires once", func(t *testing.T) {
 		moveTo(t, 2020)
 		require.Equal(t, event.Accepted, fire(t, "paidAt").Kind)
-		require.Equal(t, producer.CodeNotDue, fire(t, "paidAt").Code)
+		require.Equal(t, wire.CodeNotDue, fire(t, "paidAt").Code)
 	})
 
 	stop()

@@ -11,10 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/query"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-
+	"github.com/cqrsflow/cqrsflow/query"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -29,7 +27,7 @@ func ExampleNew() {
 	app, err := cqrsflow.New(cqrsflow.Config{
 		Authenticate: login, // func(*http.Request) (principal.Principal, error)
 		Logger:       slog.New(slog.DiscardHandler),
-		Data:         data,
+		DataDir:      data,
 	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")), embedded.Servers())
 	if err != nil {
 		log.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
@@ -35,7 +35,7 @@ func TestMetadata(t *testing.T) {
 		return "ledger", &freightv1.Note{Text: e.Metadata["channel"]}
 	})
 	subscribed := make(chan event.Metadata, 1)
-	forward := subscribe.On(func(_ context.Context, e *event.Recorded, _ *freightv1.Booked) error {
+	forward := subscriber.On(func(_ context.Context, e *event.Recorded, _ *freightv1.Booked) error {
 		subscribed <- e.Metadata
 		return nil
 	})
@@ -43,10 +43,10 @@ func TestMetadata(t *testing.T) {
 		book.PriceCents = 100
 		return nil
 	}
-	cfg := cqrsflow.Config{Data: t.TempDir(), Origins: []string{"https://shop.example"}}
+	cfg := cqrsflow.Config{DataDir: t.TempDir(), Origins: []string{"https://shop.example"}}
 	app := runWith(t, cfg, append(freight.Parts(quote),
-		cqrsflow.Reactor(reactor.Spec{Name: "ledger", First: consumers.Start, On: []reactor.Handler{noteChannel}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "mail", First: consumers.Start, On: []subscribe.Handler{forward}}),
+		reactor.Part(reactor.Spec{Name: "ledger", BeginAt: consumers.Start, On: []reactor.Handler{noteChannel}}),
+		subscriber.Part(subscriber.Spec{Name: "mail", BeginAt: consumers.Start, On: []subscriber.Handler{forward}}),
 		cqrsflow.Policies(depotPolicy), accounts.Part(), gateway.Part(), console.Part())...)
 	require.NoError(t, app.Ready(t.Context()))
 
@@ -80,7 +80,7 @@ func TestMetadata(t *testing.T) {
 			require.Contains(t, page, "city: Köln", path)
 		}
 
-		servers, err := devfile.Find(cfg.Data)
+		servers, err := devfile.Find(cfg.DataDir)
 		require.NoError(t, err)
 		db, err := pgx.Connect(t.Context(), servers.Postgres)
 		require.NoError(t, err)

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
@@ -51,5 +52,5 @@ func Prepare[C proto.Message](fill func(ctx context.Context, stream event.Stream
 		}
 	}
 
-	return newPart(program.Part{Prepare: &f})
+	return app.PartOf(program.Part{Prepare: &f})
 }

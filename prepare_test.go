@@ -28,13 +28,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/web/console"
 )
 
@@ -52,13 +55,13 @@ const depotPolicy = `@id("all") permit (principal, action, resource) unless { pr
 
 // bookings is an inbound topic whose handler passes on the records unchecked, and records their key as metadata.
 var bookings = inbound.Spec{
-	Name:  "bookings",
-	Topic: "partner.bookings",
-	First: consumers.Start,
+	Name:    "bookings",
+	Topic:   "partner.bookings",
+	BeginAt: consumers.Start,
 	On: inbound.Raw(func(_ context.Context, r *kgo.Record) (inbound.Command[*freightv1.Book], error) {
 		book := &freightv1.Book{}
 		metadata := event.Metadata{"key": string(r.Key)}
-		err := schemas.Unmarshal(schemas.ContentTypeJSON, r.Value, book)
+		err := codec.Unmarshal(codec.ContentTypeJSON, r.Value, book)
 		return inbound.Command[*freightv1.Book]{Stream: event.StreamID(r.Key), Body: book, Metadata: metadata}, err
 	}),
 }
@@ -77,7 +80,7 @@ func runDepot(t *testing.T, policyMode string) *depot {
 	d := &depot{}
 	d.price.Store(100)
 
-	cfg := cqrsflow.Config{Data: t.TempDir(), PolicyMode: policyMode, Authenticate: optionalLogin}
+	cfg := cqrsflow.Config{DataDir: t.TempDir(), PolicyMode: policyMode, Authenticate: optionalLogin}
 	parts := append(freight.Parts(d.quote), inbound.Part(bookings), cqrsflow.Policies(depotPolicy), console.Part())
 	d.app = runApp(t, cfg, parts...)
 	require.NoError(t, d.app.Ready(t.Context()))
@@ -85,7 +88,7 @@ func runDepot(t *testing.T, policyMode string) *depot {
 	var err error
 	d.parcels, err = cqrsflow.Client(d.app, freight.Aggregate)
 	require.NoError(t, err)
-	d.servers, err = devfile.Find(cfg.Data)
+	d.servers, err = devfile.Find(cfg.DataDir)
 	require.NoError(t, err)
 	return d
 }
@@ -234,7 +237,7 @@ func (d *depot) testConsoleCannotSet(t *testing.T) {
 }
 
 // claimPrepared claims that a Book was prepared.
-func claimPrepared(c *event.Command) {
+func claimPrepared(c *wire.Command) {
 	c.Prepared = prepared.Fingerprint((&freightv1.Book{}).ProtoReflect().Descriptor())
 }
 
@@ -261,9 +264,9 @@ func (d *depot) testGoCannotSet(t *testing.T) {
 }
 
 func (d *depot) testKafkaCannotSet(t *testing.T) {
-	keys, err := principal.ParseKeyring(d.servers.PrincipalKeys)
+	keys, err := signature.ParseKeyring(d.servers.PrincipalKeys)
 	require.NoError(t, err)
-	publisher, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{
+	publisher, err := publish.New(t.Context(), publish.Config{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(d.servers.Kafka)},
 		Aggregates: []string{"depot"},
 	})
@@ -271,21 +274,21 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 	defer publisher.Close()
 
 	cheap := &freightv1.Book{Zone: "a", PriceCents: 1}
-	sign := func(keys *principal.Keyring, service string, body proto.Message) func(*event.Command) {
-		return func(c *event.Command) {
-			data, err := schemas.Marshal(body)
+	sign := func(keys *signature.Keyring, service string, body proto.Message) func(*wire.Command) {
+		return func(c *wire.Command) {
+			data, err := codec.Marshal(body)
 			require.NoError(t, err)
-			signer := principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.Service, ID: service}}
-			require.NoError(t, signer.Sign(c, schemas.ContentTypeProtobuf, data))
+			signer := signature.Signer{Keys: keys, As: principal.Principal{Kind: principal.Service, ID: service}}
+			require.NoError(t, signer.Sign(c, codec.ContentTypeProtobuf, data))
 		}
 	}
-	otherFields := func(c *event.Command) { c.Prepared = "0123456789abcdef" }
-	inExperiment := func(c *event.Command) { c.Variant = "prices=v2" }
-	resent := func(c *event.Command) {
-		c.Cause = event.Cause{Reactor: "prices", Event: event.Position{Aggregate: "depot"}, Failures: 1}
+	otherFields := func(c *wire.Command) { c.Prepared = "0123456789abcdef" }
+	inExperiment := func(c *wire.Command) { c.Variant = "prices=v2" }
+	resent := func(c *wire.Command) {
+		c.Cause = wire.Cause{Reactor: "prices", Event: event.Position{Aggregate: "depot"}, Failures: 1}
 	}
-	type options = []func(*event.Command)
-	const notPrepared, forged = producer.CodeNotPrepared, producer.CodePrincipalInvalid
+	type options = []func(*wire.Command)
+	const notPrepared, forged = wire.CodeNotPrepared, wire.CodePrincipalInvalid
 	for name, tc := range map[string]struct {
 		options options
 		want    string
@@ -294,22 +297,22 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 		"unsigned, with the header":    {options{claimPrepared}, notPrepared},
 		"signed by a service":          {options{sign(keys, "app", cheap)}, notPrepared},
 		"signed for an experiment":     {options{inExperiment, sign(keys, "app", cheap)}, notPrepared},
-		"resent as a dead letter":      {options{resent, sign(keys, event.ReactorService, cheap)}, notPrepared},
+		"resent as a dead letter":      {options{resent, sign(keys, wire.ReactorService, cheap)}, notPrepared},
 		"prepared by another release":  {options{otherFields, sign(keys, "app", cheap)}, notPrepared},
 		"header added after signing":   {options{sign(keys, "app", cheap), claimPrepared}, forged},
 		"price changed after signing":  {options{claimPrepared, sign(keys, "app", &freightv1.Book{Zone: "a"})}, forged},
-		"signed with the built-in key": {options{claimPrepared, sign(principal.Unkeyed(), "app", cheap)}, forged},
+		"signed with the built-in key": {options{claimPrepared, sign(signature.Unkeyed(), "app", cheap)}, forged},
 	} {
 		t.Run(name, func(t *testing.T) {
-			command := event.Command{ID: producer.NewCommandID(), Type: schemas.Name(cheap)}
+			command := wire.Command{ID: publish.NewCommandID(), Type: codec.Name(cheap)}
 			command.SendTo(event.Address{Boundary: "depot", Aggregate: "parcel", Stream: "cheap"})
 			for _, option := range tc.options {
 				option(&command)
 			}
 
-			body, err := schemas.Marshal(cheap)
+			body, err := codec.Marshal(cheap)
 			require.NoError(t, err)
-			outcome, err := publisher.Do(t.Context(), command, "parcel", schemas.ContentTypeProtobuf, body)
+			outcome, err := publisher.Do(t.Context(), command, "parcel", codec.ContentTypeProtobuf, body)
 			require.NoError(t, err)
 			require.Equal(t, tc.want, outcome.Code)
 		})
@@ -318,9 +321,9 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 	t.Run("a copy of an anonymous record that was not accepted", func(t *testing.T) {
 		anonymous := principal.NewContext(t.Context(), principal.Principal{})
 		result, _ := d.parcels.Do(anonymous, "cheap", &freightv1.Book{Zone: "a"}, producer.IfVersion(7))
-		require.Equal(t, producer.CodeVersionConflict, result.Code)
+		require.Equal(t, wire.CodeVersionConflict, result.Code)
 
-		sent, err := publisher.Sent(t.Context(), result.Outcome)
+		sent, err := publisher.Sent(t.Context(), wire.OutcomeOf(result.Outcome))
 		require.NoError(t, err)
 		outcome, err := publisher.Do(t.Context(), sent.Command, "parcel", sent.ContentType, sent.Data)
 		require.NoError(t, err)
@@ -386,7 +389,7 @@ func TestPrepare(t *testing.T) {
 	t.Run("policies still apply", func(t *testing.T) {
 		eve := principal.NewContext(t.Context(), principal.Principal{Kind: principal.User, ID: "eve"})
 		result, _ := d.parcels.Do(eve, "p", &freightv1.Book{Zone: "a"})
-		require.Equal(t, producer.CodePermissionDenied, result.Code)
+		require.Equal(t, wire.CodePermissionDenied, result.Code)
 	})
 
 	t.Run("a retry after a price change is a repetition", func(t *testing.T) {
@@ -398,7 +401,7 @@ func TestPrepare(t *testing.T) {
 		retry := post(d.app, "ada", path, `{"zone": "a"}`, key)
 		requireResponse(t, retry, 200, `"priceCents":100`)
 		require.Equal(t, "true", retry.Header().Get("Idempotent-Replayed"))
-		requireResponse(t, post(d.app, "ada", path, `{"zone": "b"}`, key), 422, producer.CodeCommandIDReused)
+		requireResponse(t, post(d.app, "ada", path, `{"zone": "b"}`, key), 422, wire.CodeCommandIDReused)
 	})
 
 	for zone, want := range map[string]struct {
@@ -450,7 +453,9 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 		return e.Stream, &freightv1.Book{PriceCents: 1}
 	})
 	withPricedExample := freight.Aggregate.With(decider.Handle(
-		func(decider.Command, *freightv1.Parcel, *freightv1.Charge) (decider.Events, error) { return nil, nil },
+		func(decider.CommandInfo, *freightv1.Parcel, *freightv1.Charge) (decider.Events, error) {
+			return nil, nil
+		},
 		decider.Example(`{"feeCents": 1}`)))
 	withPricedDeadline := complete()
 	withPricedDeadline[0] = cqrsflow.Aggregate(freight.Aggregate, cqrsflow.List("due"),
@@ -466,7 +471,7 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 		"has the prepared field feeCents":           {cqrsflow.Aggregate(withPricedExample)},
 		"feeCents is set by the server":             withPricedDeadline,
 		"a reactor cannot do I/O": complete(
-			cqrsflow.Reactor(reactor.Spec{Name: "books", First: consumers.Start, On: []reactor.Handler{bookOnNote}})),
+			reactor.Part(reactor.Spec{Name: "books", BeginAt: consumers.Start, On: []reactor.Handler{bookOnNote}})),
 	} {
 		t.Run(want, func(t *testing.T) {
 			_, err := cqrsflow.New(cqrsflow.Config{}, append(parts, embedded.Servers())...)
@@ -476,7 +481,7 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 	}
 
 	t.Run("without policies and keys, anyone could forge the signature", func(t *testing.T) {
-		cfg := cqrsflow.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(free)}, PolicyMode: "off", Roles: []string{"command"}}
+		cfg := cqrsflow.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(free)}, PolicyMode: "off", ProcessRoles: []string{"command"}}
 		_, err := cqrsflow.New(cfg, complete()...)
 		require.ErrorIs(t, err, event.ErrConfig)
 		require.ErrorContains(t, err, "even without policies")

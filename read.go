@@ -14,9 +14,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // Reader reads the streams of an aggregate type whose state has the type S. It is safe for concurrent use.
@@ -48,7 +50,7 @@ func (r Reader[S]) State(ctx context.Context, id event.StreamID, options ...quer
 
 	snapshot, err := read.state(ctx, id)
 	if err != nil {
-		return query.Row[S]{}, fmt.Errorf("read %s/%s: %w", read.typ.Name, id, event.OneCategory(err))
+		return query.Row[S]{}, fmt.Errorf("read %s/%s: %w", read.typ.Name, id, wire.OneCategory(err))
 	}
 
 	return query.Row[S]{
@@ -79,7 +81,7 @@ func (r Reader[S]) Events(
 		})
 }
 
-// List iterates over the streams in the aggregate's [List] that match all filters (query.Filter) and query.Search, in
+// List iterates over the streams in the aggregate's [List] that match all filters (such as [query.Equal]) and query.Search, in
 // the order of query.Sort. It fetches one page at a time, so you can stop whenever you have enough. An error ends the
 // iteration. For an aggregate with a decider.View, use [ListViews].
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
@@ -96,7 +98,7 @@ func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Co
 
 	found, err := read.rows(ctx, queryservice.ListQuery{Limit: 1, Count: true, Facets: read.options.Facets})
 	if err != nil {
-		return query.Counts{}, fmt.Errorf("count %s: %w", read.typ.Plural, event.OneCategory(err))
+		return query.Counts{}, fmt.Errorf("count %s: %w", read.typ.Plural, wire.OneCategory(err))
 	}
 
 	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets}, nil
@@ -108,11 +110,11 @@ func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Co
 func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
 	typ, err := aggregates.TypeOf(r.aggregate)
 	if err != nil {
-		return nil, event.OneCategory(err)
+		return nil, wire.OneCategory(err)
 	}
 
 	tenants, err := app.Of(r.app).Tenants(ctx, typ.Name)
-	return tenants, event.OneCategory(err)
+	return tenants, wire.OneCategory(err)
 }
 
 // ListViews is like [Reader.List], for an aggregate whose decider.View returns a V. The list of such an aggregate
@@ -156,7 +158,7 @@ func RunQuery[T any](ctx context.Context, a *App, spec query.Spec[T], options ..
 
 	result, err := read.customQuery(ctx, spec.Path)
 	if err != nil {
-		return zero, fmt.Errorf("run query %s: %w", spec.Path, event.OneCategory(err))
+		return zero, fmt.Errorf("run query %s: %w", spec.Path, wire.OneCategory(err))
 	}
 
 	typed, _ := result.(T) // fails for a nil interface, which is the zero value
@@ -166,7 +168,7 @@ func RunQuery[T any](ctx context.Context, a *App, spec query.Spec[T], options ..
 // defaultPageSize is the number of rows or events that an iterator fetches at a time.
 const defaultPageSize = 100
 
-// supportedOptions lists the options that apply to each kind of read, by their names in query.Options.Names.
+// supportedOptions lists the options that apply to each kind of read, by their names in readoptions.Options.Names.
 var supportedOptions = map[string][]string{
 	"State":    {"After", "AtVersion", "RecordedAt", "EffectiveAt"},
 	"Events":   {"After", "AfterVersion", "PageSize"},
@@ -178,7 +180,7 @@ var supportedOptions = map[string][]string{
 // preparedRead is a read whose options are valid and whose App has started.
 type preparedRead struct {
 	service *queryservice.Service
-	options query.Options
+	options readoptions.Options
 	// typ is nil for a custom query.
 	typ *aggregates.Type
 }
@@ -188,7 +190,7 @@ type preparedRead struct {
 func (a *App) prepareRead(
 	ctx context.Context, kind string, options []query.Option,
 ) (context.Context, *preparedRead, error) {
-	combined, err := query.Combine(options...)
+	combined, err := readoptions.Combine(options...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -201,7 +203,7 @@ func (a *App) prepareRead(
 
 	service, ctx, err := app.Of(a).Reads(ctx)
 	if err != nil {
-		return nil, nil, event.OneCategory(err)
+		return nil, nil, wire.OneCategory(err)
 	}
 
 	return ctx, &preparedRead{service: service, options: combined}, nil
@@ -213,7 +215,7 @@ func (r Reader[S]) prepare(
 ) (context.Context, *preparedRead, error) {
 	typ, err := aggregates.TypeOf(r.aggregate)
 	if err != nil {
-		return nil, nil, event.OneCategory(err)
+		return nil, nil, wire.OneCategory(err)
 	}
 
 	ctx, read, err := r.app.prepareRead(ctx, kind, options)
@@ -326,7 +328,7 @@ func decodeRows[V proto.Message](stored []readstore.State, prototype V) ([]query
 	var rows []query.Row[V]
 	for _, row := range stored {
 		view := prototype.ProtoReflect().New().Interface().(V)
-		if err := schemas.Unmarshal(schemas.ContentTypeJSON, row.JSON, view); err != nil {
+		if err := codec.Unmarshal(codec.ContentTypeJSON, row.JSON, view); err != nil {
 			return rows, fmt.Errorf("%w: the row of %s may be of another release: %w",
 				event.ErrUnavailable, row.ID, err)
 		}
@@ -364,7 +366,7 @@ func paginate[T any, Cursor comparable](
 			}
 
 			if err != nil {
-				yield(noItem, fmt.Errorf("read %s: %w", subject, event.OneCategory(err)))
+				yield(noItem, fmt.Errorf("read %s: %w", subject, wire.OneCategory(err)))
 				return
 			}
 

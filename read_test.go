@@ -14,7 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
@@ -69,11 +69,11 @@ func rows[S any](_ *testing.T, list iter.Seq2[query.Row[S], error]) string {
 func TestTypedReads(t *testing.T) {
 	t.Parallel()
 	seen := make(chan string, 1)
-	app := run(t, append(shop.Parts(), cqrsflow.Subscriber(subscribe.Spec{
-		Name:  "receipts",
-		First: consumers.Start,
-		On: []subscribe.Handler{
-			subscribe.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderPaid) error {
+	app := run(t, append(shop.Parts(), subscriber.Part(subscriber.Spec{
+		Name:    "receipts",
+		BeginAt: consumers.Start,
+		On: []subscriber.Handler{
+			subscriber.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderPaid) error {
 				row, err := cqrsflow.Read(cqrsflow.FromContext(ctx), order.Aggregate).State(ctx, e.Stream,
 					query.After(e.Position()))
 				seen <- fmt.Sprint(row.State.GetStatus(), err)
@@ -155,14 +155,14 @@ func TestTypedReads(t *testing.T) {
 
 	paid := query.Equal("status", orderv1.OrderStatus_ORDER_STATUS_PAID)
 	for name, tc := range map[string]struct {
-		filter query.Filter
+		filter query.Option
 		want   string
 	}{
 		"not":                   {query.Not(paid), "a-2 b-1"},
 		"not twice":             {query.Not(query.Not(paid)), "a-1"},
 		"not in":                {query.Not(query.In("customer", "ada", "eve")), "b-1"},
 		"at most an amount":     {query.AtMost("total", "0.99"), ""},
-		"before a time":         {query.Before("paidAt", unpaid.Add(time.Hour)), "a-1"},
+		"before a time":         {query.EarlierThan("paidAt", unpaid.Add(time.Hour)), "a-1"},
 		"not, with unset times": {query.Not(query.AtLeast("paidAt", unpaid)), "a-2 b-1"},
 		"all of a single field": {
 			query.AllOf("customer", "ada"),

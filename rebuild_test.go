@@ -18,7 +18,7 @@ import (
 // notes returns an aggregate type that keeps the text of its last command in a state of type S.
 func notes[S proto.Message](version uint32, set func(S, string)) *decider.Aggregate[S] {
 	return decider.New[S]("note", decider.Plural("notes"), decider.Version(version),
-		decider.Handle(func(_ decider.Command, _ S, c *orderv1.AnnotateOrder) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ S, c *orderv1.AnnotateOrder) (decider.Events, error) {
 			return decider.Events{&orderv1.OrderCancelled{Reason: c.Text}}, nil
 		}),
 		decider.Apply(func(s S, e *orderv1.OrderCancelled) { set(s, e.Reason) }))
@@ -32,7 +32,7 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 	after := notes(2, func(s *orderv1.AnnotateOrder, text string) { s.Text = text })
 
 	t.Run("the old release writes a row", func(t *testing.T) {
-		app := runWith(t, cqrsflow.Config{Data: data}, cqrsflow.Aggregate(before, cqrsflow.List("reason")), policies)
+		app := runWith(t, cqrsflow.Config{DataDir: data}, cqrsflow.Aggregate(before, cqrsflow.List("reason")), policies)
 		client, err := cqrsflow.Client(app, before)
 		if err != nil {
 			t.Fatal(err)
@@ -54,7 +54,7 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 	})
 
 	// Without the role project, the rebuild never ends.
-	config := cqrsflow.Config{Data: data, Roles: []string{"api"}}
+	config := cqrsflow.Config{DataDir: data, ProcessRoles: []string{"api"}}
 	app := runWith(t, config, cqrsflow.Aggregate(after, cqrsflow.List("text")), policies)
 	reader := cqrsflow.Read(app, after)
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 )
@@ -56,7 +57,7 @@ func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
 		option.apply(&route)
 	}
 
-	return newPart(program.Part{Route: &route})
+	return app.PartOf(program.Part{Route: &route})
 }
 
 // Public opens a [Route] to everyone, for example for a webhook. cqrsflow ignores the request's credentials and its
@@ -69,7 +70,7 @@ func Public() RouteOption { return RouteOption{func(r *routeapi.Route) { r.Publi
 //	permit (principal == Service::"payments", action == Action::"order.v1.PayOrder", resource);
 //
 // With [Tenants], the handler selects the tenant with principal.WithTenant.
-func As(service string) RouteOption {
+func AsService(service string) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Service = service }}
 }
 
@@ -98,7 +99,7 @@ func Accepts[T any]() RouteOption {
 }
 
 // Returns declares in the API documentation that a [Route] responds with a status and a T as JSON. T is a protobuf
-// message, as schemas.JSON encodes it, or any other type that encoding/json supports. The handler still writes the
+// message, as codec.JSON encodes it, or any other type that encoding/json supports. The handler still writes the
 // response and sets its Content-Type. By default, the documentation shows a 2XX response without a type.
 //
 // Use the option once for each status. [New] returns an error if a status is repeated, or is not from 200 to 299.

@@ -26,6 +26,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/web/console"
@@ -109,13 +110,13 @@ func TestInvalidRoutesAndWorkers(t *testing.T) {
 		"status twice":      {route("GET /a", cqrsflow.Returns[string](200), cqrsflow.Returns[int](200)), "twice"},
 		"type":              {route("POST /a", cqrsflow.Accepts[chan int]()), "OpenAPI cannot describe"},
 		"struct tag":        {route("GET /a", cqrsflow.Returns[invalidTag](200)), "OpenAPI cannot describe"},
-		"As without Public": {route("GET /a", cqrsflow.As("payments")), "every user could act as"},
+		"As without Public": {route("GET /a", cqrsflow.AsService("payments")), "every user could act as"},
 		"As the erasure": {
-			route("GET /a", cqrsflow.Public(), cqrsflow.As("personal-data")),
+			route("GET /a", cqrsflow.Public(), cqrsflow.AsService("personal-data")),
 			"a service of cqrsflow",
 		},
-		"As the application":  {route("GET /a", cqrsflow.Public(), cqrsflow.As("app")), "a service of cqrsflow"},
-		"As with a prefix":    {route("GET /a", cqrsflow.Public(), cqrsflow.As("service:x")), "name of a service"},
+		"As the application":  {route("GET /a", cqrsflow.Public(), cqrsflow.AsService("app")), "a service of cqrsflow"},
+		"As with a prefix":    {route("GET /a", cqrsflow.Public(), cqrsflow.AsService("service:x")), "name of a service"},
 		"worker without code": {cqrsflow.Worker("rates", nil), "has no function"},
 		"worker's name":       {cqrsflow.Worker("My worker", idle), `the name "My worker"`},
 		"worker twice":        {cqrsflow.Worker("tariffs", idle), "two workers"},
@@ -163,7 +164,7 @@ func annotate(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 	note := &orderv1.AnnotateOrder{Text: "called"}
 	done, err := orders.Do(r.Context(), event.StreamID(r.PathValue("id")), note, options...)
 	fmt.Fprintf(w, "by %s, replayed %t, for %s, in %s",
-		done.Principal, done.Replayed, done.CorrelationID, done.TraceParent)
+		done.Principal, done.Replayed, done.CorrelationID, wire.OutcomeOf(done.Outcome).TraceParent)
 	return err
 }
 
@@ -187,7 +188,7 @@ func fail(w http.ResponseWriter, r *http.Request, _ *cqrsflow.App) error {
 		"problem":     cqrsflow.Problem(http.StatusTeapot, "no_coffee", "Try tea."),
 		"bad-status":  cqrsflow.Problem(http.StatusOK, "fine", ""),
 		"rejection":   event.Reject("sold_out", "nothing is left"),
-		"invalid":     &event.Rejection{Code: producer.CodeInvalid},
+		"invalid":     &event.Rejection{Code: wire.CodeInvalid},
 		"unavailable": event.ErrUnavailable,
 		"unknown":     event.ErrOutcomeUnknown,
 		"behind":      query.ErrBehind,
@@ -226,8 +227,8 @@ func routeParts(release <-chan struct{}) []cqrsflow.Part {
 			cqrsflow.Accepts[*orderv1.AnnotateOrder](), cqrsflow.Returns[orderv1.AnnotateOrder](http.StatusOK)),
 		cqrsflow.Route("POST /v1/notes/{id}/add", annotate),
 		cqrsflow.Route("POST /anonymous/{id}", annotate, public),
-		cqrsflow.Route("POST /payments/{id}", annotate, public, cqrsflow.As("payments")),
-		cqrsflow.Route("POST /forgotten/{id}", annotate, public, cqrsflow.As("forgotten")),
+		cqrsflow.Route("POST /payments/{id}", annotate, public, cqrsflow.AsService("payments")),
+		cqrsflow.Route("POST /forgotten/{id}", annotate, public, cqrsflow.AsService("forgotten")),
 		cqrsflow.Route("GET /read/{id}", readOrder),
 		cqrsflow.Route("GET /fail/{how}", fail, public),
 		cqrsflow.Route("GET /hang", hang, public, cqrsflow.Timeout(10*time.Millisecond)),
@@ -334,7 +335,7 @@ var routeCases = map[string]routeCase{
 // runUntilCleanup runs an App with exactly this configuration, and waits until it is ready.
 func runUntilCleanup(t *testing.T, cfg cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
-	cfg.Data = t.TempDir()
+	cfg.DataDir = t.TempDir()
 	cfg.OpsAddr = free
 	cfg.Partitions = 2
 	app, err := cqrsflow.New(cfg, parts...)
@@ -402,7 +403,7 @@ func TestRoutes(t *testing.T) {
 
 	cfg.Metrics = nil
 	withGateway := runUntilCleanup(t, cfg, append(routeParts(release), servers, gateway.Part())...)
-	cfg.Roles = []string{"gateway"}
+	cfg.ProcessRoles = []string{"gateway"}
 	remoteGateway := runUntilCleanup(t, cfg, append(routeParts(release), gateway.Config{API: server.URL}.Part())...)
 	for _, app := range []*cqrsflow.App{backend, withGateway} {
 		placed := query.After(place(t, app, "o-1", "ada"))

@@ -3,6 +3,7 @@ package cqrsflow
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
@@ -22,5 +23,5 @@ func Worker(name string, run func(ctx context.Context, app *App) error) Part {
 		worker.Run = func(ctx context.Context) error { return run(ctx, FromContext(ctx)) }
 	}
 
-	return newPart(program.Part{Worker: &worker})
+	return app.PartOf(program.Part{Worker: &worker})
 }

@@ -50,7 +50,7 @@ func TestWorkers(t *testing.T) {
 	logged := &logtest.Lines{}
 	registry := prometheus.NewRegistry()
 	cfg := cqrsflow.Config{
-		Data:       t.TempDir(),
+		DataDir:    t.TempDir(),
 		OpsAddr:    free,
 		Partitions: 1,
 		Metrics:    registry,

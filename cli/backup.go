@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 )
 
 type backupCmd struct {

@@ -16,14 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/producer/processor"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
 )
 
 // A comparison of two shipping prices on real purchases, as a table, as JSON, as a page, and as an exit code.

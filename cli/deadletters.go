@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -305,9 +306,9 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 // heldSelection contains the arguments that select dead letters for apply and drop.
 type heldSelection struct {
 	subcommand.OpsFlags
-	Consumer string     `arg:"" name:"consumer" help:"Name of the consumer."`
-	Stream   string     `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1, for the first dead letter of a stream. For an inbound topic, the number of a record. 'all' selects all dead letters."`
-	Held     event.Hold `placeholder:"REASON" help:"With 'all', select only the dead letters that are held for this reason: different, failed, restored, unknown or missing."`
+	Consumer string    `arg:"" name:"consumer" help:"Name of the consumer."`
+	Stream   string    `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1, for the first dead letter of a stream. For an inbound topic, the number of a record. 'all' selects all dead letters."`
+	Held     wire.Hold `placeholder:"REASON" help:"With 'all', select only the dead letters that are held for this reason: different, failed, restored, unknown or missing."`
 }
 
 func (s *heldSelection) request(env *subcommand.Env) (consumeradmin.DeadLetterRequest, error) {

@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 )
 
 type devCmd struct {
@@ -128,7 +128,7 @@ type devSession struct {
 	startTime time.Time
 	display   *progress.Display
 	// commands are the commands to import.
-	commands []producer.Imported
+	commands []program.Imported
 }
 
 // catchUpBarDelay is how long dev waits for readiness before it shows a progress bar.

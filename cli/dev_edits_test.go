@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -87,7 +87,7 @@ func (d *hotelDev) awaitSnapshotRound(t *testing.T, log string) {
 // memos returns an aggregate with the given state and event handler. A note without text causes no event, so its
 // outcome shows the processor's stored state.
 func memos[S proto.Message](apply func(S, *hotelv1.Register), search string) cqrsflow.Part {
-	note := func(_ decider.Command, _ S, cmd *hotelv1.Note) (decider.Events, error) {
+	note := func(_ decider.CommandInfo, _ S, cmd *hotelv1.Note) (decider.Events, error) {
 		if cmd.Text == "" {
 			return nil, nil
 		}
@@ -147,7 +147,7 @@ func (d *hotelDev) hotelWithUsers(bookings cqrsflow.Part, more ...cqrsflow.Part)
 	register := reactor.On(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
 		return event.StreamID(e.GuestId), &hotelv1.Register{Name: e.GetContact().GetName()}
 	})
-	greet := subscribe.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {
+	greet := subscriber.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {
 		if e.PriceCents < 0 {
 			return consumers.DeadLetter(event.ErrInvalid)
 		}
@@ -156,8 +156,8 @@ func (d *hotelDev) hotelWithUsers(bookings cqrsflow.Part, more ...cqrsflow.Part)
 		return nil
 	})
 	return append(more, bookings, cqrsflow.Aggregate(hotel.Guests, cqrsflow.List()),
-		cqrsflow.Reactor(reactor.Spec{Name: "register", First: consumers.End, On: []reactor.Handler{register}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "greet", First: consumers.End, On: []subscribe.Handler{greet}}),
+		reactor.Part(reactor.Spec{Name: "register", BeginAt: consumers.End, On: []reactor.Handler{register}}),
+		subscriber.Part(subscriber.Spec{Name: "greet", BeginAt: consumers.End, On: []subscriber.Handler{greet}}),
 		personaldata.Part(), accounts.Part())
 }
 
@@ -188,7 +188,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 
 	// The edited aggregate lacks the recorded event type Booked.
 	withoutBooked := cqrsflow.Aggregate(decider.New[*hotelv1.Booking]("booking",
-		decider.Handle(func(decider.Command, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
 			return nil, nil
 		}),
 		decider.Apply(func(*hotelv1.Booking, *hotelv1.Anonymized) {})))
@@ -199,7 +199,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	d.changeExecutable()
 	assert.Contains(t, d.failToStart(), "`dev --reset-aggregate booking`")
 
-	interrupting := app.FeaturePart[cqrsflow.Part](app.Feature{
+	interrupting := app.FeaturePart(app.Feature{
 		Name:            "interrupting",
 		ResetAggregates: func(context.Context, *config.Settings, []string) error { return errors.New("interrupted") },
 	})

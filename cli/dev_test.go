@@ -21,11 +21,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/shoppers"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
@@ -146,7 +146,7 @@ func simulate(t *testing.T, d *running, id string, v shoppers.Visits) *experimen
 	results := new(experimentResults)
 	header := http.Header{
 		"Prefer":     {"wait=60"},
-		"Cqrs-After": {event.FormatPositions(slices.Collect(maps.Values(visits.Latest)))},
+		"Cqrs-After": {wire.FormatPositions(slices.Collect(maps.Values(visits.Latest)))},
 	}
 	err = subcommand.API(&config.Settings{
 		Client: config.Client{Server: d.file().Server, Token: d.file().Token},

@@ -12,12 +12,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
-	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 type importCmd struct {
@@ -91,7 +91,7 @@ func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 
 // readImport reads commands from a file, or from standard input if path is "-". importName selects one of the program's
 // imports (cqrsflow.Import). If it is empty, the first import is used.
-func readImport(env *subcommand.Env, importName, path string) ([]producer.Imported, error) {
+func readImport(env *subcommand.Env, importName, path string) ([]program.Imported, error) {
 	if len(env.Program.Imports) == 0 {
 		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
 	}

@@ -16,5 +16,5 @@ import (
 //
 // The part is invalid if it has kgo.SeedBrokers, or an option for producing, consuming or consumer groups.
 func KafkaOptions(options ...kgo.Opt) cqrsflow.Part {
-	return app.ItemPart[cqrsflow.Part](app.Feature{Name: "Kafka options"}, app.KafkaOptions(options))
+	return app.ItemPart(app.Feature{Name: "Kafka options"}, app.KafkaOptions(options))
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -66,7 +66,7 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	// The transaction loads another guest, whose data may have been erased.
 	guests := hotel.Guests.With(
 		decider.Variant("v2", decider.Handle(
-			func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Note) (decider.Events, error) {
+			func(_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Note) (decider.Events, error) {
 				return decider.Events{&hotelv1.Noted{Text: cmd.Text}}, nil
 			})),
 		decider.Transaction(func(tx *decider.Tx, cmd *hotelv1.Companion) error {
@@ -77,7 +77,7 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	register := reactor.On(func(_ *event.Recorded, e *hotelv1.Booked) (event.StreamID, *hotelv1.Register) {
 		return event.StreamID(e.GuestId), &hotelv1.Register{Name: e.GetContact().GetName()}
 	})
-	greet := subscribe.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {
+	greet := subscriber.On(func(_ context.Context, recorded *event.Recorded, e *hotelv1.Booked) error {
 		if e.PriceCents < 0 {
 			return consumers.DeadLetter(event.ErrInvalid)
 		}
@@ -93,10 +93,10 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	d.program, err = app.NewProgram(
 		cqrsflow.Aggregate(guests, cqrsflow.List()),
 		cqrsflow.Aggregate(bookings, cqrsflow.List()),
-		cqrsflow.Reactor(reactor.Spec{Name: "register", First: consumers.Start, On: []reactor.Handler{register}}),
-		cqrsflow.Subscriber(subscribe.Spec{Name: "greet", First: consumers.Start, On: []subscribe.Handler{greet}}),
+		reactor.Part(reactor.Spec{Name: "register", BeginAt: consumers.Start, On: []reactor.Handler{register}}),
+		subscriber.Part(subscriber.Spec{Name: "greet", BeginAt: consumers.Start, On: []subscriber.Handler{greet}}),
 		outbound.Part(outbound.Spec{
-			Name: "arrivals", Topic: "public.arrivals", First: consumers.Start, On: []outbound.Handler{publish},
+			Name: "arrivals", Topic: "public.arrivals", BeginAt: consumers.Start, On: []outbound.Handler{publish},
 		}),
 		personaldata.Part(), alteringPart(), compare.Part(), embedded.Servers())
 	require.NoError(d.t, err)
@@ -119,7 +119,7 @@ func (c alteringCipher) Encrypt(e *event.Envelope, marks *personal.Marks) ([]byt
 
 // alteringPart wraps the cipher of a process in an alteringCipher. It must follow personaldata.Part.
 func alteringPart() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "altering", Start: func(p *app.Process) error {
+	return app.FeaturePart(app.Feature{Name: "altering", Start: func(p *app.Process) error {
 		p.At(app.Connect, func(context.Context) error {
 			p.Cipher = alteringCipher{p.Cipher}
 			return nil

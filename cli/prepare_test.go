@@ -14,12 +14,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
 )
 
@@ -38,7 +38,7 @@ func quoteByQuery(ctx context.Context, _ event.StreamID, book *freightv1.Book) e
 }
 
 // readBooking reads a file that contains one booking in JSON.
-func readBooking(r io.Reader) ([]producer.Imported, error) {
+func readBooking(r io.Reader) ([]program.Imported, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
@@ -46,8 +46,8 @@ func readBooking(r io.Reader) ([]producer.Imported, error) {
 
 	book := &freightv1.Book{}
 	source := event.Metadata{"file": "old.csv"}
-	imported := producer.Imported{ID: "i-1", Stream: "imported", Body: book, Metadata: source}
-	return []producer.Imported{imported}, schemas.Unmarshal(schemas.ContentTypeJSON, text, book)
+	imported := program.Imported{ID: "i-1", Stream: "imported", Body: book, Metadata: source}
+	return []program.Imported{imported}, codec.Unmarshal(codec.ContentTypeJSON, text, book)
 }
 
 func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
@@ -55,9 +55,10 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 	testmode.RequireServers(t)
 
 	const freePort = "127.0.0.1:0"
-	parts := append(freight.Parts(quoteByQuery), cqrsflow.Import(producer.Import{Name: "booking", Read: readBooking}),
+	parts := append(freight.Parts(quoteByQuery),
+		app.PartOf(program.Part{Import: &program.Import{Name: "booking", Read: readBooking}}),
 		compare.Part(), embedded.Config{Kafka: freePort}.Part())
-	cfg := cqrsflow.Config{Data: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler)}
+	cfg := cqrsflow.Config{DataDir: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler)}
 	server, err := cqrsflow.New(cfg, parts...)
 	require.NoError(t, err)
 
@@ -90,7 +91,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 		code := commandLine.Run(t.Context(), &subcommand.Env{
 			Program: program,
 			Args:    strings.Fields(step.args),
-			Environ: []string{"CQRSFLOW_DATA=" + cfg.Data},
+			Environ: []string{"CQRSFLOW_DATA=" + cfg.DataDir},
 			Stdin:   strings.NewReader(step.stdin),
 			Stdout:  &out,
 			Stderr:  &out,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
-	"github.com/cqrsflow/cqrsflow/internal/cli/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -19,11 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
 )

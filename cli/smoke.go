@@ -13,8 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // smokeCmd tests the command processor, the lists and the searches through the HTTP API. It changes no data.
@@ -122,11 +123,11 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, command ag
 		"If-Match":     {`"9007199254740991"`},
 		"Prefer":       {"wait=60"},
 	}
-	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, producer.NewCommandID(), command.Name)
+	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, publish.NewCommandID(), command.Name)
 	body := []byte(cmp.Or(command.Example, "{}"))
 	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, new(rawBody))
 	if problem, ok := errors.AsType[*subcommand.Problem](err); ok {
-		if problem.Code == producer.CodeVersionConflict || problem.Code == producer.CodeInvalid {
+		if problem.Code == wire.CodeVersionConflict || problem.Code == wire.CodeInvalid {
 			return "rejected, as intended: " + problem.Code, nil
 		}
 	}

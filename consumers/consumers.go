@@ -23,12 +23,12 @@ import "errors"
 
 // From is where a consumer begins if it has never run. It does not apply to a consumer that has lost its position. Such
 // a consumer waits for `cqrsflow consumer seek`.
-type From string
+type InitialPosition string
 
 // The values of From. The zero value is invalid, because neither value is harmless for every consumer.
 const (
-	Start From = "start" // all past events or records, too
-	End   From = "end"   // only new events or records
+	Start InitialPosition = "start" // all past events or records, too
+	End   InitialPosition = "end"   // only new events or records
 )
 
 // ErrSkip is returned by a handler whose event or record needs no work. The Apply function of a projection cannot

@@ -22,7 +22,7 @@ func (c *clock) shift(t time.Time) time.Time { return t.Add(time.Duration(c.offs
 
 // part returns a part that makes the system use the clock, and tells it that its data is temporary.
 func (c *clock) part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name: "cqrsflowtest",
 		Start: func(p *app.Process) error {
 			p.Clock.Shift = c.shift

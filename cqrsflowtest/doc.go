@@ -12,7 +12,7 @@
 //			t.Fatal(err)
 //		}
 //		reader := cqrsflowtest.Read(t, ticket.Aggregate)
-//		got, err := reader.State(cqrsflowtest.As(t, "ada"), "t-1", query.After(opened.Position))
+//		got, err := reader.State(cqrsflowtest.AsUser(t, "ada"), "t-1", query.After(opened.Position))
 //		…
 //	}
 //

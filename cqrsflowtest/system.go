@@ -121,7 +121,7 @@ func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
 	c.PostgresDirectURL = ""
 	c.SchemaRegistry = cqrsflow.SchemaRegistryConfig{}
 	c.Replication = 0
-	c.Data = dir
+	c.DataDir = dir
 	c.OpsAddr = freePort
 	c.Partitions = cmp.Or(c.Partitions, 2)
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
@@ -203,7 +203,7 @@ func Read[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) cqrsfl
 // As returns the test's context with a user as the principal, so that the policies for this user apply to commands and
 // reads. Without As, commands and reads run as the application itself, which may do everything. Write a user of a
 // tenant as "acme/ada".
-func As(t testing.TB, user string, roles ...string) context.Context {
+func AsUser(t testing.TB, user string, roles ...string) context.Context {
 	tenant, id := splitTenant(event.StreamID(user))
 	if err := (event.Address{Tenant: tenant, Stream: id}).Check(); err != nil {
 		t.Fatalf("the ID of a user must be valid as that of a stream: %v", err)

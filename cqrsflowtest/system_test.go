@@ -15,19 +15,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 func TestMain(m *testing.M) {
 	Main(m, cqrsflow.Config{
-		Prefix: "shop",
-		Data:   "/nowhere",
-		Kafka:  []kgo.Opt{kgo.SeedBrokers("production.invalid:9092")},
+		Prefix:  "shop",
+		DataDir: "/nowhere",
+		Kafka:   []kgo.Opt{kgo.SeedBrokers("production.invalid:9092")},
 		Authenticate: func(r *http.Request) (principal.Principal, error) {
 			return principal.Principal{Kind: principal.User, ID: r.Header.Get("User"), Roles: []string{"customer"}}, nil
 		},
@@ -53,7 +51,7 @@ func TestSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if got, err := Read(t, order.Aggregate).State(As(t, "ada", "customer"), "o-1",
+	if got, err := Read(t, order.Aggregate).State(AsUser(t, "ada", "customer"), "o-1",
 		query.After(placed.Position)); err != nil || got.State.Customer != "ada" {
 		t.Errorf("the order is %+v, %v", got, err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Produce writes a record to a topic, as another team's service would. It returns when Kafka has stored the record; use
@@ -57,7 +57,7 @@ func encodeValue(value any) ([]byte, error) {
 	case string:
 		return []byte(typed), nil
 	case proto.Message:
-		return schemas.Marshal(typed)
+		return codec.Marshal(typed)
 	default:
 		return json.Marshal(value)
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // definition collects the options of an aggregate.
@@ -42,7 +43,7 @@ type handler struct {
 	aggregates.Command
 	message proto.Message
 	// Exactly one of decide and transact is set.
-	decide   func(c Command, state, command any) (Events, error)
+	decide   func(c CommandInfo, state, command any) (Events, error)
 	transact func(tx *aggregates.Tx, command any) error
 }
 
@@ -312,7 +313,7 @@ func (d *definition) checkExample(h handler) {
 	}
 
 	example := h.message.ProtoReflect().New().Interface()
-	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(h.Example), example); err != nil {
+	if err := codec.Unmarshal(codec.ContentTypeJSON, []byte(h.Example), example); err != nil {
 		d.addMistake("the Example of %s is not valid: %v", h.Type, err)
 		return
 	}
@@ -411,7 +412,7 @@ func (d *definition) newDispatcher(name string, handlers []handler) aggregates.V
 		Name:     name,
 		Transact: func(tx *aggregates.Tx, body any) error { return byName[nameOf(body)].transact(tx, body) },
 	}
-	dispatcher.Decide = func(c event.Command, body, state any) ([]any, error) {
+	dispatcher.Decide = func(c wire.Command, body, state any) ([]any, error) {
 		h := byName[nameOf(body)]
 		if h == nil {
 			return nil, fmt.Errorf("%w: the command %s has no handler: add decider.Handle",
@@ -429,7 +430,7 @@ func (d *definition) newDispatcher(name string, handlers []handler) aggregates.V
 			return nil, aggregates.RejectDeleted(d.typ.Name, c.Stream)
 		}
 
-		events, err := h.decide(Command(aggregates.HandlerCommandOf(&c)), state, body)
+		events, err := h.decide(CommandInfo(aggregates.HandlerCommandOf(&c)), state, body)
 		if err == nil {
 			events, err = d.typ.CompleteDeletion(events)
 		}

@@ -29,8 +29,8 @@ var (
 // after returns a command that is decided a while after morning.
 func after(d time.Duration, id event.StreamID, body proto.Message) decidertest.Command {
 	return decidertest.Command{
-		Command: decider.Command{ID: "c", Stream: id, Time: morning.Add(d), RecordedTime: morning.Add(d)},
-		Body:    body,
+		CommandInfo: decider.CommandInfo{ID: "c", Stream: id, Time: morning.Add(d), RecordedTime: morning.Add(d)},
+		Body:        body,
 	}
 }
 
@@ -94,10 +94,10 @@ func TestDCBUniqueUsername(t *testing.T) {
 		}
 	}
 	accounts := decider.New[*dcbv1.Account]("account", inDCB, decider.Unique("names", decider.IgnoreCase),
-		decider.Handle(func(c decider.Command, _ *dcbv1.Account, cmd *dcbv1.Rename) (decider.Events, error) {
+		decider.Handle(func(c decider.CommandInfo, _ *dcbv1.Account, cmd *dcbv1.Rename) (decider.Events, error) {
 			return decider.Events{&dcbv1.Renamed{Name: cmd.Name, At: timestamppb.New(c.Time)}}, nil
 		}),
-		decider.Handle(func(c decider.Command, _ *dcbv1.Account, _ *dcbv1.Expire) (decider.Events, error) {
+		decider.Handle(func(c decider.CommandInfo, _ *dcbv1.Account, _ *dcbv1.Expire) (decider.Events, error) {
 			return decider.Events{&dcbv1.Expired{At: timestamppb.New(c.Time)}}, nil
 		}),
 		decider.Apply(func(s *dcbv1.Account, e *dcbv1.Renamed) {
@@ -127,7 +127,7 @@ func TestDCBUniqueUsername(t *testing.T) {
 
 var (
 	products = decider.New[*dcbv1.Product]("product", inDCB,
-		decider.Handle(func(_ decider.Command, _ *dcbv1.Product, cmd *dcbv1.PriceSet) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *dcbv1.Product, cmd *dcbv1.PriceSet) (decider.Events, error) {
 			return decider.Events{cmd}, nil
 		}),
 		decider.Apply(func(s *dcbv1.Product, e *dcbv1.PriceSet) {
@@ -140,7 +140,7 @@ var (
 			s.Price, s.Replaced[e.Price] = e.Price, e.At
 		}))
 	purchases = decider.New[*dcbv1.Order]("purchase", inDCB, decider.Unique("token"),
-		decider.Handle(func(_ decider.Command, _ *dcbv1.Order, cmd *dcbv1.Place) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *dcbv1.Order, cmd *dcbv1.Place) (decider.Events, error) {
 			return decider.Events{&dcbv1.Placed{Order: cmd.Order}}, nil
 		}),
 		decider.Apply(func(s *dcbv1.Order, e *dcbv1.Placed) { proto.Merge(s, e.Order) }))
@@ -188,7 +188,7 @@ func TestDCBDynamicProductPrice(t *testing.T) {
 // A token confirms its own address, once, within an hour, and only together with the account.
 func TestDCBOptInToken(t *testing.T) {
 	signUps := decider.New[*dcbv1.SignUp]("signup", inDCB,
-		decider.Handle(func(c decider.Command, s *dcbv1.SignUp, cmd *dcbv1.Use) (decider.Events, error) {
+		decider.Handle(func(c decider.CommandInfo, s *dcbv1.SignUp, cmd *dcbv1.Use) (decider.Events, error) {
 			switch {
 			case s.Email != cmd.Email:
 				return nil, event.Reject("token_unknown", "no sign-up has this token and address")
@@ -203,7 +203,7 @@ func TestDCBOptInToken(t *testing.T) {
 		decider.Apply(func(s *dcbv1.SignUp, e *dcbv1.Begun) { s.Email, s.Since = e.Email, e.At }),
 		decider.Apply(func(s *dcbv1.SignUp, _ *dcbv1.Used) { s.Used = true }))
 	members := decider.New[*dcbv1.Account]("member", inDCB, decider.Unique("name"),
-		decider.Handle(func(_ decider.Command, _ *dcbv1.Account, cmd *dcbv1.Rename) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *dcbv1.Account, cmd *dcbv1.Rename) (decider.Events, error) {
 			return decider.Events{&dcbv1.Renamed{Name: cmd.Name}}, nil
 		}, decider.Step),
 		decider.Apply(func(s *dcbv1.Account, e *dcbv1.Renamed) { s.Name = e.Name }))

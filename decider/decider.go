@@ -8,12 +8,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Command describes a command. A handler receives it together with the state and the command's message. It
 // provides the values that a pure function cannot obtain by itself, such as the current time.
-type Command struct {
+type CommandInfo struct {
 	// ID is the command's idempotency key. It stays the same when a client repeats the command.
 	ID string
 	// Tenant is the tenant that the stream belongs to. It is empty in an application without tenants, and for a
@@ -86,7 +86,7 @@ func (a *Aggregate[S]) Err() error {
 // command whose events have personal data that an erasure would miss, and removes unknown fields from the events.
 //
 // If the command or one of the resulting events has no handler, the error wraps [event.ErrUnknownType].
-func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events, error) {
+func (a *Aggregate[S]) Decide(c CommandInfo, state S, command proto.Message) (Events, error) {
 	typ, err := aggregates.TypeOf(a)
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (a *Aggregate[S]) Decide(c Command, state S, command proto.Message) (Events
 	var events Events
 	for _, e := range decided {
 		m, _ := e.(proto.Message)
-		if m == nil || !slices.Contains(typ.Appended, schemas.Name(m)) {
+		if m == nil || !slices.Contains(typ.Appended, codec.Name(m)) {
 			return nil, aggregates.Unhandled(e)
 		}
 

@@ -15,7 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -27,7 +28,7 @@ type (
 
 // times returns a handler that credits a multiple of a deposit.
 func times(n int64) decider.Option {
-	return decider.Handle(func(_ decider.Command, _ state, d deposit) (decider.Events, error) {
+	return decider.Handle(func(_ decider.CommandInfo, _ state, d deposit) (decider.Events, error) {
 		if d.Amount < 0 {
 			return nil, event.Reject("negative", "%d", d.Amount)
 		}
@@ -41,22 +42,22 @@ var account = decider.New[state]("account", times(1), decider.Apply(func(s state
 }))
 
 func nothing[C proto.Message](options ...decider.CommandOption) decider.Option {
-	return decider.Handle(func(decider.Command, state, C) (decider.Events, error) { return nil, nil }, options...)
+	return decider.Handle(func(decider.CommandInfo, state, C) (decider.Events, error) { return nil, nil }, options...)
 }
 
 func TestDecideAndEvolve(t *testing.T) {
 	before := account.Fold(&benchv1.Deposited{Amount: 1}, &benchv1.Deposited{Amount: 2})
-	events, err := account.Decide(decider.Command{}, before, &benchv1.Deposit{Amount: 4})
+	events, err := account.Decide(decider.CommandInfo{}, before, &benchv1.Deposit{Amount: 4})
 	if after := account.Evolve(before, events...); err != nil || after.Balance != 7 || before.Balance != 3 {
 		t.Errorf("got the states %v and %v, %v, want the balances 3 and 7", before, after, err)
 	}
 
-	if _, err := account.Decide(decider.Command{}, before,
+	if _, err := account.Decide(decider.CommandInfo{}, before,
 		&benchv1.Deposit{Amount: -1}); !strings.HasPrefix(fmt.Sprint(err), "negative") {
 		t.Error(err)
 	}
 
-	if _, err := account.Decide(decider.Command{}, before, &orderv1.PayOrder{}); !errors.Is(err, event.ErrUnknownType) {
+	if _, err := account.Decide(decider.CommandInfo{}, before, &orderv1.PayOrder{}); !errors.Is(err, event.ErrUnknownType) {
 		t.Errorf("a command without a handler: got %v, want ErrUnknownType", err)
 	}
 }
@@ -65,12 +66,12 @@ func TestDecideAndEvolve(t *testing.T) {
 // change.
 func TestHandlersGetCopies(t *testing.T) {
 	a := decider.New[*orderv1.OrderState]("order",
-		decider.Handle(func(_ decider.Command, s *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, s *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
 			return decider.Events{&orderv1.OrderPaid{Total: s.Total}}, nil
 		}),
 		decider.Apply(func(s *orderv1.OrderState, e *orderv1.OrderPaid) { s.Total = e.Total; s.Total.Amount = "0" }))
 	before := &orderv1.OrderState{Total: &typev1.Money{Amount: "7"}}
-	events, _ := a.Decide(decider.Command{}, before, &orderv1.PayOrder{})
+	events, _ := a.Decide(decider.CommandInfo{}, before, &orderv1.PayOrder{})
 	after := aggregates.MustTypeOf(a).Evolve(before, events[0]).(*orderv1.OrderState)
 	if after.Total.Amount != "0" || before.Total.Amount != "7" {
 		t.Errorf("got the states %v and %v, want the amounts 7 and 0", before, after)
@@ -80,7 +81,7 @@ func TestHandlersGetCopies(t *testing.T) {
 // An event without a handler is an error, both when it is decided and when it is encoded.
 func TestEventWithoutAHandler(t *testing.T) {
 	a := decider.New[state]("account", times(1))
-	_, decided := a.Decide(decider.Command{}, a.Fold(), &benchv1.Deposit{})
+	_, decided := a.Decide(decider.CommandInfo{}, a.Fold(), &benchv1.Deposit{})
 	_, _, _, encoded := aggregates.MustTypeOf(a).Codec.EncodeEvent(nil, &benchv1.Deposited{})
 	for _, err := range []error{decided, encoded} {
 		if !errors.Is(err, event.ErrUnknownType) ||
@@ -182,9 +183,9 @@ func TestVariants(t *testing.T) {
 		var got []string
 		for _, name := range typ.Variants() {
 			v, _ := typ.Variant(name)
-			events, _ := v.Decide(event.Command{}, &benchv1.Deposit{Amount: 4}, typ.Initial())
+			events, _ := v.Decide(wire.Command{}, &benchv1.Deposit{Amount: 4}, typ.Initial())
 			got = append(got, fmt.Sprint(name, ":", events[0].(deposited).Amount))
-			if _, err := v.Decide(event.Command{}, &orderv1.PayOrder{}, typ.Initial()); err != nil {
+			if _, err := v.Decide(wire.Command{}, &orderv1.PayOrder{}, typ.Initial()); err != nil {
 				t.Errorf("variant %s did not fall back to the default handler: %v", name, err)
 			}
 		}

@@ -13,18 +13,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // guestsThatReturn returns the guests with a handler for Anonymize that returns the events.
 func guestsThatReturn(events ...proto.Message) *decider.Aggregate[*hotelv1.Guest] {
 	return hotel.Guests.With(decider.Handle(
-		func(decider.Command, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) { return events, nil }))
+		func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
+			return events, nil
+		}))
 }
 
 func TestADeletionErasesAllSubjectsOnce(t *testing.T) {
 	for _, returned := range []decider.Events{{decider.Delete()}, {decider.ForgetAll(), decider.Delete()}} {
 		guests := guestsThatReturn(returned...).With(decider.Deletable())
-		events, err := guests.Decide(decider.Command{Version: 1}, &hotelv1.Guest{}, &hotelv1.Anonymize{})
+		events, err := guests.Decide(decider.CommandInfo{Version: 1}, &hotelv1.Guest{}, &hotelv1.Anonymize{})
 		require.NoError(t, err)
 		require.Len(t, events, 2)
 		require.True(t, proto.Equal(decider.ForgetAll(), events[0]), "the first event is %v", events[0])
@@ -32,11 +35,11 @@ func TestADeletionErasesAllSubjectsOnce(t *testing.T) {
 }
 
 func TestMistakesWithDeletions(t *testing.T) {
-	_, err := guestsThatReturn(decider.Delete()).Decide(decider.Command{}, &hotelv1.Guest{}, &hotelv1.Anonymize{})
+	_, err := guestsThatReturn(decider.Delete()).Decide(decider.CommandInfo{}, &hotelv1.Guest{}, &hotelv1.Anonymize{})
 	require.ErrorContains(t, err, "add decider.Deletable()")
 
 	notLast := guestsThatReturn(decider.Delete(), &hotelv1.Noted{}).With(decider.Deletable())
-	_, err = notLast.Decide(decider.Command{}, &hotelv1.Guest{}, &hotelv1.Anonymize{})
+	_, err = notLast.Decide(decider.CommandInfo{}, &hotelv1.Guest{}, &hotelv1.Anonymize{})
 	require.ErrorContains(t, err, "must be the last event")
 
 	require.ErrorContains(t, hotel.Guests.With(decider.Ignore[*decider.Deleted]()).Err(), "applies cqrsflow.v1.Deleted")
@@ -56,7 +59,7 @@ func TestAStreamStaysDeletedWithoutTheOption(t *testing.T) {
 	require.Nil(t, earlier.View(restored))
 	require.Empty(t, earlier.Claims(restored))
 
-	_, err = earlier.Decide(event.Command{Version: 3}, &hotelv1.Register{}, restored)
+	_, err = earlier.Decide(wire.Command{Version: 3}, &hotelv1.Register{}, restored)
 	rejection, isRejected := errors.AsType[*event.Rejection](err)
 	require.True(t, isRejected, "the error is %v", err)
 	require.Equal(t, "stream_deleted", rejection.Code)

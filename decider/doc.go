@@ -8,7 +8,7 @@
 //		decider.Handle(open), decider.Handle(close),
 //		decider.Apply(opened), decider.Apply(closed))
 //
-//	func open(c decider.Command, s *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
+//	func open(c decider.CommandInfo, s *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
 //		if c.Version > 0 {
 //			return nil, event.Reject("ticket_exists", "ticket %s already exists", c.Stream)
 //		}

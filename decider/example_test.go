@@ -12,7 +12,7 @@ import (
 // This aggregate records a customer's purchases, and rejects an order that it has already recorded.
 func ExampleNew() {
 	record := func(
-		c decider.Command,
+		c decider.CommandInfo,
 		s *customerv1.CustomerState,
 		cmd *customerv1.RecordPurchase,
 	) (decider.Events, error) {
@@ -29,7 +29,7 @@ func ExampleNew() {
 
 	state := customer.Fold()
 	for _, order := range []string{"o-1", "o-1"} {
-		events, err := customer.Decide(decider.Command{Stream: "ada"}, state, &customerv1.RecordPurchase{Order: order})
+		events, err := customer.Decide(decider.CommandInfo{Stream: "ada"}, state, &customerv1.RecordPurchase{Order: order})
 		state = customer.Evolve(state, events...)
 		fmt.Println(state.OrderIds, err)
 	}

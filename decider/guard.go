@@ -6,6 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // asRecorded returns the event of a handler as its stream records it. It does not modify the event.
@@ -63,7 +64,7 @@ func (g erasureGuard) check(stream event.StreamID, state any, events []any) erro
 	}
 
 	if field := g.findMove(stream, inputs); field != nil {
-		return event.Reject(personal.CodeInvalidSubject, "the personal field %s would get the data of another "+
+		return event.Reject(wire.CodeInvalidDataSubject, "the personal field %s would get the data of another "+
 			"subject, where an erasure would miss it: clear the field when its subject changes, or set it from a "+
 			"personal field of the event that has the new subject", field.FullName())
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 type booking = *hotelv1.Booking
@@ -25,8 +25,8 @@ type booking = *hotelv1.Booking
 // decideEvents decides a command of the stream "b-1" whose handler returns the given events.
 func decideEvents[S proto.Message](state S, handler decider.Option, events ...proto.Message) (decider.Events, error) {
 	aggregate := decider.New[S]("booking", handler,
-		decider.Handle(func(decider.Command, S, *hotelv1.Note) (decider.Events, error) { return events, nil }))
-	return aggregate.Decide(decider.Command{Stream: "b-1"}, state, &hotelv1.Note{})
+		decider.Handle(func(decider.CommandInfo, S, *hotelv1.Note) (decider.Events, error) { return events, nil }))
+	return aggregate.Decide(decider.CommandInfo{Stream: "b-1"}, state, &hotelv1.Note{})
 }
 
 // requireRejectionOf checks that err rejects the data in a field, or is nil if the field is empty.
@@ -39,7 +39,7 @@ func requireRejectionOf(t *testing.T, field string, err error) {
 
 	rejection, rejected := errors.AsType[*event.Rejection](err)
 	require.True(t, rejected, "got %v, want a rejection", err)
-	require.Equal(t, personal.CodeInvalidSubject, rejection.Code)
+	require.Equal(t, wire.CodeInvalidDataSubject, rejection.Code)
 	require.Contains(t, rejection.Message, field)
 	require.NotContains(t, rejection.Message, "Ada")
 }
@@ -191,7 +191,7 @@ func withUnknown[M proto.Message](m M) M {
 }
 
 func encode(t *testing.T, m any) string {
-	data, err := schemas.Marshal(m.(proto.Message))
+	data, err := codec.Marshal(m.(proto.Message))
 	require.NoError(t, err)
 	return string(data)
 }
@@ -220,17 +220,17 @@ func TestUnknownFieldsAreNotRecorded(t *testing.T) {
 }
 
 func TestUnknownFieldsAreNotDecoded(t *testing.T) {
-	codec := aggregates.MustTypeOf(guests(decider.Ignore[*hotelv1.Booked]())).Codec
+	decoder := aggregates.MustTypeOf(guests(decider.Ignore[*hotelv1.Booked]())).Codec
 	t.Run("event", func(t *testing.T) {
 		data := encode(t, &hotelv1.Booked{Companions: []*hotelv1.Companion{withUnknown(&hotelv1.Companion{})}})
-		stored := &event.Envelope{Type: "hotel.v1.Booked", ContentType: schemas.ContentTypeProtobuf, Data: []byte(data)}
-		e, err := codec.DecodeEvent(stored)
+		stored := &event.Envelope{Type: "hotel.v1.Booked", ContentType: codec.ContentTypeProtobuf, Data: []byte(data)}
+		e, err := decoder.DecodeEvent(stored)
 		require.NoError(t, err)
 		require.NotContains(t, encode(t, e), "Ada")
 	})
 
 	t.Run("state", func(t *testing.T) {
-		state, err := codec.DecodeState([]byte(encode(t, withUnknown(&hotelv1.Guest{}))))
+		state, err := decoder.DecodeState([]byte(encode(t, withUnknown(&hotelv1.Guest{}))))
 		require.NoError(t, err)
 		require.NotContains(t, encode(t, state), "Ada")
 	})

@@ -27,9 +27,9 @@ func (f optionFunc) applyToAggregate(d *definition) { f(d) }
 // The command's endpoint is POST /v1/{plural}/{id}/{name}. By default, {name} is the message's name in lower case with
 // dashes. If the message's name ends with the aggregate's name, that ending is removed. In the aggregate "order",
 // PlaceOrder becomes "place" and AddLine becomes "add-line". The first sentence of the message's comment becomes the
-// endpoint's summary in OpenAPI (see cqrsflow.Schema).
+// endpoint's summary in OpenAPI (see cqrsflow.ProtoFiles).
 func Handle[S, C proto.Message](
-	f func(c Command, state S, command C) (Events, error),
+	f func(c CommandInfo, state S, command C) (Events, error),
 	options ...CommandOption,
 ) Option {
 	return optionFunc(func(d *definition) {
@@ -49,7 +49,7 @@ func Handle[S, C proto.Message](
 
 		d.addCommand(handler{
 			message: command,
-			decide:  func(c Command, state, command any) (Events, error) { return f(c, state.(S), command.(C)) },
+			decide:  func(c CommandInfo, state, command any) (Events, error) { return f(c, state.(S), command.(C)) },
 		}, options)
 	})
 }

@@ -1,8 +1,6 @@
 package decider
 
-import (
-	"google.golang.org/protobuf/proto"
-)
+import "google.golang.org/protobuf/proto"
 
 // Version sets the version of the aggregate's definition. The default is 1. Raise the version when:
 //
@@ -26,7 +24,7 @@ func Plural(name string) Option {
 // Attributes exposes facts about a state to authorization policies. Without it, a policy can check only whether the
 // stream exists.
 //
-// The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with schemas.Word. For
+// The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with codec.Word. For
 // every state, including the empty state, f must return the same keys with the same types.
 //
 // Only policies for commands can use attributes. Declare the users of a stream with [Relation] instead.
@@ -39,14 +37,14 @@ func Attributes[S proto.Message](f func(state S) map[string]any) Option {
 	})
 }
 
-// AnyFirst declares that the aggregate has no creation event, so any event can be the earliest in its stream. An
+// NoCreationEvent declares that the aggregate has no creation event, so any event can be the earliest in its stream. An
 // example is a customer's purchases, which may be recorded in a different order than they happened.
 //
 // The option affects temporal queries. Without it, the event at version 1 counts as the creation event. A query then
 // finds no state if its effective time is before the creation event, even if other events of the stream had happened by
 // that time.
-func AnyFirst() Option {
-	return optionFunc(func(d *definition) { d.typ.AnyFirst = true })
+func NoCreationEvent() Option {
+	return optionFunc(func(d *definition) { d.typ.NoCreationEvent = true })
 }
 
 // View sets the message that clients receive instead of the state, also known as a data transfer object (DTO). The view

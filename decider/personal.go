@@ -73,7 +73,7 @@ func (d *definition) addErasure() {
 }
 
 // decideForget is the handler of cqrsflow.v1.Forget. It does not create a stream.
-func decideForget(c Command, _, command any) (Events, error) {
+func decideForget(c CommandInfo, _, command any) (Events, error) {
 	if c.Version == 0 {
 		return nil, nil
 	}

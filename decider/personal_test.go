@@ -11,12 +11,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // guests returns an aggregate with personal fields, whose only command forgets the stream's own data.
 func guests(options ...decider.Option) *decider.Aggregate[*hotelv1.Guest] {
-	forget := decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
+	forget := decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
 		return decider.Events{decider.Forget("")}, nil
 	})
 	return decider.New[*hotelv1.Guest]("guest", append(options, forget, decider.Ignore[*hotelv1.Noted]())...)
@@ -38,7 +39,7 @@ func TestForget(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			events, err := typ.Decide(event.Command{Stream: "g-1", Version: c.version}, c.command, state)
+			events, err := typ.Decide(wire.Command{Stream: "g-1", Version: c.version}, c.command, state)
 			require.NoError(t, err)
 			require.Len(t, events, int(c.version))
 			got := typ.Evolve(state, events...).(*hotelv1.Guest)

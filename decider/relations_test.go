@@ -11,14 +11,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 )
 
 type sample = *samplev1.Sample
 
 // related returns an aggregate whose state and only command have the type Sample.
 func related(options ...decider.Option) *decider.Aggregate[sample] {
-	handle := decider.Handle(func(decider.Command, sample, sample) (decider.Events, error) { return nil, nil })
+	handle := decider.Handle(func(decider.CommandInfo, sample, sample) (decider.Events, error) { return nil, nil })
 	return decider.New[sample]("trial", append(options, handle)...)
 }
 

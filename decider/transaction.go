@@ -63,8 +63,8 @@ func Transaction[C proto.Message](f func(tx *Tx, command C) error, options ...Co
 				message: command,
 				Command: aggregates.Command{Transaction: true},
 				transact: func(tx *aggregates.Tx, command any) error {
-					described := Command(aggregates.HandlerCommandOf(&tx.Command))
-					return f(&Tx{Command: described, engine: tx}, command.(C))
+					described := CommandInfo(aggregates.HandlerCommandOf(&tx.Command))
+					return f(&Tx{CommandInfo: described, engine: tx}, command.(C))
 				},
 			}, options)
 		}
@@ -84,7 +84,7 @@ var Step CommandOption = commandOptionFunc(func(h *handler) {
 type Tx struct {
 	// Command describes the transaction. Its Stream is the ID of the subject, and its Version is the subject's
 	// version before the transaction.
-	Command
+	CommandInfo
 	engine *aggregates.Tx
 }
 

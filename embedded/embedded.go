@@ -21,14 +21,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/embedded/internal/edits"
-	"github.com/cqrsflow/cqrsflow/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -47,7 +47,7 @@ func Servers() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like [Servers], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name:            "embedded",
 		Start:           start,
 		Offline:         startOfflineKafka,

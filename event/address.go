@@ -4,21 +4,20 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-)
 
-// MaxTenant is the maximum length of a tenant ID, in bytes.
-const MaxTenant = 64
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+)
 
 // ErrNoTenant means that an operation requires a tenant, but the caller neither belongs to a tenant nor has selected
 // one. It wraps [ErrInvalid].
 var ErrNoTenant = fmt.Errorf("%w: no tenant", ErrInvalid)
 
 // CheckTenant returns an error that wraps [ErrInvalid] if s is not a valid tenant ID. A tenant ID follows the rules for
-// a [StreamID], but has at most [MaxTenant] bytes.
+// a [StreamID], but has at most 64 bytes.
 func CheckTenant(s string) error {
-	if len(s) > MaxTenant || CheckStreamID(s) != nil {
+	if len(s) > maxsize.Tenant || CheckStreamID(s) != nil {
 		return fmt.Errorf("%w: the tenant %.80q must be 1 to %d characters of A-Z a-z 0-9 . _ : -",
-			ErrInvalid, s, MaxTenant)
+			ErrInvalid, s, maxsize.Tenant)
 	}
 
 	return nil
@@ -36,8 +35,8 @@ type Address struct {
 	Stream    StreamID
 }
 
-// NoTenantKey is the record key in a boundary without tenants. All streams of such a boundary are on one partition.
-const NoTenantKey = "*"
+// noTenantKey is the record key in a boundary without tenants. All streams of such a boundary are on one partition.
+const noTenantKey = "*"
 
 // String returns "student/s-1" or, with a tenant, "acme/student/s-1".
 func (a Address) String() string {
@@ -54,12 +53,12 @@ func (a Address) Log() string { return cmp.Or(a.Boundary, a.Aggregate) }
 
 // RecordKey returns the Kafka key of the stream's records, which determines their partition.
 //
-// In a boundary, the key is the tenant or [NoTenantKey], so that one processor owns all streams that a transaction can
+// In a boundary, the key is the tenant or "*", so that one processor owns all streams that a transaction can
 // use. Outside a boundary, the key is "<stream>" or "<tenant>/<stream>".
 func (a Address) RecordKey() string {
 	switch {
 	case a.Boundary != "":
-		return cmp.Or(a.Tenant, NoTenantKey)
+		return cmp.Or(a.Tenant, noTenantKey)
 	case a.Tenant != "":
 		return a.Tenant + "/" + string(a.Stream)
 	}
@@ -70,10 +69,6 @@ func (a Address) RecordKey() string {
 // StreamKey identifies a stream among all streams that share its topics. Outside a boundary it is the record key, such
 // as "o-1" or "acme/o-1". In a boundary it is the header ce_subject, such as "acme/student/s-1" or "*/student/s-1".
 type StreamKey string
-
-// MaxStreamKey is the maximum length of a [StreamKey], in bytes: a tenant, an aggregate name of up to 41 bytes, and a
-// stream ID, separated by slashes.
-const MaxStreamKey = MaxTenant + 1 + 41 + 1 + MaxStreamID
 
 // Key returns the stream's key. It allocates only with a tenant or a boundary.
 func (a Address) Key() StreamKey {
@@ -96,7 +91,7 @@ func (k StreamKey) In(log string) Address {
 	if !found {
 		return Address{Tenant: tenant, Aggregate: log, Stream: StreamID(rest)}
 	}
-	if tenant == NoTenantKey {
+	if tenant == noTenantKey {
 		tenant = ""
 	}
 
@@ -116,4 +111,4 @@ func (a Address) Check() error {
 
 // Origin returns the system-wide ID of the stream's event at version v. An event that a client's command has caused can
 // begin a chain of reactions. The event's ID then becomes the [Command.Origin] of every command in the chain.
-func (a Address) Origin(v Version) string { return EventID(StreamID(a.String()), v) }
+func (a Address) Origin(v Version) string { return eventID(a.String(), v) }

@@ -66,7 +66,7 @@ func (e *Envelope) Address() Address { return Address{e.Tenant, e.Boundary, e.Ag
 
 // Subject returns the address of the stream that the event's command was sent to. It can differ from [Envelope.Address]
 // only in a transaction.
-func (e *Envelope) Subject() Address {
+func (e *Envelope) Target() Address {
 	if t := &e.Transaction; t.Type != "" {
 		return Address{e.Tenant, e.Boundary, t.Aggregate, t.Stream}
 	}
@@ -79,7 +79,9 @@ func (e *Envelope) Key() StreamKey { return e.Address().Key() }
 
 // ID returns the event's ID, "<stream>/<version>", which is unique within an aggregate type and a tenant. For an ID
 // that is unique in the whole system, use [Address.Origin].
-func (e *Envelope) ID() string { return EventID(e.Stream, e.Version) }
+func (e *Envelope) ID() string { return eventID(string(e.Stream), e.Version) }
+
+func eventID(stream string, v Version) string { return stream + "/" + strconv.FormatInt(int64(v), 10) }
 
 // Position returns the position of the command that appended the event.
 func (e *Envelope) Position() Position {
@@ -94,18 +96,6 @@ func (e *Envelope) ChainOrigin() string {
 	}
 
 	return e.Address().Origin(e.Version)
-}
-
-// EventID returns the ID of the event at version v of stream s.
-func EventID(s StreamID, v Version) string {
-	return string(AppendEventID(make([]byte, 0, len(s)+8), s, v))
-}
-
-// AppendEventID appends the result of EventID to b.
-func AppendEventID(b []byte, s StreamID, v Version) []byte {
-	b = append(b, s...)
-	b = append(b, '/')
-	return strconv.AppendInt(b, int64(v), 10)
 }
 
 // Recorded is an event from the log with its body decoded and upcast to its current type.

@@ -1,7 +1,6 @@
 package event
 
 import (
-	"context"
 	"errors"
 	"fmt"
 )
@@ -17,8 +16,6 @@ var (
 	ErrUnknownType = errors.New("unknown type")
 	// ErrUndecodable means that an event, an outcome or a state in the log cannot be decoded.
 	ErrUndecodable = errors.New("undecodable")
-	// ErrForeign means that a record was not written by cqrsflow. Such records are skipped and counted.
-	ErrForeign = errors.New("foreign record")
 	// ErrNotFound means that the requested item does not exist.
 	ErrNotFound = errors.New("not found")
 	// ErrUnavailable means that a server is unreachable or not ready. Nothing was accepted, so it is safe to retry.
@@ -26,8 +23,6 @@ var (
 	// ErrOutcomeUnknown means that a command may or may not have been stored. Retry with the same command ID to get its
 	// outcome.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrFenced means that another process has taken over the work. Nothing was acknowledged.
-	ErrFenced = errors.New("fenced")
 	// ErrCorrupt means that the log is inconsistent, or differs from data that was read from it earlier. An operator
 	// must investigate.
 	ErrCorrupt = errors.New("corrupt")
@@ -58,14 +53,4 @@ func (r *Rejection) Error() string { return r.Code + ": " + r.Message }
 // Reject returns a *Rejection as an error. The message is formatted as by fmt.Sprintf.
 func Reject(code, format string, args ...any) error {
 	return &Rejection{Code: code, Message: fmt.Sprintf(format, args...)}
-}
-
-// SafeToRetry reports whether the operation that returned err might succeed if it is repeated unchanged. This is true
-// for [ErrUnavailable], unless the error was caused by a canceled or expired context.
-func SafeToRetry(err error) bool {
-	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-		return false
-	}
-
-	return errors.Is(err, ErrUnavailable)
 }

@@ -1,4 +1,4 @@
-package event
+package event_test
 
 import (
 	"context"
@@ -6,20 +6,24 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 func TestStreamID(t *testing.T) {
-	for _, good := range []string{"o", "o-1", "A.b_c:d-9", strings.Repeat("x", MaxStreamID)} {
-		if id, err := ParseStreamID(good); err != nil || string(id) != good {
+	for _, good := range []string{"o", "o-1", "A.b_c:d-9", strings.Repeat("x", maxsize.StreamID)} {
+		if id, err := wire.ParseStreamID(good); err != nil || string(id) != good {
 			t.Errorf("%q: %v", good, err)
 		}
 	}
 
 	for _, bad := range []string{
 		"", "a b", "a/b", "ö", ".", "..", "!checkpoint", "a\x00",
-		strings.Repeat("x", MaxStreamID+1),
+		strings.Repeat("x", maxsize.StreamID+1),
 	} {
-		if _, err := ParseStreamID(bad); !errors.Is(err, ErrInvalid) {
+		if _, err := wire.ParseStreamID(bad); !errors.Is(err, event.ErrInvalid) {
 			t.Errorf("%q: got %v, want ErrInvalid", bad, err)
 		}
 	}
@@ -35,23 +39,23 @@ func TestCommandID(t *testing.T) {
 		"tab\t":                 false,
 		"ö":                     false,
 	} {
-		if err := CheckCommandID(id); (err == nil) != good {
+		if err := wire.CheckCommandID(id); (err == nil) != good {
 			t.Errorf("%q: %v", id, err)
 		}
 	}
 }
 
 func TestPosition(t *testing.T) {
-	p := Position{Aggregate: "order", Partition: 3, Offset: 1024}
+	p := event.Position{Aggregate: "order", Partition: 3, Offset: 1024}
 	if p.String() != "order/3@1024" {
 		t.Error(p.String())
 	}
 
-	ps, err := ParsePositions(" order/3@1024, customer/0@0 ,")
-	if err != nil || len(ps) != 2 || ps[0] != p || FormatPositions(ps) != "order/3@1024, customer/0@0" {
+	ps, err := wire.ParsePositions(" order/3@1024, customer/0@0 ,")
+	if err != nil || len(ps) != 2 || ps[0] != p || wire.FormatPositions(ps) != "order/3@1024, customer/0@0" {
 		t.Error(ps, err)
 	}
-	if (Position{}).String() != "" || FormatPositions([]Position{{}}) != "" {
+	if (event.Position{}).String() != "" || wire.FormatPositions([]event.Position{{}}) != "" {
 		t.Error("the zero position has a text")
 	}
 
@@ -59,7 +63,7 @@ func TestPosition(t *testing.T) {
 		"order", "order/3", "/3@1", "order/-1@1", "order/3@-1", "order/3@x",
 		"order/9999999999@1",
 	} {
-		if _, err := ParsePosition(bad); !errors.Is(err, ErrMalformed) {
+		if _, err := event.ParsePosition(bad); !errors.Is(err, event.ErrMalformed) {
 			t.Errorf("%q: got %v, want ErrMalformed", bad, err)
 		}
 	}
@@ -68,26 +72,26 @@ func TestPosition(t *testing.T) {
 func FuzzPosition(f *testing.F) {
 	f.Add("order/3@1024")
 	f.Fuzz(func(t *testing.T, s string) {
-		p, err := ParsePosition(s)
+		p, err := event.ParsePosition(s)
 		if err != nil {
 			return
 		}
 
-		if again, err := ParsePosition(p.String()); err != nil || again != p {
+		if again, err := event.ParsePosition(p.String()); err != nil || again != p {
 			t.Errorf("%q: %+v, then %+v, %v", s, p, again, err)
 		}
 	})
 }
 
 func TestKindsHaveNames(t *testing.T) {
-	for k, want := range map[Kind]string{
-		0:        "unknown",
-		Accepted: "accepted",
-		Rejected: "rejected",
-		Conflict: "conflict",
-		Denied:   "denied",
-		Invalid:  "invalid",
-		200:      "unknown",
+	for k, want := range map[event.Kind]string{
+		0:              "unknown",
+		event.Accepted: "accepted",
+		event.Rejected: "rejected",
+		event.Conflict: "conflict",
+		event.Denied:   "denied",
+		event.Invalid:  "invalid",
+		200:            "unknown",
 	} {
 		if k.String() != want {
 			t.Errorf("Kind(%d) is %s, want %s", k, k, want)
@@ -101,18 +105,18 @@ func TestSafeToRetry(t *testing.T) {
 		want bool
 	}{
 		{nil, false},
-		{fmt.Errorf("reading: %w", ErrUnavailable), true},
-		{ErrOutcomeUnknown, false},
-		{ErrCorrupt, false},
-		{fmt.Errorf("%w: %w", ErrUnavailable, context.Canceled), false},
-		{fmt.Errorf("%w: %w", ErrUnavailable, context.DeadlineExceeded), false},
+		{fmt.Errorf("reading: %w", event.ErrUnavailable), true},
+		{event.ErrOutcomeUnknown, false},
+		{event.ErrCorrupt, false},
+		{fmt.Errorf("%w: %w", event.ErrUnavailable, context.Canceled), false},
+		{fmt.Errorf("%w: %w", event.ErrUnavailable, context.DeadlineExceeded), false},
 	} {
-		if SafeToRetry(c.err) != c.want {
+		if wire.SafeToRetry(c.err) != c.want {
 			t.Errorf("SafeToRetry(%v) = %v, want %v", c.err, !c.want, c.want)
 		}
 	}
 
-	if err := Reject("no_way", "not %d", 7); err.Error() != "no_way: not 7" {
+	if err := event.Reject("no_way", "not %d", 7); err.Error() != "no_way: not 7" {
 		t.Error(err)
 	}
 }

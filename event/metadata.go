@@ -9,16 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-)
 
-// The limits of [Metadata]. They are small, because each event of a command stores a copy.
-const (
-	// MaxMetadataPairs is the maximum number of pairs.
-	MaxMetadataPairs = 8
-	// MaxMetadataKey is the maximum length of a key, in bytes.
-	MaxMetadataKey = 32
-	// MaxMetadataValue is the maximum length of a value, in bytes.
-	MaxMetadataValue = 128
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 // Metadata describes the circumstances of a command, such as the sales channel or the ID of a request. The sender sets
@@ -33,8 +25,8 @@ type Metadata map[string]string
 
 // Check returns an error that wraps [ErrInvalid] if m exceeds a limit or contains an invalid key or value.
 func (m Metadata) Check() error {
-	if len(m) > MaxMetadataPairs {
-		return fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed", ErrInvalid, len(m), MaxMetadataPairs)
+	if len(m) > maxsize.MetadataPairs {
+		return fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed", ErrInvalid, len(m), maxsize.MetadataPairs)
 	}
 
 	for key, value := range m {
@@ -48,12 +40,12 @@ func (m Metadata) Check() error {
 
 func checkPair(key, value string) error {
 	switch {
-	case key == "" || len(key) > MaxMetadataKey || strings.Trim(key, metadataKeyCharacters) != "":
+	case key == "" || len(key) > maxsize.MetadataKey || strings.Trim(key, metadataKeyCharacters) != "":
 		return fmt.Errorf("%w: the metadata key %.64q must have 1 to %d of the characters A-Z a-z 0-9 . _ -",
-			ErrInvalid, key, MaxMetadataKey)
-	case len(value) > MaxMetadataValue:
+			ErrInvalid, key, maxsize.MetadataKey)
+	case len(value) > maxsize.MetadataValue:
 		return fmt.Errorf("%w: the metadata value of %q has %d bytes; at most %d are allowed",
-			ErrInvalid, key, len(value), MaxMetadataValue)
+			ErrInvalid, key, len(value), maxsize.MetadataValue)
 	case !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
 		return fmt.Errorf("%w: the metadata value of %q must be UTF-8 without control characters", ErrInvalid, key)
 	}
@@ -98,53 +90,6 @@ func (m Metadata) String() string {
 	}
 
 	return text.String()
-}
-
-// ParseMetadata parses and checks the text form (see [Metadata.String]). The pairs may be in any order, and spaces
-// around keys and values are ignored. In a value, only "," and "%" have to be percent-encoded. An empty text yields
-// nil. Errors wrap [ErrInvalid].
-func ParseMetadata(text string) (Metadata, error) {
-	if text == "" {
-		return nil, nil
-	}
-
-	if pairs := strings.Count(text, ",") + 1; pairs > MaxMetadataPairs {
-		return nil, fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed",
-			ErrInvalid, pairs, MaxMetadataPairs)
-	}
-
-	m := Metadata{}
-	for pair := range strings.SplitSeq(text, ",") {
-		key, value, err := parsePair(pair)
-		if err != nil {
-			return nil, err
-		}
-
-		if _, repeated := m[key]; repeated {
-			return nil, fmt.Errorf("%w: the metadata has the key %q twice", ErrInvalid, key)
-		}
-
-		m[key] = value
-	}
-
-	return m, nil
-}
-
-func parsePair(pair string) (key, value string, err error) {
-	key, encoded, found := strings.Cut(pair, "=")
-	if !found {
-		return "", "", fmt.Errorf("%w: the metadata %.64q is not KEY=VALUE; write a comma in a value as %%2C",
-			ErrInvalid, pair)
-	}
-
-	key = strings.TrimSpace(key)
-	value, err = url.PathUnescape(strings.TrimSpace(encoded))
-	if err != nil {
-		return "", "", fmt.Errorf("%w: the metadata value of %.64q is not percent-encoded; write %% as %%25",
-			ErrInvalid, key)
-	}
-
-	return key, value, checkPair(key, value)
 }
 
 type metadataKey struct{}

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 func TestParseMetadata(t *testing.T) {
-	longestKey := strings.Repeat("k", event.MaxMetadataKey)
-	longestValue := strings.Repeat("v", event.MaxMetadataValue)
+	longestKey := strings.Repeat("k", maxsize.MetadataKey)
+	longestValue := strings.Repeat("v", maxsize.MetadataValue)
 	for text, want := range map[string]event.Metadata{
 		"":                              nil,
 		"channel=web":                   {"channel": "web"},
@@ -21,7 +23,7 @@ func TestParseMetadata(t *testing.T) {
 		"city=K%C3%B6ln,town=Köln":      {"city": "Köln", "town": "Köln"},
 		longestKey + "=" + longestValue: {longestKey: longestValue},
 	} {
-		got, err := event.ParseMetadata(text)
+		got, err := wire.ParseMetadata(text)
 		if err != nil || !maps.Equal(got, want) {
 			t.Errorf("ParseMetadata(%q) = %v, %v; want %v", text, got, err, want)
 		}
@@ -43,7 +45,7 @@ func TestInvalidMetadataIsExplained(t *testing.T) {
 		"a=1,a=2":                             `the key "a" twice`,
 		"a=1,b=1,c=1,d=1,e=1,f=1,g=1,h=1,i=1": "9 pairs; at most 8",
 	} {
-		_, err := event.ParseMetadata(text)
+		_, err := wire.ParseMetadata(text)
 		if !errors.Is(err, event.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("ParseMetadata(%q): got %v, want ErrInvalid with %q", text, err, want)
 		}
@@ -68,7 +70,7 @@ func FuzzMetadataRoundTrip(f *testing.F) {
 			return
 		}
 
-		got, err := event.ParseMetadata(want.String())
+		got, err := wire.ParseMetadata(want.String())
 		if err != nil || !maps.Equal(got, want) {
 			t.Errorf("got %#v, %v; want %#v", got, err, want)
 		}
@@ -92,7 +94,7 @@ func TestContextKeepsItsOwnCopyOfMetadata(t *testing.T) {
 func TestEmptyMetadataAllocatesNothing(t *testing.T) {
 	ctx := t.Context()
 	allocations := testing.AllocsPerRun(100, func() {
-		parsed, _ := event.ParseMetadata("")
+		parsed, _ := wire.ParseMetadata("")
 		m := parsed.With(event.MetadataFromContext(ctx))
 		if m.Check() != nil || m.String() != "" {
 			t.Error("empty metadata must be valid and have no text")

@@ -1,8 +1,9 @@
 package event
 
 import (
-	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 )
 
 // Kind classifies the outcome of a command.
@@ -42,181 +43,43 @@ type Ref struct {
 	Stream    StreamID
 }
 
-// StreamState describes a stream, other than the subject, on which a transaction ran a step. Version and State have the
-// same meaning as in [Outcome].
-type StreamState struct {
-	Aggregate string
-	Stream    StreamID
-	Version   Version
-	State     []byte
-}
-
-// Body is the encoded body of an event.
-type Body struct {
-	ContentType string
-	Data        []byte
-}
-
-// Outcome is the result of a command, as it is recorded in the log.
+// Outcome is the result of a command. A producer.Client of the outcome's aggregate type decodes its states and events.
 type Outcome struct {
-	// Tenant, Boundary, Aggregate and Stream form the Address of the command's stream. For a transaction, this stream
-	// is the subject.
-	Tenant, Boundary, Aggregate string
-	Stream                      StreamID
+	// Tenant, Aggregate and Stream identify the stream that the command was sent to.
+	Tenant, Aggregate string
+	Stream            StreamID
+	CommandID         string
+	// Command is the command's type. It is set only if the command appended no events.
+	Command string
 
-	CommandID string
-	Kind      Kind
+	Kind Kind
 	// Code is a stable identifier for programs, and Message is an explanation for people. Both are empty if the command
 	// was accepted.
 	Code    string
 	Message string
 	// Fields lists the fields of the command that caused a rejection.
 	Fields []FieldError
+
 	// Version is the stream's version after the command. If Replayed is true, Version is the stream's current version,
 	// which may be higher.
 	Version Version
 	// Events are the events that the command appended. It is empty if there was nothing to do.
 	Events []Ref
-	// Bodies contains the body of each of the Events if the command was awaited (see Command.Awaited). It is nil for a
-	// repeated command, and if the bodies are too large for the outcome.
-	Bodies []Body
 	// Position identifies this command if it appended events, and otherwise the partition's latest earlier command that
 	// appended events. A query that waits for the position sees this command's effect.
 	Position Position
 	// Replayed is true if the command is a repetition of a command that was already accepted.
 	Replayed bool
-	// State is the stream's encoded state after the command, if Command.ReturnState was set. It is nil if the stream
-	// does not exist, or if the state exceeds the processor's EventBytes limit. An empty, non-nil State is a state
-	// whose encoding has zero bytes.
-	State []byte
-	// Streams describes the other existing streams on which a transaction ran a step, if Command.ReturnState was set.
-	// After a rejection, it contains their unchanged states. For a repeated command, it contains the current states of
-	// the streams in Events.
-	Streams []StreamState
-	// Digest is a hash of the command's type, time and body. It distinguishes a repeated command from a different
-	// command with the same ID.
-	Digest []byte
-	// Command is the command's type. It is set only if the command appended no events, because otherwise the events
-	// identify the command.
-	Command string
-	// Signature is a hash of the command's signature. It is set if the command was not accepted, or is a repetition.
-	// The processor uses it to recognize copies of the command's record.
-	Signature []byte
-	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
-	// command will be sent again, so this outcome is not final.
-	DeadLettered bool
-	// Unverified is true if the command names a reactor as its cause, but lacks the signature of the reactors.
-	Unverified bool
-	// Hold is set only for the commands of consumers. It is the reason why this command was held, or why a replay of it
-	// would be held.
-	Hold Hold
-	// Correction is true if the command was accepted in addition to a different command with the same ID.
-	Correction bool
-	// Restricted is true for the repetition of a command whose sender is no longer permitted to send it. Such an
-	// outcome has the original version, only the events of the command's own stream, and no state.
-	Restricted bool
-	// Received is when the broker received the command. It is zero unless the command has waited for longer than
-	// MaxClockSkew.
-	Received time.Time
-	// Origin is copied from Command.Origin.
-	Origin string
 
+	// CorrelationID is shared by a client's command and by all events and commands that result from it.
 	CorrelationID string
-	TraceParent   string
-	Principal     string
-	RecordedTime  time.Time
-	// Variant is the text form of the Assignment under which the command was decided. It is empty if the command had no
-	// assignment and the default variant decided it.
-	Variant string
-	// Partition and CommandOffset locate the command in the commands topic.
-	Partition     int32
-	CommandOffset int64
-	// Offset is the outcome's offset in the outcomes topic.
-	Offset int64
+	// Principal is the verified sender, such as "user:u-1", or empty for an anonymous sender.
+	Principal string
+	// RecordedTime is when the command was decided.
+	RecordedTime time.Time
+
+	record
 }
 
-// Address returns the address of the command's stream.
-func (o *Outcome) Address() Address { return Address{o.Tenant, o.Boundary, o.Aggregate, o.Stream} }
-
-// AddressOf returns the address of the stream that contains r, which is an element of o.Events.
-func (o *Outcome) AddressOf(r Ref) Address {
-	if r.Aggregate == "" {
-		return o.Address()
-	}
-
-	return Address{o.Tenant, o.Boundary, r.Aggregate, r.Stream}
-}
-
-// ForStream returns a copy of a transaction's outcome that has the address, the version and the state of the given
-// stream. If the outcome does not contain the state of that stream, State is nil, and Version is the version of the
-// stream's last event in the outcome.
-func (o *Outcome) ForStream(a Address) Outcome {
-	out := *o
-	if a == o.Address() {
-		return out
-	}
-
-	out.Aggregate = a.Aggregate
-	out.Stream = a.Stream
-	out.Version = 0
-	out.State = nil
-	for _, r := range o.Events {
-		if o.AddressOf(r) == a {
-			out.Version = r.Version
-		}
-	}
-
-	for _, s := range o.Streams {
-		if s.Aggregate == a.Aggregate && s.Stream == a.Stream {
-			out.Version = s.Version
-			out.State = s.State
-		}
-	}
-
-	return out
-}
-
-// Origins returns the [Address.Origin] of each event in the outcome. If a reactor sends a command because of such an
-// event, the Origin of that command's outcome is one of the returned values.
-func (o *Outcome) Origins() []string {
-	out := make([]string, len(o.Events))
-	for i, e := range o.Events {
-		out[i] = o.AddressOf(e).Origin(e.Version)
-	}
-
-	return out
-}
-
-// Envelope returns a partial envelope for the i-th event, with enough fields to decode the event. It panics if i is not
-// an index of Bodies.
-func (o *Outcome) Envelope(i int) *Envelope {
-	a := o.AddressOf(o.Events[i])
-	return &Envelope{
-		Tenant:       a.Tenant,
-		Boundary:     a.Boundary,
-		Aggregate:    a.Aggregate,
-		Stream:       a.Stream,
-		Version:      o.Events[i].Version,
-		Type:         o.Events[i].Type,
-		Time:         o.RecordedTime,
-		RecordedTime: o.RecordedTime,
-		ContentType:  o.Bodies[i].ContentType,
-		Data:         o.Bodies[i].Data,
-	}
-}
-
-// Explanation returns Message, followed by the invalid fields.
-func (o *Outcome) Explanation() string {
-	var b strings.Builder
-	b.WriteString(o.Message)
-	for i, f := range o.Fields {
-		separator := "; "
-		if i == 0 {
-			separator = ": "
-		}
-
-		b.WriteString(separator + f.Field + " " + f.Message)
-	}
-
-	return b.String()
-}
+// record contains the *wire.Outcome.
+type record = hidden.Value[any]

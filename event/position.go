@@ -69,39 +69,6 @@ func ParsePosition(s string) (Position, error) {
 	return Position{Aggregate: aggregate, Partition: int32(partition), Offset: offset}, nil
 }
 
-// ParsePositions parses a comma-separated list of positions, as in the HTTP header Cqrs-After. It returns nil for an
-// empty string.
-func ParsePositions(s string) ([]Position, error) {
-	var out []Position
-	for part := range strings.SplitSeq(s, ",") {
-		part = strings.TrimSpace(part)
-		if part == "" {
-			continue
-		}
-
-		p, err := ParsePosition(part)
-		if err != nil {
-			return nil, err
-		}
-
-		out = append(out, p)
-	}
-
-	return out, nil
-}
-
-// FormatPositions joins the text forms of the positions with ", ". It omits zero positions.
-func FormatPositions(positions []Position) string {
-	parts := make([]string, 0, len(positions))
-	for _, p := range positions {
-		if !p.IsZero() {
-			parts = append(parts, p.String())
-		}
-	}
-
-	return strings.Join(parts, ", ")
-}
-
 // MarshalText implements encoding.TextMarshaler, with the text of String.
 func (p Position) MarshalText() ([]byte, error) { return p.Append(nil), nil }
 

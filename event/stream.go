@@ -1,9 +1,10 @@
 package event
 
-import "fmt"
+import (
+	"fmt"
 
-// MaxStreamID is the maximum length of a stream ID, in bytes.
-const MaxStreamID = 128
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+)
 
 // StreamID identifies the stream of one aggregate instance. It is unique within its aggregate type and tenant (see
 // [Address]).
@@ -12,22 +13,13 @@ const MaxStreamID = 128
 // special meaning in URL paths.
 type StreamID string
 
-// ParseStreamID returns s as a StreamID if it is valid. Its error wraps ErrInvalid and reports the offending byte.
-func ParseStreamID(s string) (StreamID, error) {
-	if err := CheckStreamID(s); err != nil {
-		return "", err
-	}
-
-	return StreamID(s), nil
-}
-
 // CheckStreamID returns an error that wraps ErrInvalid if s, a string or a record's key, is not a valid stream ID.
 func CheckStreamID[T ~string | ~[]byte](s T) error {
 	if len(s) == 0 {
-		return fmt.Errorf("%w: the stream ID is empty; it needs 1 to %d characters", ErrInvalid, MaxStreamID)
+		return fmt.Errorf("%w: the stream ID is empty; it needs 1 to %d characters", ErrInvalid, maxsize.StreamID)
 	}
-	if len(s) > MaxStreamID {
-		return fmt.Errorf("%w: the stream ID has %d bytes; at most %d are allowed", ErrInvalid, len(s), MaxStreamID)
+	if len(s) > maxsize.StreamID {
+		return fmt.Errorf("%w: the stream ID has %d bytes; at most %d are allowed", ErrInvalid, len(s), maxsize.StreamID)
 	}
 
 	dots := 0

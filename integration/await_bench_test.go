@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // BenchmarkAwait measures how long a single caller waits for a reactor's follow-up command in another stream: from
@@ -27,7 +28,7 @@ func BenchmarkAwait(b *testing.B) {
 		r.AwaitReady(b)
 	}
 
-	publisher, err := producer.NewPublisher(b.Context(), producer.PublisherConfig{
+	publisher, err := publish.New(b.Context(), publish.Config{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
 		Prefix:     s.Prefix,
 		Aggregates: []string{"order", "customer"},
@@ -38,7 +39,7 @@ func BenchmarkAwait(b *testing.B) {
 	defer publisher.Close()
 	var took []time.Duration
 	pay := func(n int) time.Duration {
-		c := event.Command{Stream: event.StreamID(fmt.Sprint("o-", n)), Type: "order.v1.PlaceOrder"}
+		c := wire.Command{Stream: event.StreamID(fmt.Sprint("o-", n)), Type: "order.v1.PlaceOrder"}
 		placed, err := publisher.Do(b.Context(), c, "order", record.JSON,
 			[]byte(`{"customer":"ada","lines":[{"sku":"cd-1","quantity":1,"total":{"amount":"9.00","currency":"USD"}}]}`))
 		if err != nil || placed.Kind != event.Accepted {
@@ -47,7 +48,7 @@ func BenchmarkAwait(b *testing.B) {
 
 		c.Type = "order.v1.PayOrder"
 		began := time.Now()
-		_, last, err := publisher.Await(b.Context(), c, "order", record.JSON, []byte("{}"), producer.Until{
+		_, last, err := publisher.Await(b.Context(), c, "order", record.JSON, []byte("{}"), publish.Until{
 			Events: []string{"customer.v1.PurchaseRecorded"},
 		})
 		if err != nil || last.Aggregate != "customer" {

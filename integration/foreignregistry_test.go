@@ -117,11 +117,11 @@ func registeredTopics() []cqrsflow.Part {
 
 	read := func(topic string, handler inbound.Handler) cqrsflow.Part {
 		name := strings.ReplaceAll(topic, ".", "_")
-		return inbound.Part(inbound.Spec{Name: name, Topic: topic, First: consumers.Start, On: handler})
+		return inbound.Part(inbound.Spec{Name: name, Topic: topic, BeginAt: consumers.Start, On: handler})
 	}
 	publish := func(topic string, handlers ...outbound.Handler) cqrsflow.Part {
 		name := strings.ReplaceAll(topic, ".", "_")
-		return outbound.Part(outbound.Spec{Name: name, Topic: topic, First: consumers.Start, On: handlers})
+		return outbound.Part(outbound.Spec{Name: name, Topic: topic, BeginAt: consumers.Start, On: handlers})
 	}
 	return []cqrsflow.Part{
 		read("scans.avro", inbound.Registered(inAvro, toScan[*place])),
@@ -227,7 +227,7 @@ func startDepot(t *testing.T, parts []cqrsflow.Part) depotSystem {
 
 	var logs harness.Output
 	cfg := cqrsflow.Config{
-		Data:    t.TempDir(),
+		DataDir: t.TempDir(),
 		OpsAddr: harness.FreeAddr(t),
 		Logger:  slog.New(slog.NewTextHandler(&logs, nil)),
 	}
@@ -252,7 +252,7 @@ func startDepot(t *testing.T, parts []cqrsflow.Part) depotSystem {
 	defer cancel()
 	require.NoError(t, app.Ready(ctx), "the application becomes ready without the registry")
 
-	servers, err := devfile.Find(cfg.Data)
+	servers, err := devfile.Find(cfg.DataDir)
 	require.NoError(t, err)
 	return depotSystem{t: t, app: app.Privileged(), broker: servers.Kafka, ops: servers.Ops, token: servers.Token}
 }

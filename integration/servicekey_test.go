@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // The publishers in docs/examples/publisher send commands with a service key, as docs/guides/service-keys.md explains.
@@ -84,7 +85,7 @@ func TestServiceKeyPublishers(t *testing.T) {
 
 		parsed, contentType, err := record.ParseCommand(records[0], name, true, new(record.Names))
 		require.NoError(t, err)
-		services, err := principal.ParseServices(serviceKey+";service=billing", nil)
+		services, err := signature.ParseServices(serviceKey+";service=billing", nil)
 		require.NoError(t, err)
 		_, err = services.Verify(&parsed, contentType, records[0].Value, time.Now())
 		require.NoError(t, err)
@@ -105,7 +106,7 @@ func TestServiceKeyPublishers(t *testing.T) {
 
 	t.Run("the key is useless over HTTP", func(t *testing.T) {
 		const path = "/v1/orders"
-		keys, err := principal.ParseKeyring(serviceKey)
+		keys, err := signature.ParseKeyring(serviceKey)
 		require.NoError(t, err)
 
 		admin := principal.Principal{Kind: principal.User, ID: "root", Roles: []string{"admin"}}
@@ -113,7 +114,7 @@ func TestServiceKeyPublishers(t *testing.T) {
 		require.NoError(t, err)
 
 		for header, value := range map[string]string{
-			principal.RequestHeader: forged,
+			signature.RequestHeader: forged,
 			"Authorization":         "Bearer " + serviceKey,
 		} {
 			response, err := harness.Request(t.Context(), http.MethodGet, system.API+path, "",

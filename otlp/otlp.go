@@ -17,7 +17,7 @@ import (
 
 // Part adds the exporter.
 func Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "otlp", Start: func(p *app.Process) error {
+	return app.FeaturePart(app.Feature{Name: "otlp", Start: func(p *app.Process) error {
 		p.At(app.Configure, func(ctx context.Context) error {
 			startExport(ctx, p)
 			return nil

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
@@ -58,7 +58,7 @@ func (p *effects) awaitSeen(t *testing.T, line string) {
 // guests is an aggregate whose field "country" counts the registrations, and so survives an erasure.
 func (p *effects) guests() *decider.Aggregate[*hotelv1.Guest] {
 	return decider.New[*hotelv1.Guest]("guest",
-		decider.Handle(func(_ decider.Command, s *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, s *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
 			if cmd.Name == p.failingGuest.Load() {
 				panic("a bug")
 			}
@@ -101,16 +101,16 @@ func (p *effects) parts(acceptErased bool) []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(hotel.Bookings),
 		cqrsflow.Aggregate(p.guests()),
-		cqrsflow.Reactor(reactor.Spec{
-			Name: "registrations", First: consumers.Start, AcceptErased: acceptErased,
+		reactor.Part(reactor.Spec{
+			Name: "registrations", BeginAt: consumers.Start, AcceptErased: acceptErased,
 			On: []reactor.Handler{reactor.OnEach(p.register)},
 		}),
-		cqrsflow.Subscriber(subscribe.Spec{
-			Name: "mails", First: consumers.End, AcceptErased: acceptErased,
-			On: []subscribe.Handler{subscribe.On(mail)},
+		subscriber.Part(subscriber.Spec{
+			Name: "mails", BeginAt: consumers.End, AcceptErased: acceptErased,
+			On: []subscriber.Handler{subscriber.On(mail)},
 		}),
 		outbound.Part(outbound.Spec{
-			Name: "contacts", Topic: "contacts", First: consumers.Start, AcceptErased: acceptErased,
+			Name: "contacts", Topic: "contacts", BeginAt: consumers.Start, AcceptErased: acceptErased,
 			On: []outbound.Handler{outbound.On(publish)},
 		}),
 	}
@@ -186,8 +186,8 @@ func TestSubscriberReadsTheStateBeforeAnErasure(t *testing.T) {
 	s := newErasureSystem(t)
 	ctx := t.Context()
 	s.restart(t, nil, cqrsflow.Aggregate(hotel.Bookings),
-		cqrsflow.Subscriber(subscribe.Spec{
-			Name: "refunds", First: consumers.End, On: []subscribe.Handler{subscribe.On(readName)},
+		subscriber.Part(subscriber.Spec{
+			Name: "refunds", BeginAt: consumers.End, On: []subscriber.Handler{subscriber.On(readName)},
 		}))
 	isDown.Store(true)
 	for _, id := range []string{"recent", "old"} {
@@ -339,8 +339,8 @@ func TestErasureFindsTheCopyOfALateSubscriber(t *testing.T) {
 	s := newErasureSystem(t)
 	ctx := t.Context()
 	s.restart(t, nil, cqrsflow.Aggregate(hotel.Bookings), cqrsflow.Aggregate(hotel.Guests),
-		cqrsflow.Subscriber(subscribe.Spec{
-			Name: "copies", First: consumers.End, On: []subscribe.Handler{subscribe.On(copyName)},
+		subscriber.Part(subscriber.Spec{
+			Name: "copies", BeginAt: consumers.End, On: []subscriber.Handler{subscriber.On(copyName)},
 		}))
 	mustSend(ctx, t, s.App, hotel.Guests, "ada", &hotelv1.Register{Name: "Ada"})
 	mustSend(ctx, t, s.App, hotel.Guests, "ada", &hotelv1.Note{})

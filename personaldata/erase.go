@@ -11,9 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -36,7 +37,7 @@ import (
 func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {
-		return Receipt{}, event.OneCategory(err)
+		return Receipt{}, wire.OneCategory(err)
 	}
 
 	target, err := s.subjectTarget(ctx, subject)
@@ -45,7 +46,7 @@ func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, err
 	}
 
 	receipt, err := s.erase(ctx, target, waitFor(ctx))
-	return receipt, event.OneCategory(err)
+	return receipt, wire.OneCategory(err)
 }
 
 // EraseStream is like [Erase], but erases the personal data of all subjects in one stream, and in no other stream.
@@ -54,7 +55,7 @@ func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, err
 func EraseStream(ctx context.Context, app *cqrsflow.App, aggregate string, id event.StreamID) (Receipt, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {
-		return Receipt{}, event.OneCategory(err)
+		return Receipt{}, wire.OneCategory(err)
 	}
 
 	target, err := s.streamTarget(ctx, aggregate, id)
@@ -63,7 +64,7 @@ func EraseStream(ctx context.Context, app *cqrsflow.App, aggregate string, id ev
 	}
 
 	receipt, err := s.erase(ctx, target, waitFor(ctx))
-	return receipt, event.OneCategory(err)
+	return receipt, wire.OneCategory(err)
 }
 
 // erase checks the caller's permission, and erases a target. wait limits the time that it waits for other components.
@@ -195,7 +196,7 @@ func (n streamName) String() string { return n.aggregate + "/" + string(n.id) }
 type sentForget struct {
 	// keys are the keys that the stream had before the command was sent.
 	keys    []encryption.KeyID
-	outcome event.Outcome
+	outcome wire.Outcome
 	// failure explains why the command was not accepted. It is empty if the command was accepted.
 	failure string
 	// applied is true once the read model has applied the event, and the keys are erased.
@@ -329,7 +330,7 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 		return err
 	}
 
-	body, err := schemas.Marshal(&cqrsflowv1.Forget{Subject: a.target.Subject, AllSubjects: a.target.Subject == ""})
+	body, err := codec.Marshal(&cqrsflowv1.Forget{Subject: a.target.Subject, AllSubjects: a.target.Subject == ""})
 	if err != nil {
 		return err
 	}
@@ -350,15 +351,15 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 			continue
 		}
 
-		done := func(outcome event.Outcome, err error) {
+		done := func(outcome wire.Outcome, err error) {
 			defer outcomes.Done()
 			forget.finish(outcome, err)
 		}
-		command := event.Command{Type: personal.ForgetType}
+		command := wire.Command{Type: personal.ForgetType}
 		command.SendTo(typ.At(a.target.Tenant, stream.ID))
 		outcomes.Add(1)
-		if err := sender.Enqueue(waitCtx, command, typ.Name, schemas.ContentTypeProtobuf, body, done); err != nil {
-			done(event.Outcome{}, err)
+		if err := sender.Enqueue(waitCtx, command, typ.Name, codec.ContentTypeProtobuf, body, done); err != nil {
+			done(wire.Outcome{}, err)
 		}
 	}
 
@@ -378,7 +379,7 @@ func (a *attempt) needsForget(stream erasure.Stream) bool {
 }
 
 // finish records the result of the command. The text of an error is left out, because it can name servers.
-func (f *sentForget) finish(outcome event.Outcome, err error) {
+func (f *sentForget) finish(outcome wire.Outcome, err error) {
 	f.outcome = outcome
 	switch {
 	case err != nil:

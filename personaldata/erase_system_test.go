@@ -22,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -34,6 +34,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/web/gateway"
@@ -76,8 +77,8 @@ func (s *erasureSystem) restart(t *testing.T, roles []string, parts ...cqrsflow.
 
 	const freePort = "127.0.0.1:0"
 	app, err := cqrsflow.New(cqrsflow.Config{
-		Roles:        roles,
-		Data:         s.dir,
+		ProcessRoles: roles,
+		DataDir:      s.dir,
 		OpsAddr:      freePort,
 		Partitions:   2,
 		Authenticate: headerLogin,
@@ -189,7 +190,7 @@ func TestEraseWithMissingKey(t *testing.T) {
 
 // markedGuests is a later release of an aggregate that has recorded names in the event Contact, without a mark.
 var markedGuests = decider.New[*hotelv1.Guest]("guest", decider.Ignore[*hotelv1.Noted](), decider.Version(2),
-	decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
 		return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
 	}),
 	decider.Upcast(func(old *hotelv1.Contact, _ time.Time) (*hotelv1.Registered, error) {
@@ -200,7 +201,7 @@ var markedGuests = decider.New[*hotelv1.Guest]("guest", decider.Ignore[*hotelv1.
 func TestEraseUnencryptedEvents(t *testing.T) {
 	t.Parallel()
 	unmarked := decider.New[*hotelv1.Contact]("guest", decider.Ignore[*hotelv1.Noted](),
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Register) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Contact, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{&hotelv1.Contact{Name: cmd.Name}}, nil
 		}),
 		decider.Apply(func(s, e *hotelv1.Contact) { s.Name = e.Name }))
@@ -236,7 +237,7 @@ func TestExportOfDeletedStreamNeedsItsErasure(t *testing.T) {
 	t.Parallel()
 	// No message of the first release has a mark, so the deletion records no erasure.
 	unmarked := decider.New[*hotelv1.Contact]("guest", decider.Deletable(),
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Contact, cmd *hotelv1.Contact) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Contact, cmd *hotelv1.Contact) (decider.Events, error) {
 			return decider.Events{cmd, decider.Delete()}, nil
 		}),
 		decider.Apply(func(s, e *hotelv1.Contact) { s.Name = e.Name }))
@@ -261,14 +262,14 @@ func TestExportOfDeletedStreamNeedsItsErasure(t *testing.T) {
 // The aggregates of TestEraseInApplication. Members are shared, and stays belong to tenants.
 var (
 	sharedMembers = decider.New[*hotelv1.Guest]("member", decider.Shared(), decider.OwnedByID(),
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{&hotelv1.Registered{Name: cmd.Name}}, nil
 		}),
 		decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Name = e.Name }))
 	tenantStays = decider.New[*hotelv1.Booking]("stay",
 		decider.Relation("owner", func(s *hotelv1.Booking) string { return s.GuestId }),
 		decider.Attributes(func(s *hotelv1.Booking) map[string]any { return map[string]any{"price": s.PriceCents} }),
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
 			return decider.Events{&hotelv1.Booked{GuestId: cmd.GuestId, Contact: cmd.Contact}}, nil
 		}),
 		decider.Apply(func(s *hotelv1.Booking, e *hotelv1.Booked) {
@@ -285,14 +286,14 @@ const erasurePolicies = `
 
 // namesProjection dead-letters the erasure of the subject "poisoned", and fails for the subject "stuck" until the table
 // public.unstuck exists.
-var namesProjection = postgres.Spec{
+var namesProjection = projection.Spec{
 	Name:          "names",
 	SchemaVersion: 1,
 	Migrations: fstest.MapFS{
 		"00001_names.sql": {Data: []byte("-- +goose Up\nCREATE TABLE names (tenant text NOT NULL);")},
 	},
 	Aggregates: []string{"stay"},
-	Apply: func(ctx context.Context, tx pgx.Tx, batch *postgres.Batch) error {
+	Apply: func(ctx context.Context, tx pgx.Tx, batch *projection.Batch) error {
 		for _, e := range batch.Events {
 			forgotten, _ := e.Body.(*decider.Forgotten)
 			if forgotten.GetSubject() == "poisoned" {
@@ -318,9 +319,9 @@ func TestEraseInApplication(t *testing.T) {
 		cqrsflow.Aggregate(sharedMembers, cqrsflow.List()),
 		cqrsflow.Aggregate(tenantStays, cqrsflow.List()),
 		cqrsflow.Policies(erasurePolicies),
-		cqrsflow.Projection(namesProjection),
-		cqrsflow.Subscriber(subscribe.Spec{
-			Name: "mails", First: consumers.End, On: []subscribe.Handler{subscribe.On(ignore)},
+		projection.Part(namesProjection),
+		subscriber.Part(subscriber.Spec{
+			Name: "mails", BeginAt: consumers.End, On: []subscriber.Handler{subscriber.On(ignore)},
 		}),
 		accounts.Config{SamplePassword: "a long password for samples"}.Part(),
 		gateway.Part(),
@@ -432,7 +433,7 @@ func TestEraseInApplication(t *testing.T) {
 		_, err := personaldata.Erase(ctx, s.App, "clerk")
 		assert.ErrorIs(t, err, query.ErrDenied)
 
-		forget := event.Command{Type: "cqrsflow.v1.Forget", Stream: "clerk"}
+		forget := wire.Command{Type: "cqrsflow.v1.Forget", Stream: "clerk"}
 		body := []byte(`{"allSubjects": true}`)
 		outcome, err := internalapp.Of(s.App).Do(ctx, forget, "stay", "application/json", body)
 		require.NoError(t, err)
@@ -542,7 +543,7 @@ func TestEraseInApplication(t *testing.T) {
 
 		record, err := json.Marshal(map[string]any{"erased": true, "accountVersion": 99})
 		require.NoError(t, err)
-		command := event.Command{Type: "cqrsflow.user.v1.RecordUser", Stream: event.StreamID(user)}
+		command := wire.Command{Type: "cqrsflow.user.v1.RecordUser", Stream: event.StreamID(user)}
 		outcome, err := internalapp.Of(s.App).Do(t.Context(), command, "user", "application/json", record)
 		require.NoError(t, err)
 		require.Equal(t, event.Accepted, outcome.Kind, outcome.Message)
@@ -620,7 +621,7 @@ func runPersonalData(ctx context.Context, t *testing.T, parts []cqrsflow.Part, a
 func TestExportHasAllEventsOfTheOwnStream(t *testing.T) {
 	t.Parallel()
 	guests := hotel.Guests.With(decider.Ignore[*hotelv1.Anonymized](),
-		decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Anonymize) (decider.Events, error) {
 			return decider.Events{&hotelv1.Anonymized{}}, nil
 		}))
 	s := newErasureSystem(t)

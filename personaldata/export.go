@@ -20,10 +20,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/excerpt"
 	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -75,7 +76,7 @@ type ExportedEvent struct {
 func Export(ctx context.Context, app *cqrsflow.App, subject string) (SubjectData, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {
-		return SubjectData{}, event.OneCategory(err)
+		return SubjectData{}, wire.OneCategory(err)
 	}
 
 	target, err := s.subjectTarget(ctx, subject)
@@ -84,7 +85,7 @@ func Export(ctx context.Context, app *cqrsflow.App, subject string) (SubjectData
 	}
 
 	data, err := s.export(ctx, target, waitFor(ctx))
-	return data, event.OneCategory(err)
+	return data, wire.OneCategory(err)
 }
 
 // export checks the caller's permission, and returns the data of a subject. wait limits the time that it waits for the
@@ -333,7 +334,7 @@ func appendEvent(
 
 	data, err := protojson.Marshal(selected)
 	return append(list, ExportedEvent{
-		Type:         schemas.Name(selected),
+		Type:         codec.Name(selected),
 		Version:      e.Version,
 		Time:         e.Time,
 		RecordedTime: e.RecordedTime,

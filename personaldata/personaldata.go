@@ -48,7 +48,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name: "personaldata",
 		Settings: config.Section{
 			Title:  "Personal data",

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -78,8 +78,8 @@ func TestPersonalFieldNeedsItsSubject(t *testing.T) {
 	withoutSubject := &hotelv1.Book{Contact: &hotelv1.Contact{Name: "Quirinal"}}
 	_, err := cqrsflowtest.Client(t, hotel.Bookings).Do(t.Context(), "no-subject", withoutSubject)
 	rejection, rejected := errors.AsType[*event.Rejection](err)
-	if !rejected || rejection.Code != producer.CodeInvalidDataSubject {
-		t.Fatalf("got %v, want a rejection with the code %s", err, producer.CodeInvalidDataSubject)
+	if !rejected || rejection.Code != wire.CodeInvalidDataSubject {
+		t.Fatalf("got %v, want a rejection with the code %s", err, wire.CodeInvalidDataSubject)
 	}
 
 	const want = "the personal field hotel.v1.Booked.contact is set, but its subject guest_id is empty"
@@ -97,8 +97,8 @@ func TestInvalidSubjectOverHTTP(t *testing.T) {
 	sharedApp(t).ServeHTTP(response, request)
 
 	got := response.Body.String()
-	if response.Code != http.StatusUnprocessableEntity || !strings.Contains(got, producer.CodeInvalidDataSubject) {
-		t.Errorf("got %d %s, want 422 with the code %s", response.Code, got, producer.CodeInvalidDataSubject)
+	if response.Code != http.StatusUnprocessableEntity || !strings.Contains(got, wire.CodeInvalidDataSubject) {
+		t.Errorf("got %d %s, want 422 with the code %s", response.Code, got, wire.CodeInvalidDataSubject)
 	}
 	if strings.Contains(got, "Quirinal") {
 		t.Errorf("got %s, want no value of the command", got)

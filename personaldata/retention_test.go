@@ -28,11 +28,11 @@ const day = 24 * time.Hour
 func runHotel(t *testing.T, dir string) (application *cqrsflow.App, process *app.Process, stop func()) {
 	t.Helper()
 	const freePort = "127.0.0.1:0"
-	capture := app.FeaturePart[cqrsflow.Part](app.Feature{Name: "test", Start: func(p *app.Process) error {
+	capture := app.FeaturePart(app.Feature{Name: "test", Start: func(p *app.Process) error {
 		process = p
 		return nil
 	}})
-	cfg := cqrsflow.Config{Data: dir, OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler)}
+	cfg := cqrsflow.Config{DataDir: dir, OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler)}
 	application, err := cqrsflow.New(cfg, hotel.Parts(Part(), embedded.Config{Kafka: freePort}.Part(), capture)...)
 	if err != nil {
 		t.Fatal(err)

@@ -16,24 +16,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
-
-// Commands is the transport that a [Client] uses to send commands. [*Publisher] implements it.
-type Commands interface {
-	// Partitions returns the number of partitions of an aggregate type, or 0 if commands cannot be sent to the type.
-	Partitions(aggregate string) int32
-	// Do publishes a command and waits for its outcome: see Publisher.Do.
-	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
-	// Await also waits for an event that results from the command: see Publisher.Await.
-	Await(
-		ctx context.Context,
-		c event.Command,
-		aggregate, contentType string,
-		body []byte,
-		until Until,
-	) (first, last event.Outcome, err error)
-}
 
 // Client sends commands of one aggregate type, whose state has the type S. It is safe for concurrent use and need not
 // be closed.
@@ -42,24 +29,25 @@ type Commands interface {
 //	…
 //	done, err := tickets.Do(ctx, "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
 type Client[S proto.Message] struct {
-	publisher Commands
+	publisher publish.Transport
 	typ       *aggregates.Type
 }
 
 // NewClient returns a client for an aggregate type. [PublisherConfig.Aggregates] must contain the type's name, or the
 // name of its boundary if it has one. Errors wrap [event.ErrConfig].
-func NewClient[S proto.Message](p Commands, aggregate *decider.Aggregate[S]) (*Client[S], error) {
+func NewClient[S proto.Message](p *Publisher, aggregate *decider.Aggregate[S]) (*Client[S], error) {
 	typ, err := aggregates.TypeOf(aggregate)
 	if err != nil {
-		return nil, event.OneCategory(err)
+		return nil, wire.OneCategory(err)
 	}
 
-	if p.Partitions(typ.Log()) == 0 {
+	publisher := hidden.Get(p)
+	if publisher.Partitions(typ.Log()) == 0 {
 		return nil, fmt.Errorf("%w: client of %s: %s is missing from the publisher's Aggregates",
 			event.ErrConfig, typ.Plural, typ.Log())
 	}
 
-	return &Client[S]{publisher: p, typ: typ}, nil
+	return &Client[S]{publisher: publisher, typ: typ}, nil
 }
 
 // Result is the outcome of a command, together with the decoded state.
@@ -68,7 +56,7 @@ type Result[S any] struct {
 	// State is the stream's state after the command. After a rejection or a conflict, it is the state on which the
 	// command was decided. If the stream does not exist, it is the empty state.
 	//
-	// State is the zero value in these cases (see event.Outcome.State):
+	// State is the zero value in these cases:
 	//   - The command was denied or invalid.
 	//   - The stream or the state cannot be decoded.
 	//   - The sender may not read the state.
@@ -77,12 +65,12 @@ type Result[S any] struct {
 }
 
 // CommandOption modifies a command before it is published. The zero value changes nothing.
-type CommandOption struct{ apply func(*event.Command) }
+type CommandOption struct{ apply func(*wire.Command) }
 
 // WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
 // within a day, it is not executed again. Without WithID, each call generates a new ID, except in a subscriber (see
 // [Client.Do]).
-func WithID(id string) CommandOption { return CommandOption{func(c *event.Command) { c.ID = id }} }
+func WithID(id string) CommandOption { return CommandOption{func(c *wire.Command) { c.ID = id }} }
 
 // WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
 // and stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
@@ -94,15 +82,15 @@ func WithIdempotencyKey(key string) CommandOption {
 		return WithID(emptyKeyID)
 	}
 
-	return CommandOption{func(c *event.Command) {
+	return CommandOption{func(c *wire.Command) {
 		name := strings.Join([]string{c.Tenant, c.Aggregate, string(c.Stream), c.Type, key}, "\x00")
 		c.ID = uuid.NewSHA1(idempotencyNamespace, []byte(name)).String()
 	}}
 }
 
-// WithTime sets when the action happened in the real world (see event.Command.Time). The zero time means the time at
+// WithTime sets when the action happened in the real world. The zero time means the time at
 // which the command is decided.
-func WithTime(t time.Time) CommandOption { return CommandOption{func(c *event.Command) { c.Time = t }} }
+func WithTime(t time.Time) CommandOption { return CommandOption{func(c *wire.Command) { c.Time = t }} }
 
 // emptyKeyID marks a command whose idempotency key is empty, because an option cannot return an error. It is not a
 // valid ID. If an ID were derived, unrelated commands would be dropped as repetitions of each other.
@@ -115,13 +103,13 @@ var idempotencyNamespace = uuid.MustParse("6f1d3c52-8a47-4b0e-9d35-c2e7a41b90f8"
 // IfVersion makes the command fail with [CodeVersionConflict] unless the stream has version v. Version 0 requires that
 // the stream does not exist.
 func IfVersion(v event.Version) CommandOption {
-	return CommandOption{func(c *event.Command) { c.ExpectedVersion = &v }}
+	return CommandOption{func(c *wire.Command) { c.ExpectedVersion = &v }}
 }
 
 // WithMetadata adds pairs to the command's metadata. They take precedence over the pairs in the context (see
 // [event.WithMetadata]). If the metadata is invalid, the command is not sent, and the error wraps [event.ErrInvalid].
 func WithMetadata(m event.Metadata) CommandOption {
-	return CommandOption{func(c *event.Command) { c.Metadata = c.Metadata.With(m) }}
+	return CommandOption{func(c *wire.Command) { c.Metadata = c.Metadata.With(m) }}
 }
 
 // Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
@@ -131,8 +119,7 @@ func WithMetadata(m event.Metadata) CommandOption {
 // command was decided. The rejection's code comes from the handler, such as "ticket_not_open", or from the processor,
 // such as [CodeVersionConflict].
 //
-// Other errors are the same as for [Publisher.Do]. After [event.ErrOutcomeUnknown], retry with the same ID, which is in
-// the Result's CommandID.
+// After [event.ErrInvalid] or [event.ErrUnavailable], the command was not stored. After [event.ErrOutcomeUnknown], it may have been stored: retry with the same ID, which is in the Result's CommandID.
 //
 // If ctx is the context of a subscriber's handler, the command is a consequence of the handler's event, like the
 // command of a reactor: it continues the event's correlation ID, metadata and trace, and a caller who awaits an event
@@ -144,7 +131,7 @@ func WithMetadata(m event.Metadata) CommandOption {
 //   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
 //
 // If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
-// [event.Replay]). Do then returns an error that is no rejection, and so do all further calls for the event. The event
+// docs/concepts/consumers.md). Do then returns an error that is no rejection, and so do all further calls for the event. The event
 // becomes a dead letter, whatever the handler returns.
 //
 // If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
@@ -178,20 +165,21 @@ func (c *Client[S]) Await(
 	events []string,
 	options ...CommandOption,
 ) (Result[S], event.Outcome, error) {
-	return c.send(ctx, stream, body, events, options)
+	result, last, err := c.send(ctx, stream, body, events, options)
+	return result, last.Public(), err
 }
 
 // State decodes the state in an outcome, which must belong to this client's aggregate type. It returns the zero value
 // if the outcome contains no state (see [Result.State]).
-func (c *Client[S]) State(outcome event.Outcome) (S, error) {
+func (c *Client[S]) State(public event.Outcome) (S, error) {
+	outcome := wire.OutcomeOf(public)
 	var zero S
-	if outcome.Aggregate != c.typ.Name {
-		return zero, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
-			event.ErrInvalid, outcome.Aggregate, outcome.Stream, c.typ.Plural)
+	if err := c.checkType(public); err != nil {
+		return zero, err
 	}
 
 	kindHasState := outcome.Kind == event.Accepted || outcome.Kind == event.Rejected || outcome.Kind == event.Conflict
-	if !kindHasState || outcome.Code == CodeStreamUndecodable {
+	if !kindHasState || outcome.Code == wire.CodeStreamUndecodable {
 		return zero, nil
 	}
 
@@ -204,7 +192,7 @@ func (c *Client[S]) State(outcome event.Outcome) (S, error) {
 	}
 
 	state, _ := decoded.(S)
-	return state, event.OneCategory(err)
+	return state, wire.OneCategory(err)
 }
 
 // States decodes the states of the other streams on which a transaction ran a step. It returns the streams of this
@@ -212,11 +200,11 @@ func (c *Client[S]) State(outcome event.Outcome) (S, error) {
 // for the outcome.
 func (c *Client[S]) States(outcome event.Outcome) (map[event.StreamID]S, error) {
 	states := map[event.StreamID]S{}
-	for _, stream := range outcome.Streams {
+	for _, stream := range wire.OutcomeOf(outcome).Streams {
 		if stream.Aggregate == c.typ.Name && stream.State != nil {
 			state, err := c.typ.Codec.DecodeState(stream.State)
 			if err != nil {
-				return nil, fmt.Errorf("state of %s/%s: %w", stream.Aggregate, stream.Stream, event.OneCategory(err))
+				return nil, fmt.Errorf("state of %s/%s: %w", stream.Aggregate, stream.Stream, wire.OneCategory(err))
 			}
 
 			states[stream.Stream] = state.(S)
@@ -227,12 +215,12 @@ func (c *Client[S]) States(outcome event.Outcome) (map[event.StreamID]S, error) 
 }
 
 // Events decodes the events in an outcome of [Client.Await], which must belong to this client's aggregate type. It
-// omits the events of a transaction's other streams. It returns nil if the outcome contains no bodies (see
-// [event.Outcome.Bodies]).
-func (c *Client[S]) Events(outcome event.Outcome) (bodies []any, err error) {
-	if outcome.Aggregate != c.typ.Name {
-		return nil, fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
-			event.ErrInvalid, outcome.Aggregate, outcome.Stream, c.typ.Plural)
+// omits the events of a transaction's other streams. It returns nil for a repeated command, and if the events
+// were too large for the outcome.
+func (c *Client[S]) Events(public event.Outcome) (bodies []any, err error) {
+	outcome := wire.OutcomeOf(public)
+	if err := c.checkType(public); err != nil {
+		return nil, err
 	}
 
 	for i := range outcome.Bodies {
@@ -243,13 +231,23 @@ func (c *Client[S]) Events(outcome event.Outcome) (bodies []any, err error) {
 
 		body, err := c.typ.Codec.DecodeEvent(envelope)
 		if err != nil {
-			return nil, event.OneCategory(err)
+			return nil, wire.OneCategory(err)
 		}
 
 		bodies = append(bodies, body)
 	}
 
 	return bodies, nil
+}
+
+// checkType returns an error if an outcome belongs to another aggregate type.
+func (c *Client[S]) checkType(outcome event.Outcome) error {
+	if outcome.Aggregate != c.typ.Name {
+		return fmt.Errorf("%w: the outcome is of %s/%s, not of one of the %s",
+			event.ErrInvalid, outcome.Aggregate, outcome.Stream, c.typ.Plural)
+	}
+
+	return nil
 }
 
 // send implements Do, for which events is nil, and Await. The second result is the outcome that ended the wait.
@@ -259,30 +257,17 @@ func (c *Client[S]) send(
 	body proto.Message,
 	events []string,
 	options []CommandOption,
-) (result Result[S], last event.Outcome, err error) {
-	typ := schemas.Name(body)
+) (result Result[S], last wire.Outcome, err error) {
 	caused := cause.FromContext(ctx)
 	wrap := func(err error) error {
 		if caused != nil && isFinal(err, caused.CanWait) {
 			err = cause.Final(err)
 		}
 
-		return fmt.Errorf("%s of %s/%s: %w", typ, c.typ.Name, stream, event.OneCategory(err))
+		return fmt.Errorf("%s of %s/%s: %w", codec.Name(body), c.typ.Name, stream, wire.OneCategory(err))
 	}
-	randomID := NewCommandID()
-	cmd := event.Command{
-		ID:          randomID,
-		Type:        typ,
-		Boundary:    c.typ.Boundary,
-		Aggregate:   c.typ.Name,
-		Stream:      stream,
-		Metadata:    event.MetadataFromContext(ctx),
-		ReturnState: true,
-	}
-	if !c.typ.Shared {
-		cmd.Tenant = principal.Tenant(ctx)
-	}
-
+	cmd := c.newCommand(ctx, stream, body)
+	randomID := cmd.ID
 	if caused != nil {
 		if err := caused.Held().Err; err != nil {
 			return result, last, wrap(err)
@@ -294,17 +279,7 @@ func (c *Client[S]) send(
 		cmd.Origin = "" // Await follows the chain that begins with this command.
 	}
 
-	for _, option := range options {
-		if option.apply != nil {
-			option.apply(&cmd)
-		}
-	}
-
-	if cmd.ID == emptyKeyID {
-		return result, last, wrap(fmt.Errorf("%w: the idempotency key is empty", event.ErrInvalid))
-	}
-
-	data, err := schemas.Marshal(body)
+	data, err := complete(&cmd, body, options)
 	if err != nil {
 		return result, last, wrap(err)
 	}
@@ -320,32 +295,26 @@ func (c *Client[S]) send(
 		caused.Mark(&cmd)
 	}
 
-	result.Outcome = event.Outcome{
-		Tenant:    cmd.Tenant,
-		Boundary:  cmd.Boundary,
-		Aggregate: c.typ.Name,
-		Stream:    stream,
-		CommandID: cmd.ID,
-	}
-	var outcome event.Outcome
+	result.Outcome = event.Outcome{Tenant: cmd.Tenant, Aggregate: c.typ.Name, Stream: stream, CommandID: cmd.ID}
+	var outcome wire.Outcome
 	if events == nil {
-		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data)
+		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data)
 	} else {
-		outcome, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, schemas.ContentTypeProtobuf, data,
-			Until{Events: events})
+		outcome, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data,
+			publish.Until{Events: events})
 	}
 
 	if outcome.Kind == 0 { // no outcome was received
 		return result, last, wrap(err)
 	}
 
-	if caused != nil && outcome.Code == CodeHeld {
+	if caused != nil && outcome.Code == wire.CodeHeld {
 		err := consumers.DeadLetter(fmt.Errorf("%s: %s", outcome.Code, outcome.Message))
 		caused.Hold(&cmd, outcome.Hold, wrap(err))
 		return result, last, wrap(err)
 	}
 
-	isReused := outcome.Code == CodeCommandIDReused
+	isReused := outcome.Code == wire.CodeCommandIDReused
 	if hasDerivedID && (isReused || outcome.Kind == event.Accepted) {
 		caused.Accepted(cmd.Address())
 	}
@@ -360,8 +329,8 @@ func (c *Client[S]) send(
 		return result, last, nil
 	}
 
-	result.Outcome = outcome
-	result.State, _ = c.State(outcome) // returning this error would make an accepted command appear to have failed
+	result.Outcome = outcome.Public()
+	result.State, _ = c.State(result.Outcome) // this error would make an accepted command appear to have failed
 	switch {
 	case outcome.Kind != event.Accepted:
 		return result, last, wrap(rejectionOf(outcome))
@@ -374,6 +343,39 @@ func (c *Client[S]) send(
 	return result, last, nil
 }
 
+// newCommand returns a command with a random ID.
+func (c *Client[S]) newCommand(ctx context.Context, stream event.StreamID, body proto.Message) wire.Command {
+	cmd := wire.Command{
+		ID:          publish.NewCommandID(),
+		Type:        codec.Name(body),
+		Boundary:    c.typ.Boundary,
+		Aggregate:   c.typ.Name,
+		Stream:      stream,
+		Metadata:    event.MetadataFromContext(ctx),
+		ReturnState: true,
+	}
+	if !c.typ.Shared {
+		cmd.Tenant = principal.Tenant(ctx)
+	}
+
+	return cmd
+}
+
+// complete applies the options to a command, and returns its encoded body.
+func complete(cmd *wire.Command, body proto.Message, options []CommandOption) ([]byte, error) {
+	for _, option := range options {
+		if option.apply != nil {
+			option.apply(cmd)
+		}
+	}
+
+	if cmd.ID == emptyKeyID {
+		return nil, fmt.Errorf("%w: the idempotency key is empty", event.ErrInvalid)
+	}
+
+	return codec.Marshal(body)
+}
+
 // isFinal reports whether an error must make a subscriber's event a dead letter, because a retry would only fail again.
 // canWait is cause.Cause.CanWait.
 func isFinal(err error, canWait bool) bool {
@@ -383,12 +385,12 @@ func isFinal(err error, canWait bool) bool {
 	}
 
 	switch rejection.Code {
-	case CodeStreamDeleted, CodeInvalid, CodeInvalidDataSubject, CodeMalformed, CodeCommandIDReused,
-		CodeEventTooLarge, CodeTransactionTooLarge, CodeOutsideBoundary, CodeStepOnly, CodeTenantRequired,
-		CodeRejectedByOperator:
+	case wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed, wire.CodeCommandIDReused,
+		wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary, wire.CodeStepOnly, wire.CodeTenantRequired,
+		wire.CodeRejectedByOperator:
 		return true
-	case CodeVersionConflict, CodePrincipalExpired, CodePrincipalInvalid, CodeUnknownCommand, CodeNotPrepared,
-		CodeStreamUndecodable:
+	case wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand, wire.CodeNotPrepared,
+		wire.CodeStreamUndecodable:
 		// The next call reads another version, or a rolling update or the rotation of a key ends.
 		return false
 	default:
@@ -404,6 +406,6 @@ var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs
 	event.ErrInvalid))
 
 // rejectionOf converts an unsuccessful outcome to an error.
-func rejectionOf(o event.Outcome) *event.Rejection {
+func rejectionOf(o wire.Outcome) *event.Rejection {
 	return &event.Rejection{Code: o.Code, Message: o.Explanation(), Fields: o.Fields}
 }

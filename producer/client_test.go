@@ -8,24 +8,28 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // failing returns err for every command.
 type failing struct {
-	producer.Commands
+	publish.Transport
 	err error
 }
 
 func (failing) Partitions(string) int32 { return 1 }
 
-func (f failing) Do(context.Context, event.Command, string, string, []byte) (event.Outcome, error) {
-	return event.Outcome{}, f.err
+func (f failing) Do(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
+	return wire.Outcome{}, f.err
 }
 
 func TestErrorsOfAClientHaveOneCategory(t *testing.T) {
-	publisher := failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)}
-	client, err := producer.NewClient(publisher, order.Aggregate)
+	var publisher producer.Publisher
+	hidden.Set[publish.Transport](&publisher, failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)})
+	client, err := producer.NewClient(&publisher, order.Aggregate)
 	if err != nil {
 		t.Fatal(err)
 	}

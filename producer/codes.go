@@ -1,57 +1,18 @@
 package producer
 
-// The codes of the unsuccessful outcomes that the command processor produces. Command handlers define further codes.
+import "github.com/cqrsflow/cqrsflow/internal/wire"
+
+// The codes of the rejections by the command processor that callers usually handle. docs/reference/errors.md lists all
+// codes, and command handlers define further ones.
 const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
-	CodeInvalid = "invalid_command"
-	// CodeInvalidDataSubject means that the command would leave personal data where the erasure of its subject would
-	// miss it: the subject's ID is empty or invalid, the data would move to another subject, or it is inside a
-	// google.protobuf.Any without a mark. The message names the field.
-	CodeInvalidDataSubject = "invalid_data_subject"
-	// CodeMalformed means that the command's record or body cannot be parsed.
-	CodeMalformed = "malformed_command"
-	// CodeUnknownCommand means that the aggregate has no handler for the command's type.
-	CodeUnknownCommand = "unknown_command"
-	// CodeWrongPartition means that the command was published to a partition that does not contain its stream.
-	CodeWrongPartition = "wrong_partition"
-	// CodeCommandIDReused means that a different command with the same ID has already been accepted.
-	CodeCommandIDReused = "command_id_reused"
-	// CodeHeld means that the command belongs to a replay, and would have a new effect (see event.Replay).
-	CodeHeld = "held"
+	CodeInvalid = wire.CodeInvalid
+	// CodePermissionDenied means that the policies do not permit the command.
+	CodePermissionDenied = wire.CodePermissionDenied
 	// CodeVersionConflict means that the stream does not have the expected version (see [IfVersion]).
-	CodeVersionConflict = "version_conflict"
-	// CodeEventTooLarge means that the command's events exceed the processor's limits on size or count.
-	CodeEventTooLarge = "event_too_large"
-	// CodeInternal means that the command could not be decided, usually because a handler failed or panicked.
-	CodeInternal = "internal"
-	// CodeStreamUndecodable means that the stream contains an event that cannot be decoded.
-	CodeStreamUndecodable = "stream_undecodable"
-	// CodeStreamDeleted means that the stream has been deleted (see decider.Delete).
-	CodeStreamDeleted = "stream_deleted"
-	// CodePermissionDenied means that the authorization policies do not allow the command.
-	CodePermissionDenied = "permission_denied"
-	// CodePrincipalInvalid means that the command's signature could not be verified.
-	CodePrincipalInvalid = "principal_invalid"
-	// CodePrincipalExpired means that the signature had expired when the command reached the log. The same command can
-	// be sent again.
-	CodePrincipalExpired = "principal_expired"
-	// CodeNotUnique means that another stream has the same value in a unique field (see decider.Unique). The outcome
-	// names the field.
-	CodeNotUnique = "not_unique"
-	// CodeOutsideBoundary means that a transaction used an aggregate type that is not in its boundary.
-	CodeOutsideBoundary = "outside_boundary"
-	// CodeTransactionTooLarge means that a transaction exceeded a limit (see decider.Transaction).
-	CodeTransactionTooLarge = "transaction_too_large"
-	// CodeStepOnly means that only transactions may use the command (see decider.Step).
-	CodeStepOnly = "step_only"
-	// CodeNotPrepared means that the command has prepared fields, but no signature shows that cqrsflow.Prepare has
-	// filled them in.
-	CodeNotPrepared = "not_prepared"
-	// CodeTenantRequired means that the aggregate's streams belong to tenants, but the command has no tenant.
-	CodeTenantRequired = "tenant_required"
-	// CodeNotDue means that the command was scheduled (see cqrsflow.Deadline), but its deadline has since been moved or
-	// cleared.
-	CodeNotDue = "not_due"
-	// CodeRejectedByOperator means that an operator has listed the command in the setting processor.reject.
-	CodeRejectedByOperator = "rejected_by_operator"
+	CodeVersionConflict = wire.CodeVersionConflict
+	// CodeNotUnique means that another stream has the same value in a unique field (see [decider.Unique]).
+	CodeNotUnique = wire.CodeNotUnique
+	// CodeStreamDeleted means that the stream has been deleted (see [decider.Delete]).
+	CodeStreamDeleted = wire.CodeStreamDeleted
 )

@@ -1,6 +1,6 @@
 // Package producer sends commands to cqrsflow through Kafka and receives their outcomes.
 //
-// A [Publisher] manages the Kafka connections and sends encoded commands. A [Client] wraps a Publisher and uses the Go
+// A [Publisher] manages the Kafka connections. A [Client] wraps a Publisher and uses the Go
 // types of one aggregate. Most programs create one Publisher, and one Client for each aggregate type. Inside a cqrsflow
 // application, use cqrsflow.Client instead, which needs no Publisher.
 //

@@ -4,15 +4,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestWithIdempotencyKey(t *testing.T) {
-	idOf := func(key string, command event.Command) string {
+	idOf := func(key string, command wire.Command) string {
 		WithIdempotencyKey(key).apply(&command)
 		return command.ID
 	}
-	pay := event.Command{Tenant: "acme", Aggregate: "order", Stream: "o-1", Type: "order.v1.PayOrder"}
+	pay := wire.Command{Tenant: "acme", Aggregate: "order", Stream: "o-1", Type: "order.v1.PayOrder"}
 
 	t.Run("the ID is the same in every release", func(t *testing.T) {
 		if got, want := idOf("k", pay), "2b4aaf4d-0039-5d59-abb7-6e78c9d86a7e"; got != want {
@@ -21,7 +21,7 @@ func TestWithIdempotencyKey(t *testing.T) {
 	})
 
 	t.Run("any key results in a valid ID", func(t *testing.T) {
-		if err := event.CheckCommandID(idOf(strings.Repeat("ü ", 100), pay)); err != nil {
+		if err := wire.CheckCommandID(idOf(strings.Repeat("ü ", 100), pay)); err != nil {
 			t.Error(err)
 		}
 	})

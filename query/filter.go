@@ -9,99 +9,77 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/schemas"
-)
-
-// Filter is an [Option] that selects the rows of a list by one field. A row must match all filters of a read. Create
-// filters with [Equal], [In], [AllOf], [AtLeast], [AtMost], [Before] and [Not].
-//
-// The field must be one of those passed to cqrsflow.List. Use its JSON name, such as "serialNumber" or "address.city".
-//
-// A value is a string, a number, a bool, a time.Time, a Timestamp or an enum. A string can also contain the name of an
-// enum value ("shipped"), an amount of money ("11.77"), or a date in UTC ("2026-01-31"). If a field or a value is
-// invalid, the read returns event.ErrInvalid.
-//
-// An unset field counts as its zero value. The exception is an unset time, which matches only filters made by [Not].
-type Filter struct {
-	// Field is the JSON name of the field.
-	Field string
-	// Operator is the comparison between the field and Values.
-	Operator Operator
-	// Values are the operands, formatted as text.
-	Values []string
-	// Negated reports whether the filter selects the rows that do not match the comparison.
-	Negated bool
-
-	err error
-}
-
-// Operator is the comparison that a [Filter] makes.
-type Operator int
-
-// The operators of filters. Each operator belongs to the function with the same name, and [Equal] uses OpIn.
-const (
-	OpIn Operator = iota + 1
-	OpAllOf
-	OpAtLeast
-	OpAtMost
-	OpBefore
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Equal selects the rows whose field has the value. A repeated field must contain the value. Times cannot be compared
 // for equality: use [AtLeast] and [AtMost].
-func Equal(field string, value any) Filter {
-	filter := newFilter(field, OpIn, value)
-	if len(filter.Values) > 1 {
-		filter.err = invalidOption("query.Equal(%q) takes one value; use query.In for several", field)
+func Equal(field string, value any) Option {
+	if texts, _ := formatValueOrSlice(value); len(texts) > 1 {
+		return repeatable(readoptions.FilterName, func(*readoptions.Options) error {
+			return invalidOption("query.Equal(%q) takes one value; use query.In for several", field)
+		})
 	}
 
-	return filter
+	return In(field, value)
 }
 
 // In selects the rows whose field has any of the values. A repeated field must contain at least one of the values.
 //
 // In takes 1 to 100 values, which can also be passed as a slice. An empty slice is an error, so that it cannot select
 // all rows by accident.
-func In(field string, values ...any) Filter { return newFilter(field, OpIn, values...) }
+func In(field string, values ...any) Option { return newFilter(field, readoptions.OpIn, values...) }
 
 // AllOf selects the rows whose repeated field contains all of the values. It takes values in the same way as [In].
-func AllOf(field string, values ...any) Filter { return newFilter(field, OpAllOf, values...) }
+func AllOf(field string, values ...any) Option {
+	return newFilter(field, readoptions.OpAllOf, values...)
+}
 
 // AtLeast selects the rows whose number, amount or time is greater than or equal to the value.
-func AtLeast(field string, value any) Filter { return newFilter(field, OpAtLeast, value) }
+func AtLeast(field string, value any) Option { return newFilter(field, readoptions.OpAtLeast, value) }
 
 // AtMost selects the rows whose number, amount or time is less than or equal to the value. A date includes the whole
 // day.
-func AtMost(field string, value any) Filter { return newFilter(field, OpAtMost, value) }
+func AtMost(field string, value any) Option { return newFilter(field, readoptions.OpAtMost, value) }
 
-// Before selects the rows whose time is earlier than the value, which is a time or a date.
-func Before(field string, value any) Filter { return newFilter(field, OpBefore, value) }
+// EarlierThan selects the rows whose time is earlier than the value, which is a time or a date.
+func EarlierThan(field string, value any) Option {
+	return newFilter(field, readoptions.OpEarlierThan, value)
+}
 
 // Not selects exactly the rows that the filter does not select. For example, Not(In("tags", "red", "blue")) selects
 // the rows that have neither tag, including rows without any tags.
 //
 // PostgreSQL cannot use the field's index for Not. On a large list, combine Not with another filter.
-func Not(filter Filter) Filter {
-	filter.Negated = !filter.Negated
-	return filter
+func Not(filter Option) Option {
+	inner := hidden.Get(filter)
+	return repeatable(readoptions.FilterName, func(o *readoptions.Options) error {
+		if inner.Name != readoptions.FilterName {
+			return invalidOption("query.Not needs a filter, such as query.Equal")
+		}
+
+		if err := inner.Set(o); err != nil {
+			return err
+		}
+
+		added := &o.Filters[len(o.Filters)-1]
+		added.Negated = !added.Negated
+		return nil
+	})
 }
 
-func newFilter(field string, operator Operator, values ...any) Filter {
-	filter := Filter{Field: field, Operator: operator}
+func newFilter(field string, operator readoptions.Operator, values ...any) Option {
 	texts, err := formatValues(values)
-	if err != nil {
-		filter.err = invalidOption("the filter on %q %v", field, err)
-		return filter
-	}
+	return repeatable(readoptions.FilterName, func(o *readoptions.Options) error {
+		if err != nil {
+			return invalidOption("the filter on %q %v", field, err)
+		}
 
-	filter.Values = texts
-	return filter
-}
-
-func (f Filter) apply(o *Options) error {
-	o.Names = append(o.Names, "Filter")
-	o.Filters = append(o.Filters, f)
-	return f.err
+		o.Filters = append(o.Filters, readoptions.Filter{Field: field, Operator: operator, Values: texts})
+		return nil
+	})
 }
 
 // formatValues formats values as text. It replaces each slice with its elements.
@@ -145,7 +123,7 @@ func formatValue(value any) (string, error) {
 	case *timestamppb.Timestamp:
 		return formatValue(typed.AsTime())
 	case protoreflect.Enum:
-		return schemas.Word(typed), nil
+		return codec.Word(typed), nil
 	}
 
 	kind := reflect.ValueOf(value).Kind()

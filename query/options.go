@@ -2,52 +2,23 @@ package query
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 )
 
-// Option configures a typed read. If an option does not apply to the read, the read returns event.ErrInvalid.
-type Option interface {
-	apply(*Options) error
-}
+// Option configures a typed read. If an option does not apply to the read, the read returns [event.ErrInvalid]. The zero
+// value changes nothing.
+type Option struct{ option }
 
-// Options is the combined result of several options. Package cqrsflow uses it, and applications rarely need it. Each
-// field belongs to the function with the same name, and has its zero value if that option was not given.
-type Options struct {
-	// Names lists the options that were given, such as "Sort". Every filter has the name "Filter".
-	Names []string
-
-	After        []event.Position
-	AtVersion    event.Version
-	RecordedAt   time.Time
-	EffectiveAt  time.Time
-	AfterVersion event.Version
-	Filters      []Filter
-	Search       string
-	Sort         string
-	Facets       []string
-	PageSize     int
-	Params       map[string]string
-}
-
-// Combine applies options in order. If an option is invalid, the error wraps event.ErrInvalid.
-func Combine(options ...Option) (Options, error) {
-	var combined Options
-	for _, option := range options {
-		if err := option.apply(&combined); err != nil {
-			return Options{}, err
-		}
-	}
-
-	return combined, nil
-}
+type option = hidden.Value[readoptions.Option]
 
 // After makes a read wait until the read model includes the positions. Pass the position from a command's result, or
 // the position of the event that a subscriber is handling (e.Position()). Zero positions are ignored.
 func After(positions ...event.Position) Option {
-	return repeatable("After", func(o *Options) error {
+	return repeatable("After", func(o *readoptions.Options) error {
 		for _, position := range positions {
 			if !position.IsZero() {
 				o.After = append(o.After, position)
@@ -60,7 +31,7 @@ func After(positions ...event.Position) Option {
 
 // AtVersion makes Reader.State return the state at a version. The first version is 1.
 func AtVersion(version event.Version) Option {
-	return single("AtVersion", func(o *Options) error {
+	return single("AtVersion", func(o *readoptions.Options) error {
 		if version < 1 {
 			return invalidOption("query.AtVersion needs a version of at least 1, not %d", version)
 		}
@@ -73,7 +44,7 @@ func AtVersion(version event.Version) Option {
 // RecordedAt makes Reader.State return the state as it was known at time t (a temporal query). The state includes only
 // the events that were recorded up to t.
 func RecordedAt(t time.Time) Option {
-	return single("RecordedAt", func(o *Options) (err error) {
+	return single("RecordedAt", func(o *readoptions.Options) (err error) {
 		o.RecordedAt, err = normalizeTime("RecordedAt", t)
 		return err
 	})
@@ -82,7 +53,7 @@ func RecordedAt(t time.Time) Option {
 // EffectiveAt makes Reader.State return the state as it was in the real world at time t (a bitemporal query). The state
 // includes all events that happened up to t, even if they were recorded later.
 func EffectiveAt(t time.Time) Option {
-	return single("EffectiveAt", func(o *Options) (err error) {
+	return single("EffectiveAt", func(o *readoptions.Options) (err error) {
 		o.EffectiveAt, err = normalizeTime("EffectiveAt", t)
 		return err
 	})
@@ -90,7 +61,7 @@ func EffectiveAt(t time.Time) Option {
 
 // AfterVersion makes Reader.Events skip the events up to and including a version.
 func AfterVersion(version event.Version) Option {
-	return single("AfterVersion", func(o *Options) error {
+	return single("AfterVersion", func(o *readoptions.Options) error {
 		if version < 0 {
 			return invalidOption("query.AfterVersion needs a version of at least 0, not %d", version)
 		}
@@ -103,7 +74,7 @@ func AfterVersion(version event.Version) Option {
 // Search selects the rows of a list by full-text search. All words must occur, and the last word may be a prefix. Words
 // in double quotes are a phrase. The best matches come first, unless the read also has a [Sort].
 func Search(words string) Option {
-	return single("Search", func(o *Options) error {
+	return single("Search", func(o *readoptions.Options) error {
 		o.Search = words
 		return nil
 	})
@@ -112,7 +83,7 @@ func Search(words string) Option {
 // Sort orders a list by id, createdAt, updatedAt, or a field of cqrsflow.List that is not repeated. A leading "-" sorts
 // in descending order. The default is "-createdAt".
 func Sort(field string) Option {
-	return single("Sort", func(o *Options) error {
+	return single("Sort", func(o *readoptions.Options) error {
 		if field == "" {
 			return invalidOption("query.Sort needs the name of a field")
 		}
@@ -122,10 +93,10 @@ func Sort(field string) Option {
 	})
 }
 
-// Facets makes Reader.Count count the values of fields. The fields are named as in a [Filter], and must be strings,
+// Facets makes Reader.Count count the values of fields. The fields are named as in a filter, and must be strings,
 // enums, bools or integers.
 func Facets(fields ...string) Option {
-	return repeatable("Facets", func(o *Options) error {
+	return repeatable("Facets", func(o *readoptions.Options) error {
 		if len(fields) == 0 {
 			return invalidOption("query.Facets needs at least one field")
 		}
@@ -138,7 +109,7 @@ func Facets(fields ...string) Option {
 // PageSize sets how many rows or events an iterator fetches at a time, from 1 to 200. The default is 100. It does not
 // limit the total number: stop the iteration when you have enough.
 func PageSize(size int) Option {
-	return single("PageSize", func(o *Options) error {
+	return single("PageSize", func(o *readoptions.Options) error {
 		if size < 1 {
 			return invalidOption("query.PageSize needs a size of at least 1, not %d", size)
 		}
@@ -151,7 +122,7 @@ func PageSize(size int) Option {
 // Param sets a parameter of a custom query, or a variable in its path, for cqrsflow.RunQuery. The value is a string, a
 // number, a bool, a time.Time, a Timestamp or an enum. The query's handler receives the value as text.
 func Param(name string, value any) Option {
-	return repeatable("Param", func(o *Options) error {
+	return repeatable("Param", func(o *readoptions.Options) error {
 		if _, exists := o.Params[name]; exists {
 			return invalidOption("query.Param(%q) may be given only once", name)
 		}
@@ -170,30 +141,14 @@ func Param(name string, value any) Option {
 	})
 }
 
-// namedOption is every Option other than a Filter.
-type namedOption struct {
-	name       string
-	repeatable bool
-	set        func(*Options) error
-}
-
 // single returns an option that may be given only once.
-func single(name string, set func(*Options) error) Option {
-	return namedOption{name: name, set: set}
+func single(name string, set func(*readoptions.Options) error) Option {
+	return Option{hidden.Of(readoptions.Option{Name: name, Set: set})}
 }
 
 // repeatable returns an option that may be given several times.
-func repeatable(name string, set func(*Options) error) Option {
-	return namedOption{name: name, repeatable: true, set: set}
-}
-
-func (n namedOption) apply(o *Options) error {
-	if !n.repeatable && slices.Contains(o.Names, n.name) {
-		return invalidOption("query.%s may be given only once", n.name)
-	}
-
-	o.Names = append(o.Names, n.name)
-	return n.set(o)
+func repeatable(name string, set func(*readoptions.Options) error) Option {
+	return Option{hidden.Of(readoptions.Option{Name: name, IsRepeatable: true, Set: set})}
 }
 
 // normalizeTime truncates a time to the precision of the read models. It rejects the zero time, which means "not set".

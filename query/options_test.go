@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func TestCombineFormatsValues(t *testing.T) {
 	noon := time.Date(2026, 1, 31, 13, 0, 0, 0, time.FixedZone("CET", 3600))
-	options, err := query.Combine(query.Not(query.AllOf("tags", []string{"a", "b"}, 7, true, noon)))
+	options, err := readoptions.Combine(query.Not(query.AllOf("tags", []string{"a", "b"}, 7, true, noon)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +22,7 @@ func TestCombineFormatsValues(t *testing.T) {
 	if want := []string{"a", "b", "7", "true", "2026-01-31T12:00:00Z"}; !slices.Equal(filter.Values, want) {
 		t.Errorf("the values are %q, want %q", filter.Values, want)
 	}
-	if filter.Operator != query.OpAllOf || !filter.Negated {
+	if filter.Operator != readoptions.OpAllOf || !filter.Negated {
 		t.Errorf("the filter is %+v, want a negated AllOf", filter)
 	}
 }
@@ -41,7 +42,7 @@ func TestCombineRejectsInvalidOptions(t *testing.T) {
 		"a page without any row": {query.PageSize(0)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := query.Combine(options...); !errors.Is(err, event.ErrInvalid) {
+			if _, err := readoptions.Combine(options...); !errors.Is(err, event.ErrInvalid) {
 				t.Errorf("the error is %v, want ErrInvalid", err)
 			}
 		})

@@ -8,11 +8,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
-// Unmarshal accepts an enum value by its name or by its word. JSON always writes the word.
+// ParseJSON accepts an enum value by its name or by its word. JSON always writes the word.
 func ExampleJSON() {
 	var state orderv1.OrderState
-	if err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(`{"status": "ORDER_STATUS_PLACED"}`),
-		&state); err != nil {
+	if err := schemas.ParseJSON([]byte(`{"status": "ORDER_STATUS_PLACED"}`), &state); err != nil {
 		log.Fatal(err)
 	}
 
@@ -21,6 +20,14 @@ func ExampleJSON() {
 		log.Fatal(err)
 	}
 
-	fmt.Println(schemas.Name(&state), string(text))
-	// Output: order.v1.OrderState {"status":"placed"}
+	fmt.Println(string(text))
+	// Output: {"status":"placed"}
+}
+
+// A custom route checks a body in the same way as the built-in routes.
+func ExampleValidate() {
+	for _, invalid := range schemas.Validate(&orderv1.PlaceOrder{Customer: "ada"}) {
+		fmt.Println(invalid.Field)
+	}
+	// Output: lines
 }

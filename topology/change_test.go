@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 )
 
 // withForbiddenSettings returns the topology of a cluster whose policy rejects every request that names one of the

@@ -1,6 +1,6 @@
 package topology
 
-import "github.com/cqrsflow/cqrsflow/event"
+import "github.com/cqrsflow/cqrsflow/internal/wire"
 
 // Seek is an operator's move of a subscriber or a reactor in one partition. The zero value means that there has been
 // none.
@@ -12,19 +12,19 @@ type Seek struct {
 	To   int64 `json:"to"`
 	// First is the first offset of the replay. It is before To if events of an earlier replay are unfinished.
 	First int64 `json:"first,omitempty"`
-	// SendsMissing releases event.HoldMissing for the events from To on.
+	// SendsMissing releases wire.HoldMissing for the events from To on.
 	SendsMissing bool `json:"sendsMissing,omitempty"`
 	// SkipsWaiting is true if the seek has removed the waiting events before To.
 	SkipsWaiting bool `json:"skipsWaiting,omitempty"`
 }
 
 // Replay returns the mark for the commands of the event at an offset. It is 0 unless the event is read again.
-func (s Seek) Replay(offset int64) event.Replay {
+func (s Seek) Replay(offset int64) wire.Replay {
 	if offset < s.First || offset >= s.From {
 		return 0
 	}
 
-	return event.NewReplay(s.SendsMissing && offset >= s.To)
+	return wire.NewReplay(s.SendsMissing && offset >= s.To)
 }
 
 // Next returns the seek that follows s, and that moves the consumer to the offset to. unread is the first offset that

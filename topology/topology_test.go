@@ -18,9 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/goleak"
 
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -541,13 +542,13 @@ func TestUnreachable(t *testing.T) {
 		t.Errorf("Check took %v, want at most the ping timeout", took)
 	}
 
-	if _, err := top.Check(t.Context()); !event.SafeToRetry(err) {
+	if _, err := top.Check(t.Context()); !wire.SafeToRetry(err) {
 		t.Errorf("%v is not safe to retry", err)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := top.Check(ctx); !errors.Is(err, context.Canceled) || event.SafeToRetry(err) {
+	if _, err := top.Check(ctx); !errors.Is(err, context.Canceled) || wire.SafeToRetry(err) {
 		t.Errorf("cancelled: got %v, want context.Canceled, which is not safe to retry", err)
 	}
 }

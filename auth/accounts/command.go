@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // userCmd groups the subcommands that manage users. They call the operations port of a process with the "identity"
@@ -54,7 +55,7 @@ type oneUserFlags struct {
 // the response into result.
 func (f *oneUserFlags) postAction(env *subcommand.Env, action string, body, result any) error {
 	byAddress := strings.Contains(f.User, "@")
-	if _, err := event.ParseStreamID(f.User); err != nil && !byAddress {
+	if _, err := wire.ParseStreamID(f.User); err != nil && !byAddress {
 		return subcommand.UsageError{
 			Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User),
 		}

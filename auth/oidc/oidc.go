@@ -26,7 +26,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name:  "oidc",
 		Start: start,
 		Settings: config.Section{

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 )
 
 // asProgram makes the test's binary run main.

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/cdnow"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/embedded"
@@ -25,6 +26,7 @@ func main() {
 	orders := compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}
 
 	parts := append(shop.Parts(),
+		cdnow.Part(),
 		accounts.Part(),
 		oidc.Part(),
 		gateway.Part(),

@@ -9,8 +9,6 @@ import (
 	"os"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/internal/elastic"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -19,6 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -40,7 +40,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name:      "elasticsearch",
 		Consumers: indexes,
 		Start:     start,

@@ -167,13 +167,13 @@ func finishRestore(
 
 func noteWithoutProgress(spec Spec) string {
 	consequence := "If it has run before, these are repeats."
-	if spec.First == consumers.End {
+	if spec.BeginAt == consumers.End {
 		consequence = "If it has run before, it misses the records since the backup."
 	}
 
 	return fmt.Sprintf("Warning: the backup has no progress of the inbound %s, which will read %s from its %s, "+
 		"or wait for `consumer seek` if Kafka shows that it has run before. %s",
-		spec.Name, spec.Topic, spec.First, consequence)
+		spec.Name, spec.Topic, spec.BeginAt, consequence)
 }
 
 // notesOnProgress tells the operator how a restored inbound will continue.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -34,7 +35,7 @@ func (w deduplicationWindow) covers(ctx context.Context, age time.Duration) (boo
 	}
 
 	admin := kadm.NewClient(w.Client)
-	since := time.Now().Add(-age - event.MaxClockSkew)
+	since := time.Now().Add(-age - wire.MaxClockSkew)
 	firsts, firstsErr := admin.ListOffsetsAfterMilli(ctx, since.UnixMilli(), topics...)
 	ends, endsErr := admin.ListEndOffsets(ctx, topics...)
 	if err := errors.Join(firstsErr, endsErr, firsts.Error(), ends.Error()); err != nil {

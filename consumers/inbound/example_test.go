@@ -23,7 +23,7 @@ func Example() {
 	cli.Main(cqrsflow.Aggregate(order.Aggregate), inbound.Part(inbound.Spec{
 		Name:    "payments",
 		Topic:   "bank.payments",
-		First:   consumers.Start,
+		BeginAt: consumers.Start,
 		RetryOn: []string{order.CodeNotFound},
 		On: inbound.JSON(func(_ context.Context, _ *kgo.Record, p payment) (pay, error) {
 			return pay{Stream: event.StreamID(p.Order), ID: p.ID, Body: &orderv1.PayOrder{}}, nil
@@ -47,9 +47,9 @@ func ExampleRaw() {
 	}
 
 	cli.Main(cqrsflow.Aggregate(order.Aggregate), inbound.Part(inbound.Spec{
-		Name:  "warehouse",
-		Topic: "warehouse.updates",
-		First: consumers.End,
-		On:    inbound.Raw(handle, &orderv1.PayOrder{}, &orderv1.ShipOrder{}),
+		Name:    "warehouse",
+		Topic:   "warehouse.updates",
+		BeginAt: consumers.End,
+		On:      inbound.Raw(handle, &orderv1.PayOrder{}, &orderv1.ShipOrder{}),
 	}))
 }

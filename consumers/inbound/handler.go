@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Command is the command for a record. Its body has the type C, which determines the aggregate type. The command may be
@@ -71,7 +71,7 @@ func Raw[C proto.Message](
 
 	for _, command := range commands {
 		if command != nil {
-			h.commands = append(h.commands, schemas.Name(command))
+			h.commands = append(h.commands, codec.Name(command))
 		}
 	}
 
@@ -115,7 +115,7 @@ func JSON[V any, C proto.Message](
 
 // Proto is like [JSON] for values in protobuf's binary format. V must be the type of a generated message. A value with
 // the framing of a schema registry needs [Registered].
-func Proto[V, C proto.Message](
+func Protobuf[V, C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
 	commands ...proto.Message,
 ) Handler {

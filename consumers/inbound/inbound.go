@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
-// Spec specifies an inbound topic. Name, Topic, First and On are required.
+// Spec specifies an inbound topic. Name, Topic, BeginAt and On are required.
 type Spec struct {
 	// Name identifies the consumer, such as "payments": a lower-case letter, followed by at most 40 lower-case letters,
 	// digits and underscores. It must never change, because the progress and the IDs of the commands depend on it. The
@@ -25,10 +25,10 @@ type Spec struct {
 	// Topic is the full name of the topic. On real servers, cqrsflow never creates or changes it, and needs only the
 	// permission Read. With the embedded Kafka, the topic is created.
 	Topic string
-	// First is where reading begins at the first start. A topic that is created after that start, and partitions that
+	// BeginAt is where reading begins at the first start. A topic that is created after that start, and partitions that
 	// are added later, are always read from their start. If the inbound may have read the topic before, but its
-	// progress is lost, First does not apply: the inbound waits for `cqrsflow consumer seek`.
-	First consumers.From
+	// progress is lost, BeginAt does not apply: the inbound waits for `cqrsflow consumer seek`.
+	BeginAt consumers.InitialPosition
 	// On turns a record into a command. Create it with [JSON], [Proto], [Registered] or [Raw].
 	On Handler
 	// RetryOn lists the codes of the rejections that mean that a record has come too early, such as "order_not_found".
@@ -52,7 +52,7 @@ const (
 // Part returns the part that reads an inbound topic. A program can have several, also for the same topic. If the Spec
 // is invalid, the program fails to start with an error that wraps event.ErrConfig.
 func Part(spec Spec) cqrsflow.Part {
-	return app.ItemPart[cqrsflow.Part](app.Feature{
+	return app.ItemPart(app.Feature{
 		Name:     "inbound",
 		Validate: validate,
 		Inbounds: declare,
@@ -60,9 +60,9 @@ func Part(spec Spec) cqrsflow.Part {
 		Doctor:   doctor,
 		Start:    start,
 		Backup: &app.Backup{
-			Subject: "the progress and the stored records of inbound topics",
-			Save:    save,
-			Restore: restore,
+			Description: "the progress and the stored records of inbound topics",
+			Save:        save,
+			Restore:     restore,
 		},
 	}, spec)
 }

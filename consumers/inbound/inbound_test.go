@@ -26,7 +26,7 @@ func noCommand[C proto.Message](context.Context, *kgo.Record) (Command[C], error
 
 func validSpec() Spec {
 	handler := Raw[proto.Message](noCommand, &orderv1.PayOrder{}, &orderv1.ShipOrder{})
-	return Spec{Name: "payments", Topic: "bank.payments", First: consumers.Start, On: handler}
+	return Spec{Name: "payments", Topic: "bank.payments", BeginAt: consumers.Start, On: handler}
 }
 
 func programWith(parts ...cqrsflow.Part) (*app.Program, error) {
@@ -39,7 +39,7 @@ func TestInvalidSpecs(t *testing.T) {
 		"needs another Name":     func(s *Spec) { s.Name = "history" },
 		"another consumer has":   func(s *Spec) { s.Name = "payments" },
 		"its Topic":              func(s *Spec) { s.Topic = "" },
-		"set First":              func(s *Spec) { s.First = "" },
+		"set BeginAt":            func(s *Spec) { s.BeginAt = "" },
 		"its RetryFor is 48ns":   func(s *Spec) { s.RetryFor = 48 },
 		"its Timeout is 10ns":    func(s *Spec) { s.Timeout = 10 },
 		"its RetryOn contains":   func(s *Spec) { s.RetryOn = []string{"not_found", "Rental Unknown"} },
@@ -134,7 +134,7 @@ func TestDecoding(t *testing.T) {
 	fromJSON := JSON(func(_ context.Context, _ *kgo.Record, value struct{ SKU string }) (payCommand, error) {
 		return payCommand{ID: value.SKU}, nil
 	})
-	fromProto := Proto(func(_ context.Context, _ *kgo.Record, value *orderv1.Line) (payCommand, error) {
+	fromProto := Protobuf(func(_ context.Context, _ *kgo.Record, value *orderv1.Line) (payCommand, error) {
 		return payCommand{ID: value.Sku}, nil
 	})
 	line, _ := proto.Marshal(&orderv1.Line{Sku: "cd"})

@@ -14,7 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 var (
@@ -36,7 +37,7 @@ func validate(program *app.Program) error {
 
 // check validates the spec.
 func (s Spec) check(program *app.Program) error {
-	if err := cmp.Or(program.CheckConsumerName(s.Name), app.CheckFirst(s.First)); err != nil {
+	if err := cmp.Or(program.CheckConsumerName(s.Name), app.CheckBeginAt(s.BeginAt)); err != nil {
 		return err
 	}
 
@@ -141,7 +142,7 @@ func (t targets) encode(c Command[proto.Message]) (engine.Command, error) {
 			"return consumers.ErrSkip", event.ErrInvalid)
 	}
 
-	name := schemas.Name(c.Body)
+	name := codec.Name(c.Body)
 	aggregate := t[name]
 	switch {
 	case aggregate == nil:
@@ -160,12 +161,12 @@ func (t targets) encode(c Command[proto.Message]) (engine.Command, error) {
 		return engine.Command{}, err
 	}
 
-	body, err := schemas.Marshal(c.Body)
+	body, err := codec.Marshal(c.Body)
 	if err != nil {
 		return engine.Command{}, fmt.Errorf("%w: encode %s: %w", event.ErrInvalid, name, err)
 	}
 
-	command := event.Command{Type: name, Time: c.Time, Metadata: c.Metadata}
+	command := wire.Command{Type: name, Time: c.Time, Metadata: c.Metadata}
 	command.SendTo(address)
 	return engine.Command{Command: command, Body: body, RecordID: c.ID}, nil
 }

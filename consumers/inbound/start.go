@@ -97,7 +97,7 @@ func serve(ctx context.Context, process *app.Process) error {
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
 	for _, e := range engines {
-		// With First: End, no record that is written after the process has become ready may be missed.
+		// With BeginAt: End, no record that is written after the process has become ready may be missed.
 		_ = e.Begin(ctx) // Run repeats this, and reports the error.
 		run := func(ctx context.Context) error {
 			if process.AwaitStart(ctx) == nil { // The handler's queries would time out before the start.
@@ -137,7 +137,7 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 		Name:              spec.Name,
 		Topic:             spec.Topic,
 		Declared:          declaredNames(process.Program),
-		FromEnd:           spec.First == consumers.End,
+		FromEnd:           spec.BeginAt == consumers.End,
 		RetryFor:          cmp.Or(spec.RetryFor, defaultRetryFor),
 		RetryOn:           spec.RetryOn,
 		Timeout:           cmp.Or(spec.Timeout, defaultTimeout),
@@ -173,7 +173,7 @@ func traceParentOf(record *kgo.Record) string {
 // default (message.timestamp.after.max.ms).
 const maxTimestampLead = time.Hour
 
-// sourceTime returns the event.Command.SourceTime for a record: the earliest time at which it can have been written. A
+// sourceTime returns the wire.Command.SourceTime for a record: the earliest time at which it can have been written. A
 // record without a timestamp counts as old, so that it cannot bring erased data back. The result is never in the
 // future, because a wrong timestamp may not be encodable.
 func sourceTime(record *kgo.Record, now time.Time) time.Time {

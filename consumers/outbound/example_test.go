@@ -16,9 +16,9 @@ import (
 
 // The library learns which students take which courses.
 var library = outbound.Spec{
-	Name:  "library",
-	Topic: "public.enrolments",
-	First: consumers.Start,
+	Name:    "library",
+	Topic:   "public.enrolments",
+	BeginAt: consumers.Start,
 	On: []outbound.Handler{
 		outbound.On(func(e *event.Recorded, joined *schoolv1.CourseJoined) (string, *schoolv1.Enrolment) {
 			return string(e.Stream), &schoolv1.Enrolment{Student: string(e.Stream), Course: joined.Course}

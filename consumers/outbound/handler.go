@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Handler turns events of one type into records. Create it with [On], [Registered], [Tombstone] or [Raw].
@@ -65,7 +65,7 @@ type Record struct {
 // Stream IDs are unique only within a tenant. So if the application has tenants, put e.Tenant into the key.
 func On[E, D proto.Message](publish func(e *event.Recorded, body E) (key string, data D)) Handler {
 	var none D
-	handler := Handler{kind: cloudEventHandler, event: schemas.NameOf[E](), data: none}
+	handler := Handler{kind: cloudEventHandler, event: codec.NameOf[E](), data: none}
 	if publish == nil {
 		return handler // reported when the application starts
 	}
@@ -90,7 +90,7 @@ func On[E, D proto.Message](publish func(e *event.Recorded, body E) (key string,
 // compacted topic, such a record deletes the earlier records with its key. If the function returns an empty key,
 // nothing is published.
 func Tombstone[E proto.Message](keyOf func(e *event.Recorded, body E) (key string)) Handler {
-	handler := Handler{kind: tombstoneHandler, event: schemas.NameOf[E]()}
+	handler := Handler{kind: tombstoneHandler, event: codec.NameOf[E]()}
 	if keyOf == nil {
 		return handler
 	}
@@ -113,7 +113,7 @@ func Tombstone[E proto.Message](keyOf func(e *event.Recorded, body E) (key strin
 // If the function returns an error, none of the event's records is published, and the event is dead-lettered. After
 // consumers.Later or event.ErrUnavailable, the outbound topic waits instead, and calls the function again.
 func Raw[E proto.Message](publish func(e *event.Recorded, body E) ([]Record, error)) Handler {
-	handler := Handler{kind: rawHandler, event: schemas.NameOf[E]()}
+	handler := Handler{kind: rawHandler, event: codec.NameOf[E]()}
 	if publish == nil {
 		return handler
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Part adds an outbound topic to an application, and the subcommand `outbound read`. Add one part for each outbound
@@ -24,7 +24,7 @@ func Part(spec Spec) cqrsflow.Part {
 	spec.On = slices.Clone(spec.On)
 	definition := &program.Outbound{
 		Name:         spec.Name,
-		First:        spec.First,
+		BeginAt:      spec.BeginAt,
 		AcceptErased: spec.AcceptErased,
 		Outbound:     reactors.Outbound{Topic: spec.Topic, Timeout: spec.Timeout},
 	}
@@ -39,7 +39,7 @@ func Part(spec Spec) cqrsflow.Part {
 	}
 
 	feature := app.Feature{Name: "outbound", Validate: checkFormats, Start: start, Doctor: doctor, Commands: commands}
-	part := app.ItemPart[cqrsflow.Part](feature, spec)
+	part := app.ItemPart(feature, spec)
 	return app.WithDomain(part, program.Part{Outbound: definition, Err: spec.validate()})
 }
 
@@ -84,7 +84,7 @@ func (s Spec) checkRules() error {
 			continue
 		}
 
-		if err := schemas.CheckRules(handler.data.ProtoReflect().Type().New().Interface()); err != nil {
+		if err := codec.CheckRules(handler.data.ProtoReflect().Type().New().Interface()); err != nil {
 			return fmt.Errorf("%w: outbound topic %q: %w", event.ErrConfig, s.Name, err)
 		}
 	}

@@ -39,7 +39,7 @@ import (
 var notes = outbound.Spec{
 	Name:     "notes",
 	Topic:    "public.notes",
-	First:    consumers.Start,
+	BeginAt:  consumers.Start,
 	Encoding: outbound.Protobuf,
 	On: []outbound.Handler{
 		outbound.On(func(e *event.Recorded, annotated *orderv2.OrderAnnotated) (string, *orderv2.Note) {
@@ -80,7 +80,7 @@ func TestInvalidSpecs(t *testing.T) {
 		"lower case letters":      func(s *outbound.Spec) { s.Name = "Notes" },
 		"needs another name":      func(s *outbound.Spec) { s.Name = "orders" },
 		"its Topic is":            func(s *outbound.Spec) { s.Topic = "public notes" },
-		"set First":               func(s *outbound.Spec) { s.First = "" },
+		"set BeginAt":             func(s *outbound.Spec) { s.BeginAt = "" },
 		"On is empty":             func(s *outbound.Spec) { s.On = nil },
 		"its Encoding is":         func(s *outbound.Spec) { s.Encoding = "avro" },
 		"its Source is not a URI": func(s *outbound.Spec) { s.Source = "::" },

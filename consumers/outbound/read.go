@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // followInterval is how often `outbound read --follow` looks for new records.
@@ -169,17 +169,17 @@ func (s Spec) printable(record *kgo.Record) printedRecord {
 
 // protobufToJSON returns nil if no handler has data of this type, or if the value is not such a message.
 func (s Spec) protobufToJSON(dataType string, value []byte) []byte {
-	i := slices.IndexFunc(s.On, func(h Handler) bool { return h.data != nil && schemas.Name(h.data) == dataType })
+	i := slices.IndexFunc(s.On, func(h Handler) bool { return h.data != nil && codec.Name(h.data) == dataType })
 	if i < 0 {
 		return nil
 	}
 
 	data := s.On[i].data.ProtoReflect().Type().New().Interface()
-	if schemas.Unmarshal(schemas.ContentTypeProtobuf, value, data) != nil {
+	if codec.Unmarshal(codec.ContentTypeProtobuf, value, data) != nil {
 		return nil
 	}
 
-	text, _ := schemas.JSON(data) // nil after an error
+	text, _ := codec.JSON(data) // nil after an error
 	return text
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // The headers that are used in several places. docs/format/outbound.md lists all headers.
@@ -52,7 +52,7 @@ func (s Spec) records(e *event.Recorded, framings framings) ([]Record, error) {
 			record.Value = slices.Concat(framing, out.Value)
 		}
 		if out.data != nil {
-			dataType := schemas.Name(out.data)
+			dataType := codec.Name(out.data)
 			if err := s.setCloudEvent(&record, e, out.data, countByType[dataType]); err != nil {
 				return nil, fmt.Errorf("encode a %s: %w", dataType, err)
 			}
@@ -86,7 +86,7 @@ func (s Spec) callHandlers(e *event.Recorded) ([]output, error) {
 	}
 
 	var all []output
-	eventType := schemas.Name(body)
+	eventType := codec.Name(body)
 	for _, handler := range s.On {
 		if handler.event != eventType {
 			continue
@@ -106,21 +106,21 @@ func (s Spec) callHandlers(e *event.Recorded) ([]output, error) {
 // setCloudEvent makes the record a CloudEvent in the binary mode of the Kafka binding. index is the number of earlier
 // records of the event with the same type of data.
 func (s Spec) setCloudEvent(record *Record, e *event.Recorded, data proto.Message, index int) (err error) {
-	if violations := schemas.Validate(data); len(violations) > 0 {
+	if violations := codec.Validate(data); len(violations) > 0 {
 		return fmt.Errorf("%w: it violates the rules of its schema: %s %s",
 			event.ErrInvalid, violations[0].Field, violations[0].Message)
 	}
 
 	if s.encoding() == Protobuf {
-		record.Value, err = schemas.Marshal(data) // never nil, which would be a tombstone
+		record.Value, err = codec.Marshal(data) // never nil, which would be a tombstone
 	} else {
-		record.Value, err = schemas.JSON(data)
+		record.Value, err = codec.JSON(data)
 	}
 	if err != nil {
 		return err
 	}
 
-	dataType := schemas.Name(data)
+	dataType := codec.Name(data)
 	record.Headers["ce_specversion"] = "1.0"
 	record.Headers["ce_source"] = cmp.Or(s.Source, "/"+s.Name)
 	record.Headers["ce_id"] = cloudEventID(&e.Envelope, dataType, index)

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Registered is like [On], but publishes a record whose value is Avro, protobuf or JSON in Confluent's framing. Like a
@@ -33,7 +33,7 @@ func Registered[E proto.Message, V any](
 ) Handler {
 	handler := Handler{
 		kind:    registeredHandler,
-		event:   schemas.NameOf[E](),
+		event:   codec.NameOf[E](),
 		subject: subject,
 		format:  serde.Format(format),
 	}

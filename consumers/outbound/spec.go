@@ -10,10 +10,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-// Spec specifies an outbound topic. Name, Topic, First and On are required.
+// Spec specifies an outbound topic. Name, Topic, BeginAt and On are required.
 type Spec struct {
 	// Name identifies the outbound topic in the console, in metrics and in backups, such as "billing". It consists of
 	// lower-case letters, digits and underscores. The position in the log is stored under this name, so it must not
@@ -21,9 +21,9 @@ type Spec struct {
 	Name string
 	// Topic is the name of the topic in Kafka, such as "public.shipments". It must not be one of cqrsflow's own topics.
 	Topic string
-	// First is where publishing begins in a system in which the outbound topic has never run: consumers.Start
+	// BeginAt is where publishing begins in a system in which the outbound topic has never run: consumers.Start
 	// or consumers.End.
-	First consumers.From
+	BeginAt consumers.InitialPosition
 	// On contains the handlers. If several handlers have the same event type, an event causes the records of all of
 	// them, in this order.
 	On []Handler
@@ -49,8 +49,8 @@ type Encoding string
 
 // The values of Encoding.
 const (
-	JSON     Encoding = schemas.ContentTypeJSON     // as in the HTTP API; see [schemas.JSON]
-	Protobuf Encoding = schemas.ContentTypeProtobuf // the binary format
+	JSON     Encoding = codec.ContentTypeJSON     // as in the HTTP API; see schemas.JSON
+	Protobuf Encoding = codec.ContentTypeProtobuf // the binary format
 )
 
 // validate returns an error that wraps event.ErrConfig for the first invalid field. The core checks the name and the
@@ -68,8 +68,8 @@ func (s Spec) findMistake() error {
 	switch {
 	case foreigntopic.CheckName(s.Topic) != nil:
 		return fmt.Errorf("its Topic is %q; use 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
-	case program.CheckFirst(s.First) != nil:
-		return program.CheckFirst(s.First)
+	case program.CheckBeginAt(s.BeginAt) != nil:
+		return program.CheckBeginAt(s.BeginAt)
 	case len(s.On) == 0:
 		return errors.New("it publishes nothing: On is empty")
 	case s.Encoding != "" && s.Encoding != JSON && s.Encoding != Protobuf:

@@ -10,10 +10,10 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// Each paid order is recorded with its customer. Causes tests that without a server; cqrsflow.Reactor adds the reactor
+// Each paid order is recorded with its customer. Causes tests that without a server; reactor.Part adds the reactor
 // to an application.
 func ExampleOn() {
-	purchases := reactor.Spec{Name: "purchases", First: consumers.Start, On: []reactor.Handler{
+	purchases := reactor.Spec{Name: "purchases", BeginAt: consumers.Start, On: []reactor.Handler{
 		reactor.On(func(e *event.Recorded, paid *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
 			return event.StreamID(paid.GetCustomer()), &customerv1.RecordPurchase{Order: string(e.Stream)}
 		}),

@@ -7,7 +7,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/part"
 )
 
 // Spec specifies a reactor.
@@ -15,12 +17,12 @@ type Spec struct {
 	// Name identifies the reactor, such as "purchases". It must never change, because the IDs of its commands and the
 	// name of its consumer group depend on it.
 	Name string
-	// First is where the reactor begins in a system in which it has never run: consumers.Start or consumers.End.
+	// BeginAt is where the reactor begins in a system in which it has never run: consumers.Start or consumers.End.
 	// Required.
 	//
-	// First applies separately to each aggregate type or boundary, so it also applies when a later release reacts to
+	// BeginAt applies separately to each aggregate type or boundary, so it also applies when a later release reacts to
 	// another one. It does not apply after a recovery of the log.
-	First consumers.From
+	BeginAt consumers.InitialPosition
 	// MaxReactions limits the length of a chain of reactions that starts with one command, which stops endless loops.
 	// The default is 1,000. An event beyond the limit is dead-lettered.
 	MaxReactions int
@@ -36,12 +38,20 @@ type Spec struct {
 	On []Handler
 }
 
+// Part adds a reactor to an application. It runs in the process role "react". If the Spec is invalid, the application fails to start with an error that wraps [event.ErrConfig].
+func Part(spec Spec) (p part.Part) {
+	hidden.Set[any](&p, spec)
+	return p
+}
+
 // Handler turns events of one type into commands. Create it with [On] or [OnEach].
 type Handler struct {
 	// Event and Command are the types of the event and of the command, such as "ticket.v1.Opened".
 	Event, Command string
-	react          func(*event.Recorded) iter.Seq2[event.StreamID, proto.Message]
+	reaction
 }
+
+type reaction = hidden.Value[func(*event.Recorded) iter.Seq2[event.StreamID, proto.Message]]
 
 // On returns a Handler that sends a command of type C for every event with a body of type E. E must be the current type
 // of the event, because old types are upcast.
@@ -72,12 +82,12 @@ func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamI
 // IDs of the commands depend on their order.
 func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C]) Handler {
 	if react == nil {
-		return Handler{Event: schemas.NameOf[E](), Command: schemas.NameOf[C]()} // reported when the application starts
+		return Handler{Event: codec.NameOf[E](), Command: codec.NameOf[C]()} // reported when the application starts
 	}
 
 	return Handler{
-		Event: schemas.NameOf[E](), Command: schemas.NameOf[C](),
-		react: func(e *event.Recorded) iter.Seq2[event.StreamID, proto.Message] {
+		Event: codec.NameOf[E](), Command: codec.NameOf[C](),
+		reaction: hidden.Of(func(e *event.Recorded) iter.Seq2[event.StreamID, proto.Message] {
 			return func(yield func(event.StreamID, proto.Message) bool) {
 				for stream, command := range react(e, e.Body.(E)) {
 					if !yield(stream, command) {
@@ -85,7 +95,7 @@ func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[
 					}
 				}
 			}
-		},
+		}),
 	}
 }
 
@@ -97,7 +107,7 @@ type Caused struct {
 
 // Causes returns the commands, in order, that an event with this stream and body causes. It is meant for tests.
 func (s Spec) Causes(stream event.StreamID, body proto.Message) []Caused {
-	return s.React(&event.Recorded{Envelope: event.Envelope{Stream: stream, Type: schemas.Name(body)}, Body: body})
+	return s.React(&event.Recorded{Envelope: event.Envelope{Stream: stream, Type: codec.Name(body)}, Body: body})
 }
 
 // React returns the commands, in order, that a recorded event causes.
@@ -107,20 +117,16 @@ func (s Spec) React(e *event.Recorded) (out []Caused) {
 		return nil
 	}
 
-	name := schemas.Name(body)
+	name := codec.Name(body)
 	for _, h := range s.On {
 		if h.Event != name {
 			continue
 		}
 
-		for stream, command := range h.react(e) {
+		for stream, command := range hidden.Get(h)(e) {
 			out = append(out, Caused{stream, command})
 		}
 	}
 
 	return out
 }
-
-// HasFunc reports whether the handler was created by [On] or [OnEach] with a non-nil function. An application fails to
-// start if one of its handlers has no function.
-func (h Handler) HasFunc() bool { return h.react != nil }

@@ -37,9 +37,9 @@ func ExampleFormat_Decode() {
 	}
 
 	cli.Main(cqrsflow.Aggregate(depot.Parcels), registry.Part(), inbound.Part(inbound.Spec{
-		Name:  "movements",
-		Topic: "logistics.movements",
-		First: consumers.Start,
-		On:    inbound.Raw(handle),
+		Name:    "movements",
+		Topic:   "logistics.movements",
+		BeginAt: consumers.Start,
+		On:      inbound.Raw(handle),
 	}))
 }

@@ -25,7 +25,7 @@ func reading(format registry.Format[scan]) cqrsflow.Part {
 	type pay = inbound.Command[*orderv1.PayOrder]
 	handle := func(context.Context, *kgo.Record, *scan) (pay, error) { return pay{}, consumers.ErrSkip }
 	return inbound.Part(inbound.Spec{
-		Name: "scans", Topic: "scans", First: consumers.Start, On: inbound.Registered(format, handle),
+		Name: "scans", Topic: "scans", BeginAt: consumers.Start, On: inbound.Registered(format, handle),
 	})
 }
 
@@ -39,7 +39,7 @@ func publishing(subject string, formats ...registry.Format[scan]) outbound.Spec 
 		return string(e.Stream), &scan{Parcel: string(e.Stream)}
 	}
 
-	spec := outbound.Spec{Name: "sales", Topic: "sales", First: consumers.Start}
+	spec := outbound.Spec{Name: "sales", Topic: "sales", BeginAt: consumers.Start}
 	for _, format := range formats {
 		spec.On = append(spec.On, outbound.Registered(subject, format, publish))
 	}

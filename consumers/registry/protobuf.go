@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Protobuf returns the Format for the generated message V, as in Protobuf[depotv1.Arrival]().
@@ -42,7 +42,7 @@ func (c *protobufCodec) descriptor() protoreflect.MessageDescriptor {
 func (*protobufCodec) Type() sr.SchemaType { return sr.TypeProtobuf }
 
 func (c *protobufCodec) Text() (string, error) {
-	if err := schemas.CheckRules(c.empty); err != nil {
+	if err := codec.CheckRules(c.empty); err != nil {
 		return "", err
 	}
 
@@ -51,11 +51,11 @@ func (c *protobufCodec) Text() (string, error) {
 
 func (*protobufCodec) Encode(value any) ([]byte, error) {
 	message := value.(proto.Message)
-	if violations := schemas.Validate(message); len(violations) > 0 {
+	if violations := codec.Validate(message); len(violations) > 0 {
 		return nil, fmt.Errorf("it violates the rules of its schema: %s %s", violations[0].Field, violations[0].Message)
 	}
 
-	return schemas.Marshal(message)
+	return codec.Marshal(message)
 }
 
 func (c *protobufCodec) Decoder(writer serde.Schema) (serde.Decoder, error) {

@@ -25,7 +25,7 @@ func TestLostTableIsCreatedWithoutARestart(t *testing.T) {
 	spec.Run = func(context.Context, *cqrsflow.App, time.Time) error { return nil }
 	app, err := cqrsflow.New(cqrsflow.Config{
 		Authenticate: login,
-		Data:         t.TempDir(),
+		DataDir:      t.TempDir(),
 		OpsAddr:      "127.0.0.1:0",
 		Partitions:   1,
 		Logger:       slog.New(slog.DiscardHandler),

@@ -30,9 +30,9 @@ func TestRunWaitsForTheReadModels(t *testing.T) {
 		return nil
 	}
 	app, err := cqrsflow.New(cqrsflow.Config{
-		Roles:        []string{"command", "api"},
+		ProcessRoles: []string{"command", "api"},
 		Authenticate: login,
-		Data:         t.TempDir(),
+		DataDir:      t.TempDir(),
 		OpsAddr:      "127.0.0.1:0",
 		Partitions:   1,
 		Logger:       slog.New(slog.DiscardHandler),

@@ -77,7 +77,7 @@ var routes string
 // Part adds a schedule to an application. An application can have several. If the Spec is invalid, cqrsflow.New returns
 // an error that wraps event.ErrConfig.
 func Part(spec Spec) cqrsflow.Part {
-	return app.ItemPart[cqrsflow.Part](app.Feature{
+	return app.ItemPart(app.Feature{
 		Name: "schedule",
 		Validate: func(program *app.Program) error {
 			_, err := jobsOf(program)
@@ -99,7 +99,7 @@ func Part(spec Spec) cqrsflow.Part {
 				Grammar: new(newScheduleCmd()),
 			}}
 		},
-		Backup:    &app.Backup{Subject: "the progress of schedules", Save: saveProgress, Restore: restoreProgress},
+		Backup:    &app.Backup{Description: "the progress of schedules", Save: saveProgress, Restore: restoreProgress},
 		Recovered: recovered,
 		Start: func(p *app.Process) error {
 			if p.Has(config.RoleAPI) {

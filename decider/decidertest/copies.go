@@ -13,7 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // The law of erasure cannot find a personal value that a command handler copies, because the copy is then part of the
@@ -60,7 +61,7 @@ func checkCopies(t TB, command proto.Message, changes []streamChange, err error)
 
 	search := copySearch{
 		t:       t,
-		handler: "the handler of " + schemas.Name(command),
+		handler: "the handler of " + codec.Name(command),
 		sent:    personal.Leaves(changes[0].id, command),
 		streams: []string{string(changes[0].id)},
 	}
@@ -138,7 +139,7 @@ func (s copySearch) checkError(typ *aggregates.Type, err error) {
 		}
 	}
 
-	if place == personal.CodeInvalidSubject {
+	if place == wire.CodeInvalidDataSubject {
 		return // the message contains only the names of fields
 	}
 

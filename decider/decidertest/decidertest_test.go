@@ -25,7 +25,7 @@ type (
 	toy    = *decider.Aggregate[list]
 )
 
-func add(_ decider.Command, _ list, n number) (decider.Events, error) {
+func add(_ decider.CommandInfo, _ list, n number) (decider.Events, error) {
 	switch {
 	case n.Value < 0:
 		return nil, event.Reject("negative", "%d is negative", n.Value)
@@ -51,7 +51,7 @@ func listOf(numbers ...any) list {
 
 // toyDecidedBy returns the toy with another handler of its command.
 func toyDecidedBy(f func(list, number) (decider.Events, error)) toy {
-	return validToy(decider.Handle(func(_ decider.Command, s list, n number) (decider.Events, error) {
+	return validToy(decider.Handle(func(_ decider.CommandInfo, s list, n number) (decider.Events, error) {
 		return f(s, n)
 	}))
 }
@@ -93,8 +93,8 @@ func commands(numbers ...int) (out []Command) {
 
 // A command's metadata is realistic: its version is the number of given events, even if the test sets another one.
 func TestMetadata(t *testing.T) {
-	var got decider.Command
-	d := validToy(decider.Handle(func(c decider.Command, s list, n number) (decider.Events, error) {
+	var got decider.CommandInfo
+	d := validToy(decider.Handle(func(c decider.CommandInfo, s list, n number) (decider.Events, error) {
 		got = c
 		return add(c, s, n)
 	}))
@@ -104,8 +104,8 @@ func TestMetadata(t *testing.T) {
 		t.Errorf("When: got %+v, want version 3 and all defaults set", got)
 	}
 
-	s.WhenCommand(Command{Command: decider.Command{Stream: "mine", Version: 7}, Body: num(0)}).ThenNothing()
-	if want := (decider.Command{Aggregate: "list", Stream: "mine", Version: 2}); got != want {
+	s.WhenCommand(Command{CommandInfo: decider.CommandInfo{Stream: "mine", Version: 7}, Body: num(0)}).ThenNothing()
+	if want := (decider.CommandInfo{Aggregate: "list", Stream: "mine", Version: 2}); got != want {
 		t.Errorf("WhenCommand: %+v", got)
 	}
 

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Anybody can demand an erasure, so a rule that depends on personal data ends when its subject wants. An erasure would,
@@ -62,7 +62,7 @@ func businessResultOf(changes []streamChange, err error) businessResult {
 	var result businessResult
 	for _, change := range changes {
 		for _, e := range change.events {
-			if schemas.Name(e) != personal.ForgottenType {
+			if codec.Name(e) != personal.ForgottenType {
 				stream := change.typ.At("", change.id).String()
 				result.Events = append(result.Events, flatEvent{Stream: stream, Event: cleared(e, decider.ForgetAll())})
 			}
@@ -81,7 +81,7 @@ func checkDecisionAfterErasures(
 	decide func(*decider.Forgotten) businessResult,
 ) {
 	t.Helper()
-	name := schemas.Name(command)
+	name := codec.Name(command)
 	before := decide(nil)
 	for _, forgotten := range erasures {
 		var after businessResult

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // An erasure reaches a state in two ways. A running process applies Forgotten to the state that it has computed from
@@ -40,7 +40,7 @@ func checkErasure(t TB, typ *aggregates.Type, stream event.StreamID, events []pr
 	}
 
 	state := derivation{
-		description: "the state after " + schemas.Name(events[len(events)-1]),
+		description: "the state after " + codec.Name(events[len(events)-1]),
 		stream:      stream,
 		events:      events,
 		compute:     func(events []proto.Message) (proto.Message, error) { return fold(typ, events) },

@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // asRecorded returns events as a stream records them, which differs for the results of decider.Forget and
@@ -38,7 +38,7 @@ func isUpcast(typ *aggregates.Type, name string) bool {
 
 // upcast returns an event as handlers receive it. The result is nil if an upcaster skips the event.
 func upcast(typ *aggregates.Type, e proto.Message) (proto.Message, error) {
-	name := schemas.Name(e)
+	name := codec.Name(e)
 	if slices.Contains(typ.Appended, name) {
 		return e, nil
 	}
@@ -51,7 +51,7 @@ func upcast(typ *aggregates.Type, e proto.Message) (proto.Message, error) {
 		return nil, err
 	}
 
-	stored := &event.Envelope{Type: name, ContentType: schemas.ContentTypeProtobuf, Data: data, Time: noon}
+	stored := &event.Envelope{Type: name, ContentType: codec.ContentTypeProtobuf, Data: data, Time: noon}
 	body, err := typ.Codec.DecodeEvent(stored)
 	current, _ := body.(proto.Message)
 	return current, err

@@ -129,7 +129,7 @@ func TestLawOfErasure(t *testing.T) {
 }
 
 func TestPanicsAfterErasure(t *testing.T) {
-	readContact := decider.Handle(func(_ decider.Command, s booking, _ *hotelv1.Note) (decider.Events, error) {
+	readContact := decider.Handle(func(_ decider.CommandInfo, s booking, _ *hotelv1.Note) (decider.Events, error) {
 		return decider.Events{&hotelv1.Anonymized{}}[:min(1, len(s.Contact.Name))], nil
 	})
 	bookings := hotel.Bookings.With(readContact)
@@ -223,9 +223,9 @@ func TestUpcastersKeepMarks(t *testing.T) {
 }
 
 // whenNote returns a scenario in which a registered guest handles a Note with f.
-func whenNote(text string, f func(c decider.Command, s guest, text string) (proto.Message, error)) func(TB) {
+func whenNote(text string, f func(c decider.CommandInfo, s guest, text string) (proto.Message, error)) func(TB) {
 	guests := hotel.Guests.With(decider.Ignore[*hotelv1.Commented](), decider.Ignore[*hotelv1.Booked](),
-		decider.Handle(func(c decider.Command, s guest, cmd *hotelv1.Note) (decider.Events, error) {
+		decider.Handle(func(c decider.CommandInfo, s guest, cmd *hotelv1.Note) (decider.Events, error) {
 			e, err := f(c, s, cmd.Text)
 			if err != nil {
 				return nil, err
@@ -234,7 +234,7 @@ func whenNote(text string, f func(c decider.Command, s guest, text string) (prot
 			return decider.Events{e}, nil
 		}))
 	return func(t TB) {
-		command := Command{Command: decider.Command{Stream: "ada"}, Body: &hotelv1.Note{Text: text}}
+		command := Command{CommandInfo: decider.CommandInfo{Stream: "ada"}, Body: &hotelv1.Note{Text: text}}
 		Given(t, guests, registered).WhenCommand(command)
 	}
 }
@@ -242,7 +242,7 @@ func whenNote(text string, f func(c decider.Command, s guest, text string) (prot
 // whenRegister returns a scenario in which a new guest records the event that f returns.
 func whenRegister(cmd *hotelv1.Register, f func(*hotelv1.Register) proto.Message) func(TB) {
 	guests := hotel.Guests.With(decider.Ignore[*hotelv1.Booked](),
-		decider.Handle(func(_ decider.Command, _ guest, cmd *hotelv1.Register) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ guest, cmd *hotelv1.Register) (decider.Events, error) {
 			return decider.Events{f(cmd)}, nil
 		}))
 	return func(t TB) { Given(t, guests).When(cmd) }
@@ -250,7 +250,7 @@ func whenRegister(cmd *hotelv1.Register, f func(*hotelv1.Register) proto.Message
 
 func TestHandlersCopyNoPersonalData(t *testing.T) {
 	comment := func(f func(guest) string) func(TB) {
-		return whenNote("", func(_ decider.Command, s guest, _ string) (proto.Message, error) {
+		return whenNote("", func(_ decider.CommandInfo, s guest, _ string) (proto.Message, error) {
 			return &hotelv1.Commented{Text: f(s)}, nil
 		})
 	}
@@ -258,7 +258,7 @@ func TestHandlersCopyNoPersonalData(t *testing.T) {
 		return &hotelv1.Registered{Name: cmd.Name, Country: cmd.Name}
 	}
 	rejectEmail := hotel.Guests.With(
-		decider.Handle(func(_ decider.Command, _ guest, cmd *hotelv1.Register) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ guest, cmd *hotelv1.Register) (decider.Events, error) {
 			return nil, event.Reject("blocked", "%s is blocked in %s", cmd.Email, cmd.Country)
 		}))
 	runLeakTests(t, map[string]leakTest{
@@ -268,18 +268,18 @@ func TestHandlersCopyNoPersonalData(t *testing.T) {
 		},
 		"from the command": {whenRegister(register, nameAsCountry), []string{"into hotel.v1.Registered.country"}},
 		"into the key of a map": {
-			whenNote("", func(_ decider.Command, s guest, _ string) (proto.Message, error) {
+			whenNote("", func(_ decider.CommandInfo, s guest, _ string) (proto.Message, error) {
 				return &hotelv1.Commented{Votes: map[string]int32{s.Email: 1}}, nil
 			}),
 			[]string{"into hotel.v1.Commented.votes"},
 		},
 		"to another subject": {
-			whenNote("g-2", func(_ decider.Command, s guest, id string) (proto.Message, error) {
+			whenNote("g-2", func(_ decider.CommandInfo, s guest, id string) (proto.Message, error) {
 				return &hotelv1.Booked{GuestId: id, Contact: &hotelv1.Contact{Name: s.Name}}, nil
 			}),
 			[]string{`of the subject "ada" into hotel.v1.Booked.contact of the subject "g-2"`},
 		},
-		"same subject": {scenario: whenNote("", func(c decider.Command, s guest, _ string) (proto.Message, error) {
+		"same subject": {scenario: whenNote("", func(c decider.CommandInfo, s guest, _ string) (proto.Message, error) {
 			return &hotelv1.Booked{GuestId: string(c.Stream), Contact: &hotelv1.Contact{Name: s.Name}}, nil
 		})},
 		"into the ID of a subject": {
@@ -293,7 +293,7 @@ func TestHandlersCopyNoPersonalData(t *testing.T) {
 			[]string{"the ID of the stream guest/Ada contains the value of hotel.v1.Registered.name"},
 		},
 		"into a rejection": {
-			whenNote("", func(_ decider.Command, s guest, _ string) (proto.Message, error) {
+			whenNote("", func(_ decider.CommandInfo, s guest, _ string) (proto.Message, error) {
 				return nil, event.Reject("banned", "%s is banned", s.Name)
 			}),
 			[]string{`into the message of "banned"`},
@@ -308,7 +308,7 @@ func TestHandlersCopyNoPersonalData(t *testing.T) {
 		"part of a longer word": {scenario: comment(func(guest) string { return "Canada adapts" })},
 		"short value":           {scenario: whenRegister(&hotelv1.Register{Name: "Al"}, nameAsCountry)},
 		"stream that resembles the name": {
-			scenario: whenNote("", func(c decider.Command, _ guest, _ string) (proto.Message, error) {
+			scenario: whenNote("", func(c decider.CommandInfo, _ guest, _ string) (proto.Message, error) {
 				return nil, event.Reject("banned", "guest %s is banned", c.Stream)
 			}),
 		},
@@ -326,7 +326,7 @@ func TestTransactionsCopyNoPersonalData(t *testing.T) {
 	// The board has no personal fields.
 	board := decider.New[*hotelv1.Commented]("board", decider.Boundary("reception"),
 		decider.Ignore[*hotelv1.Commented](),
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Commented, cmd *hotelv1.Note) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Commented, cmd *hotelv1.Note) (decider.Events, error) {
 			return decider.Events{&hotelv1.Commented{Text: cmd.Text}}, nil
 		}))
 	post := func(f func(guest) (event.StreamID, string)) func(TB) {
@@ -355,7 +355,7 @@ func TestTransactionsCopyNoPersonalData(t *testing.T) {
 
 func TestForgetInScenarios(t *testing.T) {
 	guests := hotel.Guests.With(
-		decider.Handle(func(decider.Command, guest, *hotelv1.Anonymize) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, guest, *hotelv1.Anonymize) (decider.Events, error) {
 			return decider.Events{decider.Forget("")}, nil
 		}))
 	erased := &hotelv1.Guest{Country: "GB"}
@@ -366,7 +366,7 @@ func TestForgetInScenarios(t *testing.T) {
 	})
 	t.Run("Then", func(t *testing.T) {
 		Given(t, guests, registered).When(&hotelv1.Anonymize{}).Then(decider.Forget("")).ThenState(erased)
-		command := Command{Command: decider.Command{Stream: "g-1"}, Body: &hotelv1.Anonymize{}}
+		command := Command{CommandInfo: decider.CommandInfo{Stream: "g-1"}, Body: &hotelv1.Anonymize{}}
 		Given(t, guests, registered).WhenCommand(command).Then(decider.Forget("g-1")).ThenState(erased)
 	})
 	t.Run("an erased unique value is free", func(t *testing.T) {
@@ -407,7 +407,7 @@ func TestInvalidSubjectIsRejected(t *testing.T) {
 
 // blockLists rejects or ignores a Note with a text that the guest's personal notes contain.
 func blockLists(ifBlocked error) *decider.Aggregate[guest] {
-	return hotel.Guests.With(decider.Handle(func(_ decider.Command, s guest, cmd *hotelv1.Note) (
+	return hotel.Guests.With(decider.Handle(func(_ decider.CommandInfo, s guest, cmd *hotelv1.Note) (
 		decider.Events, error,
 	) {
 		if slices.Contains(s.Notes, cmd.Text) {
@@ -425,7 +425,7 @@ func TestErasureChangesNoDecision(t *testing.T) {
 	wantNote := []string{"changes the decision about hotel.v1.Note", `AllowErasureEffects(t, "hotel.v1.Note")`}
 	whenBooked := func(decide func(booking) proto.Message) func(TB) {
 		bookings := hotel.Bookings.With(
-			decider.Handle(func(_ decider.Command, s booking, _ *hotelv1.Note) (decider.Events, error) {
+			decider.Handle(func(_ decider.CommandInfo, s booking, _ *hotelv1.Note) (decider.Events, error) {
 				return decider.Events{decide(s)}, nil
 			}))
 		return func(t TB) { Given(t, bookings, booked).When(note) }
@@ -481,15 +481,15 @@ func TestErasureChangesNoDecision(t *testing.T) {
 func TestMergeOfTwoSubjects(t *testing.T) {
 	merge := func(more ...proto.Message) func(TB) {
 		bookings := hotel.Bookings.With(
-			decider.Handle(func(_ decider.Command, s booking, _ *hotelv1.Note) (decider.Events, error) {
+			decider.Handle(func(_ decider.CommandInfo, s booking, _ *hotelv1.Note) (decider.Events, error) {
 				return append(decider.Events{&hotelv1.Linked{GuestId: "user-1", Contact: s.Contact}}, more...), nil
 			}),
 			decider.Apply(func(s booking, e *hotelv1.Linked) {
 				s.GuestId = e.GuestId
 				s.Contact = e.Contact
 			}))
-		link := Command{Command: defaultCommand, Body: &hotelv1.Note{}}
-		return func(t TB) { Laws(t, bookings, Command{Command: defaultCommand, Body: book}, link) }
+		link := Command{CommandInfo: defaultCommand, Body: &hotelv1.Note{}}
+		return func(t TB) { Laws(t, bookings, Command{CommandInfo: defaultCommand, Body: book}, link) }
 	}
 	runLeakTests(t, map[string]leakTest{
 		"the former subject is forgotten": {scenario: merge(decider.Forget("g-1"))},

@@ -9,17 +9,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // decide calls the handler of a command twice and checks that it is pure.
 func decide[S proto.Message](t TB, aggregate *decider.Aggregate[S], command Command, state S) (decider.Events, error) {
 	t.Helper()
-	handler := "the handler of " + schemas.Name(command.Body)
+	handler := "the handler of " + codec.Name(command.Body)
 	commandBefore := proto.Clone(command.Body)
 	stateBefore := proto.Clone(state)
 	events, err := Decide(aggregate, command, state)
-	_, hasHandler := aggregates.MustTypeOf(aggregate).CommandOf(schemas.Name(command.Body))
+	_, hasHandler := aggregates.MustTypeOf(aggregate).CommandOf(codec.Name(command.Body))
 	if hasHandler && errors.Is(err, event.ErrUnknownType) {
 		// An event without a handler is a bug, even if the test expects an error.
 		t.Fatalf("%v", err)
@@ -49,7 +49,7 @@ func evolve[S proto.Message](t TB, a *decider.Aggregate[S], state S, e proto.Mes
 	}
 
 	next := a.Evolve(state, current)
-	requireEqual(t, "the handler of "+schemas.Name(e)+" is not pure (-first +second)",
+	requireEqual(t, "the handler of "+codec.Name(e)+" is not pure (-first +second)",
 		proto.Clone(next), a.Evolve(state, current))
 	return next
 }

@@ -40,7 +40,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // TB is the subset of testing.TB that this package uses. The type rapid.T also implements it.
@@ -50,16 +50,16 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// Command combines a decider.Command with its message, Body.
+// Command combines a decider.CommandInfo with its message, Body.
 type Command struct {
-	decider.Command
+	decider.CommandInfo
 	Body proto.Message
 }
 
 // Decide calls [decider.Aggregate.Decide] with the command and the body of c. Use it in tests that inspect the result
 // directly.
 func Decide[S proto.Message](a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
-	return a.Decide(c.Command, state, c.Body)
+	return a.Decide(c.CommandInfo, state, c.Body)
 }
 
 // Scenario is one stream with a history of events. Create it with [Given]. A Scenario is immutable, so a test can try
@@ -108,7 +108,7 @@ func (s *Scenario[S]) extend(events []proto.Message) {
 // rejected with the code "invalid_command".
 func (s *Scenario[S]) When(body proto.Message) *Decision[S] {
 	s.t.Helper()
-	return s.WhenCommand(Command{Command: defaultCommand, Body: body})
+	return s.WhenCommand(Command{CommandInfo: defaultCommand, Body: body})
 }
 
 // WhenCommand is like [Scenario.When], but uses the fields of command. It overwrites Aggregate with the aggregate's
@@ -120,7 +120,7 @@ func (s *Scenario[S]) WhenCommand(command Command) *Decision[S] {
 }
 
 // defaultCommand is used for commands whose fields the test does not set.
-var defaultCommand = decider.Command{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
+var defaultCommand = decider.CommandInfo{ID: "command-1", Stream: "stream-1", Time: noon, RecordedTime: noon}
 
 var noon = time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)
 
@@ -129,7 +129,7 @@ func (s *Scenario[S]) decide(command Command) ([]proto.Message, error) {
 	typ := aggregates.MustTypeOf(s.aggregate)
 	command.Aggregate = typ.Name
 	command.Version = event.Version(len(s.events))
-	if violations := schemas.Validate(command.Body); len(violations) > 0 {
+	if violations := codec.Validate(command.Body); len(violations) > 0 {
 		return nil, event.Reject("invalid_command", "it violates the rules of its schema: %+v", violations)
 	}
 

@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Aggregate is a *decider.Aggregate with any type of state. Other implementations are not supported.
@@ -156,7 +157,7 @@ func (s *Streams) When(a Aggregate, id event.StreamID, body proto.Message) *Outc
 	s.t.Helper()
 	c := defaultCommand
 	c.Stream = id
-	return s.WhenCommand(a, Command{Command: c, Body: body})
+	return s.WhenCommand(a, Command{CommandInfo: c, Body: body})
 }
 
 // WhenCommand is like [Streams.When], but uses the fields of c, including its Stream. It overwrites Aggregate and
@@ -166,7 +167,7 @@ func (s *Streams) WhenCommand(a Aggregate, c Command) *Outcome {
 	t := s.typeOf(a)
 	c.Aggregate = t.Name
 	c.Version = s.load(t, c.Stream).Version
-	handler := "the handler of " + schemas.Name(c.Body)
+	handler := "the handler of " + codec.Name(c.Body)
 	before := proto.Clone(c.Body)
 	states := s.cloneStates()
 	first, tx := s.decide(t, c)
@@ -258,8 +259,8 @@ func (s *Streams) decide(typ *aggregates.Type, c Command) (*Outcome, *aggregates
 // run calls the handlers of a command. The transaction contains the streams that they have used, and the new events.
 func (s *Streams) run(typ *aggregates.Type, c Command) (tx *aggregates.Tx, err error) {
 	s.t.Helper()
-	command := aggregates.HandlerCommand(c.Command).Command()
-	command.Type = schemas.Name(c.Body)
+	command := aggregates.HandlerCommand(c.CommandInfo).Command()
+	command.Type = codec.Name(c.Body)
 	command.Boundary = typ.Boundary
 	tx = &aggregates.Tx{
 		Command: command,
@@ -281,9 +282,9 @@ func (s *Streams) run(typ *aggregates.Type, c Command) (tx *aggregates.Tx, err e
 			typ.Name, command.Type)
 	case kind.Step:
 		err = event.Reject("step_only", "%s is only a step of transactions", command.Type)
-	case len(schemas.Validate(c.Body)) > 0:
-		err = event.Reject(aggregates.CodeInvalid, "it violates the rules of its schema: %+v",
-			schemas.Validate(c.Body))
+	case len(codec.Validate(c.Body)) > 0:
+		err = event.Reject(wire.CodeInvalid, "it violates the rules of its schema: %+v",
+			codec.Validate(c.Body))
 	case kind.Transaction:
 		err = tx.Run(c.Body)
 	default:
@@ -329,7 +330,7 @@ func (s *Streams) checkUnique(changed []*aggregates.TxStream) error {
 		claimedBefore := stream.Type.Claims(stream.Before.State)
 		for claim := range stream.Type.Claims(stream.State) {
 			if !claimedBefore[claim] && s.isClaimedByOther(stream, claim) {
-				return event.Reject(aggregates.CodeNotUnique,
+				return event.Reject(wire.CodeNotUnique,
 					"a unique field of %s/%s has the value of another stream", stream.Type.Name, stream.ID)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // checkUpcasters checks the law of erasure for samples of each old event type, because few tests have such events.
@@ -38,7 +38,7 @@ func checkUpcasters(t TB, typ *aggregates.Type) {
 func checkUpcast(t TB, typ *aggregates.Type, old proto.Message) {
 	t.Helper()
 	derivation{
-		description: "the event that " + schemas.Name(old) + " is upcast to",
+		description: "the event that " + codec.Name(old) + " is upcast to",
 		stream:      defaultCommand.Stream,
 		events:      []proto.Message{old},
 		compute: func(events []proto.Message) (proto.Message, error) {

@@ -3,14 +3,5 @@
 // A [Principal] is a user or a service. Within a process, a context carries the principal: see [NewContext] and
 // [FromContext]. A service that works for several tenants selects a tenant with [WithTenant].
 //
-// # Signatures
-//
-// In Kafka, the record header cqrs-auth names the principal of a command. The header includes an HMAC of every part of
-// the record that affects the decision. A client that can write to a commands topic but has no key therefore cannot
-// impersonate a principal. It also cannot modify a signed command, move it to another stream, or repeat it under
-// another ID.
-//
-// The application signs with a [Keyring], whose keys can sign as any principal. Another service gets a [ServiceKey],
-// which signs only for that service: use [ServiceKey.Sign] as the Sign function of a producer.PublisherConfig. See
-// docs/format/principal.md for the format of the header.
+// In Kafka, a signature proves the principal of a command. See docs/format/principal.md for its format.
 package principal

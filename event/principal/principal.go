@@ -1,11 +1,6 @@
 package principal
 
-import (
-	"fmt"
-	"slices"
-
-	"github.com/cqrsflow/cqrsflow/event"
-)
+import "slices"
 
 // Kind is the kind of a principal.
 type Kind string
@@ -15,16 +10,6 @@ const (
 	Anonymous Kind = ""
 	User      Kind = "user"
 	Service   Kind = "service"
-)
-
-// These limits keep the header cqrs-auth within MaxHeader bytes.
-const (
-	// MaxRole is the maximum length of a role, in bytes.
-	MaxRole = 32
-	// MaxRoles is the maximum number of roles of a principal.
-	MaxRoles = 16
-	// MaxHeader is the longest header, in bytes, that Sign produces and Verify accepts.
-	MaxHeader = 1152
 )
 
 // Principal is the user or service that sends a command. The zero value is the anonymous principal.
@@ -55,66 +40,3 @@ func (p Principal) String() string {
 
 // Has reports whether the principal has the role.
 func (p Principal) Has(role string) bool { return slices.Contains(p.Roles, role) }
-
-// check returns an error unless p is a user or a service that can be signed.
-func (p Principal) check() error {
-	if p.Kind != User && p.Kind != Service {
-		return fmt.Errorf("%w: the principal's kind is %q; it must be user or service",
-			event.ErrInvalid, clip(string(p.Kind)))
-	}
-
-	if err := event.CheckStreamID(p.ID); err != nil {
-		return fmt.Errorf("the principal's ID: %w", err)
-	}
-
-	if p.Session != "" {
-		if err := event.CheckStreamID(p.Session); err != nil {
-			return fmt.Errorf("the principal's session: %w", err)
-		}
-	}
-
-	if p.Tenant != "" {
-		if err := event.CheckTenant(p.Tenant); err != nil {
-			return err
-		}
-	}
-
-	if len(p.Roles) > MaxRoles {
-		return fmt.Errorf("%w: the principal %s has %d roles; at most %d are allowed",
-			event.ErrInvalid, p, len(p.Roles), MaxRoles)
-	}
-
-	for i, r := range p.Roles {
-		if !isRole(r) {
-			return fmt.Errorf("%w: the role %q of %s needs 1 to %d characters of a-z 0-9 _ -",
-				event.ErrInvalid, clip(r), p, MaxRole)
-		}
-
-		if i > 0 && p.Roles[i-1] >= r {
-			return fmt.Errorf("%w: the roles of %s are not sorted, or not unique", event.ErrInvalid, p)
-		}
-	}
-
-	return nil
-}
-
-func isRole(r string) bool {
-	for i := range len(r) {
-		c := r[i]
-		allowed := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '-'
-		if !allowed {
-			return false
-		}
-	}
-
-	return r != "" && len(r) <= MaxRole
-}
-
-// clip shortens untrusted text for an error message.
-func clip(s string) string {
-	if len(s) > 64 {
-		return s[:64] + "…"
-	}
-
-	return s
-}

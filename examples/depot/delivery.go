@@ -5,13 +5,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 )
 
-func changeDelivery(c decider.Command, _ *depotv1.Parcel, cmd *depotv1.ChangeDelivery) (decider.Events, error) {
+func changeDelivery(c decider.CommandInfo, _ *depotv1.Parcel, cmd *depotv1.ChangeDelivery) (decider.Events, error) {
 	if c.Version == 0 {
 		return nil, unknownParcel(c)
 	}
@@ -45,11 +45,11 @@ func deliveryChanged(s *depotv1.Parcel, old *depotv1.DeliveryChanged) {
 var migrations embed.FS
 
 // Addresses is a projection with the latest address of each redirected parcel.
-var Addresses = postgres.Spec{
+var Addresses = projection.Spec{
 	Name: "addresses", SchemaVersion: 1, Migrations: migrations,
-	On: []postgres.Handler{
-		postgres.On(storeAddress),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, old *depotv1.DeliveryChanged) {
+	On: []projection.Handler{
+		projection.On(storeAddress),
+		projection.On(func(q *pgx.Batch, e *event.Recorded, old *depotv1.DeliveryChanged) {
 			if old.Address != "" {
 				storeAddress(q, e, &depotv1.Redirected{Address: old.Address})
 			}

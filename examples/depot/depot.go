@@ -6,6 +6,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 )
 
 // Config contains the secrets of the service and its connections to other systems.
@@ -23,8 +25,8 @@ func Parts(config Config) []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(Parcels, cqrsflow.List("status")),
 		cqrsflow.Aggregate(Ledgers, cqrsflow.List("closed")),
-		cqrsflow.Reactor(CarryOver),
-		cqrsflow.Projection(Addresses),
+		reactor.Part(CarryOver),
+		projection.Part(Addresses),
 		Pricing(config.Tariffs),
 		Label, Status,
 		Tracking(config.LinkSecret), TrackingPolicy,

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
+	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/examples/depot"
@@ -30,7 +30,7 @@ func TestSplitEvent(t *testing.T) {
 
 func TestAddressesOfOldAndNewEvents(t *testing.T) {
 	testmode.RequireServers(t)
-	postgrestest.Given(t, depot.Addresses).
+	projectiontest.Given(t, depot.Addresses).
 		When("p-1", &depotv1.DeliveryChanged{Address: "Dock 4"}, &depotv1.DeliveryChanged{Day: "Friday"}).
 		When("p-2", &depotv1.DeliveryChanged{Address: "Dock 4"}, &depotv1.Redirected{Address: "Dock 5"}).
 		Then("SELECT parcel, address FROM addresses ORDER BY parcel", "p-1, Dock 4", "p-2, Dock 5")
@@ -39,7 +39,7 @@ func TestAddressesOfOldAndNewEvents(t *testing.T) {
 // The guide to splitting an event says that upcasters cannot do it.
 func TestAnEventHasOnlyOneUpcaster(t *testing.T) {
 	split := decider.New[*depotv1.Parcel]("parcel",
-		decider.Handle(func(decider.Command, *depotv1.Parcel, *depotv1.Dispatch) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, *depotv1.Parcel, *depotv1.Dispatch) (decider.Events, error) {
 			return nil, nil
 		}),
 		decider.Ignore[*depotv1.Redirected](),

@@ -17,7 +17,7 @@ var Ledgers = decider.New[*depotv1.Ledger]("ledger",
 	decider.Handle(carryOver, decider.Internal), decider.Apply(carriedOver),
 )
 
-func charge(c decider.Command, s *depotv1.Ledger, cmd *depotv1.Charge) (decider.Events, error) {
+func charge(c decider.CommandInfo, s *depotv1.Ledger, cmd *depotv1.Charge) (decider.Events, error) {
 	if s.Closed {
 		return nil, event.Reject("ledger_closed", "ledger %s is closed", c.Stream)
 	}
@@ -37,7 +37,7 @@ func charged(s *depotv1.Ledger, e *depotv1.Charged) {
 	s.BalanceCents += e.Cents
 }
 
-func reverse(_ decider.Command, s *depotv1.Ledger, cmd *depotv1.Reverse) (decider.Events, error) {
+func reverse(_ decider.CommandInfo, s *depotv1.Ledger, cmd *depotv1.Reverse) (decider.Events, error) {
 	cents, exists := s.Charges[cmd.Charge]
 	if !exists {
 		return nil, event.Reject("charge_unknown", "there is no charge %s to reverse", cmd.Charge)
@@ -51,7 +51,7 @@ func reversed(s *depotv1.Ledger, e *depotv1.ChargeReversed) {
 	s.BalanceCents -= e.Cents
 }
 
-func closeLedger(c decider.Command, s *depotv1.Ledger, cmd *depotv1.Close) (decider.Events, error) {
+func closeLedger(c decider.CommandInfo, s *depotv1.Ledger, cmd *depotv1.Close) (decider.Events, error) {
 	if s.Closed {
 		return nil, nil // closing twice carries nothing over
 	}
@@ -68,13 +68,13 @@ func closed(s *depotv1.Ledger, _ *depotv1.Closed) {
 }
 
 // CarryOver is the reactor that moves a closing balance to the next month.
-var CarryOver = reactor.Spec{Name: "carry_over", First: consumers.Start, On: []reactor.Handler{
+var CarryOver = reactor.Spec{Name: "carry_over", BeginAt: consumers.Start, On: []reactor.Handler{
 	reactor.On(func(_ *event.Recorded, e *depotv1.Closed) (event.StreamID, *depotv1.CarryOver) {
 		return event.StreamID(e.Next), &depotv1.CarryOver{Cents: e.BalanceCents}
 	}),
 }}
 
-func carryOver(c decider.Command, s *depotv1.Ledger, cmd *depotv1.CarryOver) (decider.Events, error) {
+func carryOver(c decider.CommandInfo, s *depotv1.Ledger, cmd *depotv1.CarryOver) (decider.Events, error) {
 	if s.Closed {
 		return nil, event.Reject("ledger_closed", "ledger %s is closed", c.Stream)
 	}

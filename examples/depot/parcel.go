@@ -23,7 +23,7 @@ var Parcels = decider.New[*depotv1.Parcel]("parcel",
 	decider.Apply(deliveryChanged),
 )
 
-func book(c decider.Command, _ *depotv1.Parcel, cmd *depotv1.Book) (decider.Events, error) {
+func book(c decider.CommandInfo, _ *depotv1.Parcel, cmd *depotv1.Book) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("parcel_exists", "parcel %s is already booked", c.Stream)
 	}
@@ -36,7 +36,7 @@ func booked(s *depotv1.Parcel, e *depotv1.Booked) {
 	s.PriceCents = e.PriceCents
 }
 
-func pay(c decider.Command, s *depotv1.Parcel, cmd *depotv1.Pay) (decider.Events, error) {
+func pay(c decider.CommandInfo, s *depotv1.Parcel, cmd *depotv1.Pay) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, unknownParcel(c)
@@ -54,7 +54,7 @@ func paid(s *depotv1.Parcel, e *depotv1.Paid) {
 	s.Payment = e.Payment
 }
 
-func dispatch(c decider.Command, s *depotv1.Parcel, _ *depotv1.Dispatch) (decider.Events, error) {
+func dispatch(c decider.CommandInfo, s *depotv1.Parcel, _ *depotv1.Dispatch) (decider.Events, error) {
 	if s.Status != "paid" {
 		return nil, event.Reject("not_ready", "parcel %s is not waiting for its dispatch", c.Stream)
 	}
@@ -64,7 +64,7 @@ func dispatch(c decider.Command, s *depotv1.Parcel, _ *depotv1.Dispatch) (decide
 
 func dispatched(s *depotv1.Parcel, _ *depotv1.Dispatched) { s.Status = "dispatched" }
 
-func scan(c decider.Command, _ *depotv1.Parcel, cmd *depotv1.Scan) (decider.Events, error) {
+func scan(c decider.CommandInfo, _ *depotv1.Parcel, cmd *depotv1.Scan) (decider.Events, error) {
 	if c.Version == 0 {
 		return nil, unknownParcel(c)
 	}
@@ -74,6 +74,6 @@ func scan(c decider.Command, _ *depotv1.Parcel, cmd *depotv1.Scan) (decider.Even
 
 func scanned(s *depotv1.Parcel, e *depotv1.Scanned) { s.Depot = e.Depot }
 
-func unknownParcel(c decider.Command) error {
+func unknownParcel(c decider.CommandInfo) error {
 	return event.Reject("parcel_unknown", "parcel %s does not exist", c.Stream)
 }

@@ -35,7 +35,7 @@ var ScanFormat = avro.Format[PartnerScan](`{"type": "record", "name": "Scan", "f
 
 // PartnerScans turns each Avro record into a Scan command.
 var PartnerScans = inbound.Spec{
-	Name: "partner_scans", Topic: "partner.scans", First: consumers.Start,
+	Name: "partner_scans", Topic: "partner.scans", BeginAt: consumers.Start,
 	On: inbound.Registered(ScanFormat, partnerScanCommand),
 }
 
@@ -48,7 +48,7 @@ var ArrivalFormat = registry.Protobuf[depotv1.Arrival]()
 
 // PartnerArrivals tells the partner where each parcel is.
 var PartnerArrivals = outbound.Spec{
-	Name: "partner_arrivals", Topic: "partner.arrivals", First: consumers.Start,
+	Name: "partner_arrivals", Topic: "partner.arrivals", BeginAt: consumers.Start,
 	On: []outbound.Handler{outbound.Registered("partner.arrivals-value", ArrivalFormat, partnerArrival)},
 }
 

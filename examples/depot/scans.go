@@ -19,7 +19,7 @@ type ScanRecord struct{ ScanID, Parcel, Depot string }
 var Scans = inbound.Spec{
 	Name:     "scans",                    // never change it: the progress and the command IDs depend on it
 	Topic:    "logistics.scans",          // the topic in Kafka
-	First:    consumers.End,              // only new records; consumers.Start also reads the old ones
+	BeginAt:  consumers.End,              // only new records; consumers.Start also reads the old ones
 	RetryOn:  []string{"parcel_unknown"}, // this rejection means that the record has come too early
 	RetryFor: 48 * time.Hour,             // the default is 24 hours
 	On:       inbound.JSON(scanCommand),

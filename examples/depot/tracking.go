@@ -41,7 +41,7 @@ func Tracking(secret []byte) cqrsflow.Part {
 		return json.NewEncoder(w).Encode(map[string]string{"status": row.State.Status, "depot": row.State.Depot})
 	}
 
-	return cqrsflow.Route("GET /track/{id}", track, cqrsflow.Public(), cqrsflow.As("tracking"))
+	return cqrsflow.Route("GET /track/{id}", track, cqrsflow.Public(), cqrsflow.AsService("tracking"))
 }
 
 // TrackingPolicy lets the route read parcels, and nothing else.

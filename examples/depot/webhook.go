@@ -49,7 +49,7 @@ func PaymentWebhook(secret []byte) cqrsflow.Part {
 		return err // nil becomes an empty response with the status 200
 	}
 
-	return cqrsflow.Route("POST /webhooks/payments", receive, cqrsflow.Public(), cqrsflow.As("payments"))
+	return cqrsflow.Route("POST /webhooks/payments", receive, cqrsflow.Public(), cqrsflow.AsService("payments"))
 }
 
 // hasSignature reports whether signature is the body's HMAC-SHA256 in hex. An empty secret matches nothing.

@@ -9,14 +9,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 )
 
 // WriteBack returns the subscriber that copies new events to the table of the old event store.
 func WriteBack(old *pgxpool.Pool) cqrsflow.Part {
-	return cqrsflow.Subscriber(subscribe.Spec{Name: "write_back", First: consumers.End, On: []subscribe.Handler{
+	return subscriber.Part(subscriber.Spec{Name: "write_back", BeginAt: consumers.End, On: []subscriber.Handler{
 		writeBack[*depotv1.Charged](old),
 		writeBack[*depotv1.ChargeReversed](old),
 		writeBack[*depotv1.Closed](old),
@@ -24,8 +24,8 @@ func WriteBack(old *pgxpool.Pool) cqrsflow.Part {
 	}})
 }
 
-func writeBack[E proto.Message](old *pgxpool.Pool) subscribe.Handler {
-	return subscribe.On(func(ctx context.Context, e *event.Recorded, body E) error {
+func writeBack[E proto.Message](old *pgxpool.Pool) subscriber.Handler {
+	return subscriber.On(func(ctx context.Context, e *event.Recorded, body E) error {
 		data, err := protojson.Marshal(body)
 		if err != nil {
 			return err

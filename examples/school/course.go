@@ -19,7 +19,7 @@ var Courses = decider.New[*schoolv1.Course]("course", boundary,
 	decider.Apply(func(s *schoolv1.Course, _ *schoolv1.SeatFreed) { s.Taken-- }),
 ).With(teaching...)
 
-func open(c decider.Command, _ *schoolv1.Course, cmd *schoolv1.OpenCourse) (decider.Events, error) {
+func open(c decider.CommandInfo, _ *schoolv1.Course, cmd *schoolv1.OpenCourse) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("course_exists", "course %s exists already", c.Stream)
 	}
@@ -27,7 +27,7 @@ func open(c decider.Command, _ *schoolv1.Course, cmd *schoolv1.OpenCourse) (deci
 	return decider.Events{&schoolv1.CourseOpened{Title: cmd.Title, Capacity: cmd.Capacity, Price: cmd.Price}}, nil
 }
 
-func takeSeat(c decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
+func takeSeat(c decider.CommandInfo, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)
@@ -38,6 +38,6 @@ func takeSeat(c decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (deci
 	return decider.Events{&schoolv1.SeatTaken{}}, nil
 }
 
-func freeSeat(decider.Command, *schoolv1.Course, *schoolv1.FreeSeat) (decider.Events, error) {
+func freeSeat(decider.CommandInfo, *schoolv1.Course, *schoolv1.FreeSeat) (decider.Events, error) {
 	return decider.Events{&schoolv1.SeatFreed{}}, nil
 }

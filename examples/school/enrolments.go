@@ -12,7 +12,7 @@ import (
 var Enrolments = outbound.Spec{
 	Name:        "enrolments",
 	Topic:       "public.enrolments",
-	First:       consumers.Start,
+	BeginAt:     consumers.Start,
 	Description: "The courses that students take. The key is `TENANT/STUDENT/COURSE`. A withdrawal is a tombstone.",
 	On: []outbound.Handler{
 		outbound.On(func(e *event.Recorded, joined *schoolv1.CourseJoined) (string, *schoolv1.Enrolment) {

@@ -13,7 +13,7 @@ import (
 // Rates are the exchange rates, which all organisations share. They are outside the consistency boundary, so a
 // transaction cannot read them.
 var Rates = decider.New[*schoolv1.Rate]("rate", decider.Shared(),
-	decider.Handle(func(_ decider.Command, _ *schoolv1.Rate, cmd *schoolv1.SetRate) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *schoolv1.Rate, cmd *schoolv1.SetRate) (decider.Events, error) {
 		return decider.Events{&schoolv1.RateSet{Cents: cmd.Cents}}, nil
 	}),
 	decider.Apply(func(s *schoolv1.Rate, e *schoolv1.RateSet) { s.Cents = e.Cents }))

@@ -25,7 +25,7 @@ func setRate(t *testing.T, currency event.StreamID, cents int32) {
 func TestExchange(t *testing.T) {
 	testmode.RequireServers(t)
 
-	cashier := cqrsflowtest.As(t, "bureau/cashier", "admin")
+	cashier := cqrsflowtest.AsUser(t, "bureau/cashier", "admin")
 	wallets := cqrsflowtest.Client(t, school.Wallets)
 	_, err := wallets.Do(cashier, "ada", &schoolv1.OpenWallet{})
 	require.NoError(t, err)

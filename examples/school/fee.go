@@ -51,7 +51,7 @@ func chargeFees(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 }
 
 // chargeFee charges each month once. Months arrive in order, because occurrences do.
-func chargeFee(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.ChargeFee) (decider.Events, error) {
+func chargeFee(c decider.CommandInfo, s *schoolv1.Wallet, cmd *schoolv1.ChargeFee) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)

@@ -15,7 +15,7 @@ import (
 
 func TestOnlyServicesListTheTenants(t *testing.T) {
 	testmode.RequireServers(t)
-	tenants, err := cqrsflowtest.Read(t, school.Wallets).Tenants(cqrsflowtest.As(t, "acme/admin", "admin"))
+	tenants, err := cqrsflowtest.Read(t, school.Wallets).Tenants(cqrsflowtest.AsUser(t, "acme/admin", "admin"))
 	if !errors.Is(err, query.ErrDenied) {
 		t.Errorf("got %q, %v for the admin of a tenant, want ErrDenied", tenants, err)
 	}

@@ -11,7 +11,7 @@ import (
 
 // Counters assign the numbers of invoices. There is a stream for each year.
 var Counters = decider.New[*schoolv1.Counter]("counter", boundary,
-	decider.Handle(func(_ decider.Command, s *schoolv1.Counter, _ *schoolv1.DrawNumber) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, s *schoolv1.Counter, _ *schoolv1.DrawNumber) (decider.Events, error) {
 		return decider.Events{&schoolv1.NumberDrawn{Number: s.Last + 1}}, nil
 	}, decider.Step),
 	decider.Apply(func(s *schoolv1.Counter, e *schoolv1.NumberDrawn) { s.Last = e.Number }))
@@ -19,7 +19,7 @@ var Counters = decider.New[*schoolv1.Counter]("counter", boundary,
 // Invoices belong to their students.
 var Invoices = decider.New[*schoolv1.Invoice]("invoice", boundary,
 	decider.Relation("owner", (*schoolv1.Invoice).GetStudent),
-	decider.Handle(func(_ decider.Command, _ *schoolv1.Invoice, cmd *schoolv1.IssueInvoice) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *schoolv1.Invoice, cmd *schoolv1.IssueInvoice) (decider.Events, error) {
 		return decider.Events{&schoolv1.InvoiceIssued{Invoice: cmd.Invoice}}, nil
 	}, decider.Step),
 	decider.Apply(func(s *schoolv1.Invoice, e *schoolv1.InvoiceIssued) {

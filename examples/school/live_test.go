@@ -62,7 +62,7 @@ func TestLiveQueries(t *testing.T) {
 
 	call(t, "admin@live", "GET /v1/students?courses=go&courses=sql&facets=courses", enrolled.after()).is(t, 200,
 		`"facets":{"courses":[{"value":"go","count":2}]}`)
-	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.As(t, "live/ada"),
+	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.AsUser(t, "live/ada"),
 		query.In("courses", "go", "sql"), query.Facets("courses"))
 	if got := fmt.Sprint(counts, err); got != "{1 false map[courses:[{go 1}]]} <nil>" {
 		t.Errorf("a student counts %s", got)

@@ -19,7 +19,7 @@ import (
 var Payments = inbound.Spec{
 	Name:     "payments",
 	Topic:    "bank.payments",
-	First:    consumers.Start,
+	BeginAt:  consumers.Start,
 	On:       inbound.JSON(onBankPayment),
 	RetryOn:  []string{"wallet_unknown"},
 	RetryFor: 72 * time.Hour,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
@@ -19,29 +19,29 @@ var migrations embed.FS
 
 // Roster joins students and courses. The SQL never mentions the tenant (the organisation), because each statement sees
 // only the rows of the event's or the caller's tenant.
-var Roster = postgres.Spec{Name: "roster", SchemaVersion: 2, Migrations: migrations, On: []postgres.Handler{
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
+var Roster = projection.Spec{Name: "roster", SchemaVersion: 2, Migrations: migrations, On: []projection.Handler{
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.StudentRegistered) {
 		q.Queue(`INSERT INTO person (id, name) VALUES ($1, $2)`, e.Stream, body.Name)
 	}),
 	// An erased student keeps the seats, without a name. The empty subject stands for the student's own stream.
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *decider.Forgotten) {
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *decider.Forgotten) {
 		if body.Covers("") {
 			q.Queue(`UPDATE person SET name = '' WHERE id = $1`, e.Stream)
 		}
 	}),
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseOpened) {
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseOpened) {
 		q.Queue(`INSERT INTO offer (id, title) VALUES ($1, $2)`, e.Stream, body.Title)
 	}),
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.TeacherAdded) {
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.TeacherAdded) {
 		q.Queue(`UPDATE offer SET teachers = array_append(teachers, $2) WHERE id = $1`, e.Stream, body.Teacher)
 	}),
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.TeacherRemoved) {
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.TeacherRemoved) {
 		q.Queue(`UPDATE offer SET teachers = array_remove(teachers, $2) WHERE id = $1`, e.Stream, body.Teacher)
 	}),
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseJoined) {
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseJoined) {
 		q.Queue(`INSERT INTO seat (course, student, since) VALUES ($1, $2, $3)`, body.Course, e.Stream, e.Time)
 	}),
-	postgres.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseLeft) {
+	projection.On(func(q *pgx.Batch, e *event.Recorded, body *schoolv1.CourseLeft) {
 		q.Queue(`DELETE FROM seat WHERE course = $1 AND student = $2`, body.Course, e.Stream)
 	}),
 }}

@@ -3,7 +3,7 @@ package school_test
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
+	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
@@ -13,7 +13,7 @@ import (
 // No statement of the roster mentions the tenant, and both have the same IDs.
 func TestRoster(t *testing.T) {
 	testmode.RequireServers(t)
-	m := postgrestest.GivenTenants(t, school.Roster)
+	m := projectiontest.GivenTenants(t, school.Roster)
 	for _, tenant := range []string{"one", "two"} {
 		m.In(tenant).When("go", &schoolv1.CourseOpened{Title: "Go at " + tenant}).
 			When("ada", &schoolv1.StudentRegistered{Name: "Ada of " + tenant}, &schoolv1.CourseJoined{Course: "go"})
@@ -26,7 +26,7 @@ func TestRoster(t *testing.T) {
 
 func TestRosterForgetsNames(t *testing.T) {
 	testmode.RequireServers(t)
-	postgrestest.GivenTenants(t, school.Roster).
+	projectiontest.GivenTenants(t, school.Roster).
 		When("go", &schoolv1.CourseOpened{Title: "Go"}).
 		When("s-1", &schoolv1.StudentRegistered{Name: "Ada"}, &schoolv1.CourseJoined{Course: "go"}).
 		When("s-2", &schoolv1.StudentRegistered{Name: "Bob"}, &schoolv1.CourseJoined{Course: "go"}).

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -36,8 +37,8 @@ func Parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(Counters),
 		cqrsflow.Aggregate(Wallets, cqrsflow.List("balance")),
 		cqrsflow.Aggregate(Rates), cqrsflow.Prepare(lookUpRate),
-		cqrsflow.Projection(Roster), cqrsflow.Query(RosterOfCourse),
+		projection.Part(Roster), cqrsflow.Query(RosterOfCourse),
 		inbound.Part(Payments), outbound.Part(Enrolments),
-		cqrsflow.Policies(Policies), cqrsflow.Schema(protos),
+		cqrsflow.Policies(Policies), cqrsflow.ProtoFiles(protos),
 	}
 }

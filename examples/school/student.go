@@ -24,7 +24,7 @@ var students = decider.New[*schoolv1.Student]("student", boundary, decider.Owned
 		s.Courses = slices.DeleteFunc(s.Courses, func(c string) bool { return c == e.Course })
 	}))
 
-func register(c decider.Command, _ *schoolv1.Student, cmd *schoolv1.RegisterStudent) (decider.Events, error) {
+func register(c decider.CommandInfo, _ *schoolv1.Student, cmd *schoolv1.RegisterStudent) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("student_exists", "student %s is registered already", c.Stream)
 	}
@@ -32,7 +32,7 @@ func register(c decider.Command, _ *schoolv1.Student, cmd *schoolv1.RegisterStud
 	return decider.Events{&schoolv1.StudentRegistered{Name: cmd.Name, Email: cmd.Email}}, nil
 }
 
-func changeEmail(c decider.Command, s *schoolv1.Student, cmd *schoolv1.ChangeEmail) (decider.Events, error) {
+func changeEmail(c decider.CommandInfo, s *schoolv1.Student, cmd *schoolv1.ChangeEmail) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)
@@ -43,7 +43,7 @@ func changeEmail(c decider.Command, s *schoolv1.Student, cmd *schoolv1.ChangeEma
 	return decider.Events{&schoolv1.EmailChanged{Email: cmd.Email}}, nil
 }
 
-func join(c decider.Command, s *schoolv1.Student, cmd *schoolv1.JoinCourse) (decider.Events, error) {
+func join(c decider.CommandInfo, s *schoolv1.Student, cmd *schoolv1.JoinCourse) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)
@@ -56,7 +56,7 @@ func join(c decider.Command, s *schoolv1.Student, cmd *schoolv1.JoinCourse) (dec
 	return decider.Events{&schoolv1.CourseJoined{Course: cmd.Course}}, nil
 }
 
-func leave(c decider.Command, s *schoolv1.Student, cmd *schoolv1.LeaveCourse) (decider.Events, error) {
+func leave(c decider.CommandInfo, s *schoolv1.Student, cmd *schoolv1.LeaveCourse) (decider.Events, error) {
 	if !slices.Contains(s.Courses, cmd.Course) {
 		return nil, event.Reject("not_enrolled", "student %s does not take %s", c.Stream, cmd.Course)
 	}
@@ -65,6 +65,6 @@ func leave(c decider.Command, s *schoolv1.Student, cmd *schoolv1.LeaveCourse) (d
 }
 
 // missing rejects a command to a stream that does not exist: student_unknown, course_unknown, wallet_unknown.
-func missing(c decider.Command) error {
+func missing(c decider.CommandInfo) error {
 	return event.Reject(c.Aggregate+"_unknown", "there is no %s %s", c.Aggregate, c.Stream)
 }

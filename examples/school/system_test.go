@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Aggregate(customer.Aggregate.With(decider.Shared()), cqrsflow.List()),
-		cqrsflow.Reactor(reactor.Spec{Name: "welcome", First: consumers.Start, On: []reactor.Handler{
+		reactor.Part(reactor.Spec{Name: "welcome", BeginAt: consumers.Start, On: []reactor.Handler{
 			reactor.On(func(e *event.Recorded, body *schoolv1.StudentRegistered) (event.StreamID, *schoolv1.Enrol) {
 				if !strings.HasPrefix(body.Name, "new") {
 					return "", nil
@@ -49,10 +49,10 @@ func TestMain(m *testing.M) {
 				return e.Stream, &schoolv1.Enrol{Course: "intro"}
 			}),
 		}}),
-		cqrsflow.Subscriber(subscribe.Spec{
-			Name:  "gifts",
-			First: consumers.Start,
-			On:    []subscribe.Handler{subscribe.On(gift)},
+		subscriber.Part(subscriber.Spec{
+			Name:    "gifts",
+			BeginAt: consumers.Start,
+			On:      []subscriber.Handler{subscriber.On(gift)},
 		}),
 		cqrsflow.Compose(cqrsflow.Composite{
 			Path:    "/v1/overviews/{id}",
@@ -197,26 +197,26 @@ func TestEnrolment(t *testing.T) {
 		`"balance":70`)
 	call(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")
 
-	result, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/admin", "admin"), "bob",
+	result, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.AsUser(t, "one/admin", "admin"), "bob",
 		&schoolv1.Transfer{To: "ada", Amount: 30})
 	others, _ := cqrsflowtest.Client(t, school.Wallets).States(result.Outcome)
 	if err != nil || result.State.Balance != 7000 || others["ada"].GetBalance() != 100 {
 		t.Errorf("%v, %v, %v", result.State, others, err)
 	}
 
-	asAda, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/ada"), "ada",
+	asAda, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.AsUser(t, "one/ada"), "ada",
 		&schoolv1.Transfer{To: "bob", Amount: 1})
 	if err != nil || len(asAda.Events) != 1 {
 		t.Errorf("the payer's result has the events %v, %v; want only the payer's own", asAda.Events, err)
 	}
 
-	result, err = cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.As(t, "one/bob"), "bob",
+	result, err = cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.AsUser(t, "one/bob"), "bob",
 		&schoolv1.Transfer{To: "ada", Amount: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if row, err := cqrsflowtest.Read(t, school.Wallets).State(cqrsflowtest.As(t, "one/ada"), "ada",
+	if row, err := cqrsflowtest.Read(t, school.Wallets).State(cqrsflowtest.AsUser(t, "one/ada"), "ada",
 		query.After(result.Position)); err != nil || row.State.Balance != 100 {
 		t.Errorf("%+v, %v", row, err)
 	}

@@ -23,7 +23,7 @@ var teaching = []decider.Option{
 	}),
 }
 
-func addTeacher(c decider.Command, s *schoolv1.Course, cmd *schoolv1.AddTeacher) (decider.Events, error) {
+func addTeacher(c decider.CommandInfo, s *schoolv1.Course, cmd *schoolv1.AddTeacher) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)
@@ -36,7 +36,7 @@ func addTeacher(c decider.Command, s *schoolv1.Course, cmd *schoolv1.AddTeacher)
 	return decider.Events{&schoolv1.TeacherAdded{Teacher: cmd.Teacher}}, nil
 }
 
-func removeTeacher(c decider.Command, s *schoolv1.Course, cmd *schoolv1.RemoveTeacher) (decider.Events, error) {
+func removeTeacher(c decider.CommandInfo, s *schoolv1.Course, cmd *schoolv1.RemoveTeacher) (decider.Events, error) {
 	if !slices.Contains(s.Teachers, cmd.Teacher) {
 		return nil, event.Reject("not_a_teacher", "%s does not teach %s", cmd.Teacher, c.Stream)
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -14,6 +16,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -82,7 +85,7 @@ func TestTeachersSeeTheirOwnCourses(t *testing.T) {
 
 	t.Run("from Go", func(t *testing.T) {
 		courses := cqrsflowtest.Read(t, school.Courses)
-		grace := cqrsflowtest.As(t, "staff/teacher-grace", "teacher")
+		grace := cqrsflowtest.AsUser(t, "staff/teacher-grace", "teacher")
 		var ids []event.StreamID
 		for row, err := range courses.List(grace, query.Sort("id"), query.PageSize(1)) {
 			if err != nil {
@@ -101,7 +104,7 @@ func TestTeachersSeeTheirOwnCourses(t *testing.T) {
 		}
 
 		for teacher, want := range map[string]int{"teacher-grace": 1, "teacher-eve": 0} {
-			seats, err := cqrsflow.RunQuery(cqrsflowtest.As(t, "staff/"+teacher, "teacher"), cqrsflowtest.Start(t).App,
+			seats, err := cqrsflow.RunQuery(cqrsflowtest.AsUser(t, "staff/"+teacher, "teacher"), cqrsflowtest.Start(t).App,
 				school.RosterOfCourse, query.Param("id", "go"))
 			if err != nil || len(seats) != want {
 				t.Errorf("%s gets the roster %v, %v; want %d seats", teacher, seats, err, want)
@@ -179,10 +182,10 @@ func TestTeachersWhoLeaveLoseAccess(t *testing.T) {
 	t.Run("the response to leaving has no state", func(t *testing.T) {
 		call(t, alan, `POST /v1/courses/go/remove-teacher {"teacher": "teacher-alan"}`).is(t, 200, `"state":null`)
 
-		result, err := cqrsflowtest.Client(t, school.Courses).Do(cqrsflowtest.As(t, "leave/teacher-eve", "teacher"),
+		result, err := cqrsflowtest.Client(t, school.Courses).Do(cqrsflowtest.AsUser(t, "leave/teacher-eve", "teacher"),
 			"go", &schoolv1.RemoveTeacher{Teacher: "teacher-eve"})
-		if err != nil || result.State != nil || result.Bodies != nil {
-			t.Errorf("got %+v, %v; want a result without the state and the events' bodies", result, err)
-		}
+		require.NoError(t, err)
+		require.Nil(t, result.State)
+		require.Nil(t, wire.OutcomeOf(result.Outcome).Bodies)
 	})
 }

@@ -31,7 +31,7 @@ func transfer(tx *decider.Tx, cmd *schoolv1.Transfer) error {
 	return err
 }
 
-func openWallet(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
+func openWallet(c decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("wallet_exists", "wallet %s exists already", c.Stream)
 	}
@@ -39,7 +39,7 @@ func openWallet(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet)
 	return decider.Events{&schoolv1.WalletOpened{Balance: cmd.Balance}}, nil
 }
 
-func debit(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.Debit) (decider.Events, error) {
+func debit(c decider.CommandInfo, s *schoolv1.Wallet, cmd *schoolv1.Debit) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)
@@ -50,7 +50,7 @@ func debit(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.Debit) (decider.
 	return decider.Events{&schoolv1.Debited{Amount: cmd.Amount}}, nil
 }
 
-func credit(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
+func credit(c decider.CommandInfo, s *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)

@@ -56,7 +56,7 @@ func CardWebhook(secret string) cqrsflow.Part {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	return cqrsflow.Route("POST /webhooks/cards", handle, cqrsflow.Public(), cqrsflow.As("cards"),
+	return cqrsflow.Route("POST /webhooks/cards", handle, cqrsflow.Public(), cqrsflow.AsService("cards"),
 		cqrsflow.Summary("Receive a card payment from the payment provider."))
 }
 
@@ -70,7 +70,7 @@ func hasSignature(body []byte, secret, signature string) bool {
 
 // topUp ignores a payment that the wallet already has. An idempotency key would not be enough, because a provider may
 // deliver a webhook again after the deduplication window.
-func topUp(c decider.Command, s *schoolv1.Wallet, cmd *schoolv1.TopUp) (decider.Events, error) {
+func topUp(c decider.CommandInfo, s *schoolv1.Wallet, cmd *schoolv1.TopUp) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, missing(c)

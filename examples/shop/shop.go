@@ -3,7 +3,8 @@ package shop
 
 import (
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/examples/shop/cdnow"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
@@ -14,15 +15,14 @@ import (
 func Parts() []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List(order.Fields...), cqrsflow.Search(order.Texts...)),
-		cqrsflow.Schema(order.Schema),
+		cqrsflow.ProtoFiles(order.Schema),
 		cqrsflow.Policies(order.Policies),
 		cqrsflow.Aggregate(customer.Aggregate, cqrsflow.List(customer.Fields...)),
-		cqrsflow.Schema(customer.Schema),
+		cqrsflow.ProtoFiles(customer.Schema),
 		cqrsflow.Policies(customer.Policies),
-		cqrsflow.Reactor(purchases.Reactor),
-		cqrsflow.Projection(sales.Daily),
+		reactor.Part(purchases.Reactor),
+		projection.Part(sales.Daily),
 		cqrsflow.Query(sales.ByDay),
 		cqrsflow.Compose(overview),
-		cqrsflow.Import(cdnow.Import),
 	}
 }

@@ -26,10 +26,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 func TestMain(m *testing.M) {
@@ -45,11 +46,11 @@ const purses = 40
 type bank struct {
 	*harness.System
 	t         *testing.T
-	publisher *producer.Publisher
+	publisher *publish.Publisher
 }
 
 func connect(t *testing.T, s *harness.System) *bank {
-	p, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{
+	p, err := publish.New(t.Context(), publish.Config{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
 		Prefix:     s.Prefix,
 		Aggregates: []string{"purse"},
@@ -67,14 +68,14 @@ type order struct {
 	body      proto.Message
 }
 
-func (b *bank) do(o order) event.Outcome {
+func (b *bank) do(o order) wire.Outcome {
 	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	defer cancel()
 	data, _ := proto.Marshal(o.body)
-	out, err := b.publisher.Do(ctx, event.Command{
+	out, err := b.publisher.Do(ctx, wire.Command{
 		ID:     o.id,
 		Stream: event.StreamID(o.purse),
-		Type:   schemas.Name(o.body),
+		Type:   codec.Name(o.body),
 	}, "purse", record.Protobuf, data)
 	if err != nil || out.Kind != event.Accepted {
 		b.t.Errorf("%+v: got %+v, %v; want an accepted command", o, out, err)
@@ -105,13 +106,13 @@ func (b *bank) checkSettled() (ids map[string]bool, err error) {
 				err := record.ParseEvent(r, "purse", nil, &e)
 				ids[e.CausationID] = true
 				switch e.Type {
-				case schemas.Name(&transfer):
+				case codec.Name(&transfer):
 					err = proto.Unmarshal(e.Data, &transfer)
 					if transfer.To != "ghost" {
 						open[e.Address().Origin(e.Version)]++
 						sum -= int(transfer.Amount)
 					}
-				case schemas.Name(&credit):
+				case codec.Name(&credit):
 					err = proto.Unmarshal(e.Data, &credit)
 					open[e.Origin]--
 					sum += int(credit.Amount)
@@ -157,11 +158,11 @@ func backupsUnderLoad(t *testing.T, backups int) {
 	}
 
 	// The credit to the ghost is rejected. It would be accepted if it were sent again, and its outcome expires.
-	if _, last, err := b.publisher.Await(t.Context(), event.Command{
+	if _, last, err := b.publisher.Await(t.Context(), wire.Command{
 		Stream: "0",
 		Type:   "school.v1.Transfer",
 	}, "purse", record.JSON, []byte(`{"to": "ghost", "amount": 5}`),
-		producer.Until{Events: []string{"school.v1.Credited"}}); err != nil || last.Kind != event.Rejected {
+		publish.Until{Events: []string{"school.v1.Credited"}}); err != nil || last.Kind != event.Rejected {
 		t.Fatalf("got %+v, %v; want a rejection", last, err)
 	}
 
@@ -195,7 +196,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		callers.Go(func() {
 			for ctx.Err() == nil {
 				o := order{
-					producer.NewCommandID(),
+					publish.NewCommandID(),
 					strconv.Itoa(own.IntN(purses)),
 					&schoolv1.Transfer{To: strconv.Itoa(own.IntN(purses)), Amount: 1 + own.Int32N(10)},
 				}
@@ -257,11 +258,11 @@ func backupsUnderLoad(t *testing.T, backups int) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			for p := range 4 { // reactions keep their order, so what was wrongly owed comes before these
-				if _, _, err := b.publisher.Await(ctx, event.Command{
+				if _, _, err := b.publisher.Await(ctx, wire.Command{
 					Stream: event.StreamID(strconv.Itoa(p)),
 					Type:   "school.v1.Transfer",
 				}, "purse", record.JSON, []byte(`{"to": "9", "amount": 1}`),
-					producer.Until{Events: []string{"school.v1.Credited"}}); err != nil {
+					publish.Until{Events: []string{"school.v1.Credited"}}); err != nil {
 					t.Fatal(err)
 				}
 			}

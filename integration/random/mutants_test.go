@@ -92,7 +92,7 @@ var mutants = []mutant{
 		name: "a policy's denial is ignored",
 		laws: []law{lawOutcomes},
 		edits: []edit{{
-			file: "producer/processor/permission.go",
+			file: "internal/processor/permission.go",
 			old:  "; !decision.Allowed {",
 			new:  "; !decision.Allowed && !MUTANT {",
 		}},
@@ -101,7 +101,7 @@ var mutants = []mutant{
 		name: "a command is not looked up in the window",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "producer/processor/decide.go",
+			file: "internal/processor/decide.go",
 			old:  "// 3. Check permission.",
 			new:  "if MUTANT { previous = nil } //",
 		}},
@@ -110,7 +110,7 @@ var mutants = []mutant{
 		name: "a new owner does not index the unique values",
 		laws: []law{lawOutcomes},
 		edits: []edit{{
-			file: "producer/processor/restore.go",
+			file: "internal/processor/restore.go",
 			old:  "if err := part.reindex(ctx, rs.log); err != nil {",
 			new:  "if MUTANT {} else if err := part.reindex(ctx, rs.log); err != nil {",
 		}},
@@ -144,7 +144,7 @@ var mutants = []mutant{
 		name: "a restore skips the events that consumers had not read",
 		laws: []law{lawEffects},
 		edits: []edit{{
-			file: "internal/cli/backup/backlog.go",
+			file: "internal/logcopy/backup/backlog.go",
 			old:  "if !unread && !deadLettered {",
 			new:  "if (!unread || MUTANT) && !deadLettered {",
 		}},

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // remedy is what the operator does if the system reports a certain problem.
@@ -49,12 +49,12 @@ func mayHaveLostDecisions(f facts) bool {
 }
 
 // mayHold reports whether the steps explain that a replay holds a command.
-func mayHold(f facts, hold event.Hold) bool {
+func mayHold(f facts, hold wire.Hold) bool {
 	hasReplayed := f.performedAny("seek") || mayHaveLostDecisions(f)
 	switch hold {
-	case event.HoldDifferent: // Only the first release copies the payer's nickname into a refund.
+	case wire.HoldDifferent: // Only the first release copies the payer's nickname into a refund.
 		return hasReplayed && hasChangedReleases(f)
-	case event.HoldRestored:
+	case wire.HoldRestored:
 		return hasReplayed && f.performedAny("restore")
 	default:
 		return hasReplayed
@@ -110,7 +110,7 @@ func (r *run) operate(current status) {
 func (r *run) decideHolds(f facts, current status) {
 	type group struct {
 		consumer string
-		hold     event.Hold
+		hold     wire.Hold
 	}
 
 	held := map[group][]queue{}
@@ -123,14 +123,14 @@ func (r *run) decideHolds(f facts, current status) {
 
 	for g, queues := range held {
 		request := harness.Object{"consumer": g.consumer, "all": true, "hold": g.hold}
-		if g.hold == event.HoldMissing {
+		if g.hold == wire.HoldMissing {
 			r.post(r.processes[0].ops+"/dead-letters/apply", request)
 			continue
 		}
 
 		// Only these two holds leave it open whether the first command has had its effect. The drop also concerns the
 		// events behind a held one.
-		if g.hold == event.HoldFailed || g.hold == event.HoldUnknown {
+		if g.hold == wire.HoldFailed || g.hold == wire.HoldUnknown {
 			r.journal.record(func(f *facts) {
 				for _, letter := range current.deadLetters {
 					if slices.Contains(queues, letter.queue()) {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // status is what the system tells an operator.
@@ -28,7 +28,7 @@ type deadLetter struct {
 	Record     int64
 	Key        string
 	Reason     string
-	Hold       event.Hold
+	Hold       wire.Hold
 	Unverified bool
 }
 

@@ -21,13 +21,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -79,7 +80,7 @@ type system struct {
 	kafka     []kgo.Opt
 	client    *kgo.Client
 	admin     *kadm.Client
-	publisher *producer.Publisher
+	publisher *publish.Publisher
 }
 
 func (s *system) check(err error) {
@@ -127,16 +128,16 @@ func (s *system) start(ctx context.Context) {
 	running.Go(func() { _ = proc.Run(ctx) }) // Run returns nil
 	s.t.Cleanup(running.Wait)
 
-	s.publisher, err = producer.NewPublisher(ctx, producer.PublisherConfig{Kafka: s.kafka, Aggregates: logs})
+	s.publisher, err = publish.New(ctx, publish.Config{Kafka: s.kafka, Aggregates: logs})
 	s.check(err)
 	s.t.Cleanup(s.publisher.Close)
 }
 
 func (s *system) send(ctx context.Context, body proto.Message) {
-	data, err := schemas.Marshal(body)
+	data, err := codec.Marshal(body)
 	s.check(err)
-	command := event.Command{Stream: "b-1", Type: schemas.Name(body), ReturnState: true}
-	outcome, err := s.publisher.Do(ctx, command, log, schemas.ContentTypeProtobuf, data)
+	command := wire.Command{Stream: "b-1", Type: codec.Name(body), ReturnState: true}
+	outcome, err := s.publisher.Do(ctx, command, log, codec.ContentTypeProtobuf, data)
 	if err != nil || outcome.Kind != event.Accepted {
 		s.t.Fatalf("got %+v, %v; want an accepted command", outcome, err)
 	}

@@ -93,7 +93,7 @@ func startSchool(t *testing.T, prefix string) string {
 	const freePort = "127.0.0.1:0"
 	app, err := cqrsflow.New(cqrsflow.Config{
 		Prefix:     prefix,
-		Data:       t.TempDir(),
+		DataDir:    t.TempDir(),
 		OpsAddr:    freePort,
 		Partitions: 1,
 		Logger:     slog.New(slog.DiscardHandler),

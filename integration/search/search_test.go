@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 

@@ -32,8 +32,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -51,7 +52,7 @@ const order = `{"customer":"ada","lines":[{"sku":"cd-1","quantity":1,"total":{"a
 type shop struct {
 	*harness.System
 	t          *testing.T
-	publisher  *producer.Publisher
+	publisher  *publish.Publisher
 	processors [2]*harness.Role
 	orders     atomic.Int64
 }
@@ -64,10 +65,10 @@ func (s *shop) place(ctx context.Context, partition int32, done func(took time.D
 	}
 
 	began := time.Now()
-	err := s.publisher.Enqueue(ctx, event.Command{
+	err := s.publisher.Enqueue(ctx, wire.Command{
 		Stream: id,
 		Type:   "order.v1.PlaceOrder",
-	}, "order", record.JSON, []byte(order), func(o event.Outcome, err error) {
+	}, "order", record.JSON, []byte(order), func(o wire.Outcome, err error) {
 		if err != nil || o.Kind != event.Accepted {
 			s.t.Errorf("%s: got %+v, %v; want an accepted command", id, o, err)
 		}
@@ -224,7 +225,7 @@ func open(t *testing.T, events int) *shop {
 	}
 
 	var err error
-	if s.publisher, err = producer.NewPublisher(t.Context(), producer.PublisherConfig{
+	if s.publisher, err = publish.New(t.Context(), publish.Config{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
 		Prefix:     s.Prefix,
 		Aggregates: []string{"order"},

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
@@ -88,7 +89,7 @@ func TestEveryTypeIsHandled(t *testing.T) {
 				continue
 			}
 
-			_, err = typ.Decide(event.Command{Type: c.Type, Stream: "s", Time: time.Unix(0, 0)}, body, typ.Initial())
+			_, err = typ.Decide(wire.Command{Type: c.Type, Stream: "s", Time: time.Unix(0, 0)}, body, typ.Initial())
 			if errors.Is(err, event.ErrUnknownType) {
 				t.Errorf("decide %s: %v", c.Type, err)
 			}

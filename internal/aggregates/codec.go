@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Codec encodes and decodes an aggregate's commands, events and states. It is safe for concurrent use. Applications
@@ -44,18 +44,18 @@ type Protobuf struct {
 // Unhandled returns the error for an event that cannot be appended, because the aggregate has no event handler for its
 // type. The error wraps event.ErrUnknownType.
 func Unhandled(e any) error {
-	if m, ok := e.(proto.Message); ok && schemas.Name(m) == personal.ForgottenType {
+	if m, ok := e.(proto.Message); ok && codec.Name(m) == personal.ForgottenType {
 		return fmt.Errorf("%w: there is nothing to forget, because neither the state nor an event of the aggregate "+
 			"has a field with the option (cqrsflow.v1.personal)", event.ErrUnknownType)
 	}
 
-	if m, ok := e.(proto.Message); ok && schemas.Name(m) == DeletedType {
+	if m, ok := e.(proto.Message); ok && codec.Name(m) == DeletedType {
 		return fmt.Errorf("%w: to delete streams, add decider.Deletable() to the aggregate", event.ErrUnknownType)
 	}
 
 	if m, ok := e.(proto.Message); ok {
 		return fmt.Errorf("%w: the event %s has no handler: add decider.Apply or decider.Ignore",
-			event.ErrUnknownType, schemas.Name(m))
+			event.ErrUnknownType, codec.Name(m))
 	}
 
 	return fmt.Errorf("%w: an event is %v", event.ErrUnknownType, e)
@@ -68,45 +68,45 @@ func (c Protobuf) DecodeCommand(typ, contentType string, data []byte) (any, erro
 		return nil, err
 	}
 
-	if err := schemas.Unmarshal(contentType, data, m); err != nil {
+	if err := codec.Unmarshal(contentType, data, m); err != nil {
 		return nil, err
 	}
 
 	return m, nil
 }
 
-// ValidateCommand calls schemas.Validate.
+// ValidateCommand calls codec.Validate.
 func (c Protobuf) ValidateCommand(body any) []event.FieldError {
-	return schemas.Validate(body.(proto.Message))
+	return codec.Validate(body.(proto.Message))
 }
 
 // EncodeEvent appends the encoded event to buf. It fails with event.ErrUnknownType if the event's type is not
 // registered, because no reader could decode the event. It fails with event.ErrInvalid if the event fails
-// schemas.Check.
+// codec.Check.
 func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, data []byte, err error) {
 	message, ok := body.(proto.Message)
 	if !ok {
 		return "", "", nil, Unhandled(body) // a handler has returned nil as an event
 	}
 
-	typ = schemas.Name(message)
+	typ = codec.Name(message)
 	entry, registered := c.Events.entries[typ]
 	isOldType := entry.upcast != nil // events of old types are only read, never appended
 	if !registered || isOldType {
 		return "", "", nil, Unhandled(message)
 	}
 
-	if err := schemas.Check(message); err != nil {
+	if err := codec.Check(message); err != nil {
 		return "", "", nil, err
 	}
 
-	data, err = schemas.AppendMarshal(buf, message)
+	data, err = codec.AppendMarshal(buf, message)
 	// Readers would mistake such an event for an encrypted one, and wait for its key.
 	if err == nil && personal.IsEncrypted(data[len(buf):]) {
 		return "", "", nil, fmt.Errorf("%w: %s has the field 536870911, which is reserved", event.ErrInvalid, typ)
 	}
 
-	return typ, schemas.ContentTypeProtobuf, data, err
+	return typ, codec.ContentTypeProtobuf, data, err
 }
 
 // DecodeEvent returns an event as a proto.Message of its current type, or nil if it is retired. Errors wrap
@@ -122,7 +122,7 @@ func (c Protobuf) DecodeEvent(e *event.Envelope) (any, error) {
 
 // EncodeState appends the encoded state to buf.
 func (c Protobuf) EncodeState(buf []byte, state any) ([]byte, error) {
-	return schemas.AppendMarshal(buf, state.(proto.Message))
+	return codec.AppendMarshal(buf, state.(proto.Message))
 }
 
 // DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable.
@@ -133,14 +133,14 @@ func (c Protobuf) DecodeState(data []byte) (any, error) {
 		return m, nil
 	}
 
-	if err := unmarshal(schemas.ContentTypeProtobuf, data, m); err != nil {
+	if err := unmarshal(codec.ContentTypeProtobuf, data, m); err != nil {
 		return nil, err
 	}
 
 	return m, nil
 }
 
-// JSON encodes a command, an event or a state with schemas.JSON.
+// JSON encodes a command, an event or a state with codec.JSON.
 func (c Protobuf) JSON(body any) ([]byte, error) {
 	m, ok := body.(proto.Message)
 	if !ok {
@@ -148,7 +148,7 @@ func (c Protobuf) JSON(body any) ([]byte, error) {
 		return nil, fmt.Errorf("%w: there is nothing to show", event.ErrInvalid)
 	}
 
-	return schemas.JSON(m)
+	return codec.JSON(m)
 }
 
 // unmarshal decodes data that cqrsflow itself has written. A failure is not caused by a client, so the error wraps
@@ -157,7 +157,7 @@ func (c Protobuf) JSON(body any) ([]byte, error) {
 // Unknown fields are discarded, because they may be personal in another release. They would otherwise reach states,
 // rows and new events, where they are neither encrypted nor cleared.
 func unmarshal(contentType string, data []byte, m proto.Message) error {
-	if err := schemas.UnmarshalKnown(contentType, data, m); err != nil {
+	if err := codec.UnmarshalKnown(contentType, data, m); err != nil {
 		return fmt.Errorf("%w%s", event.ErrUndecodable, strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()))
 	}
 

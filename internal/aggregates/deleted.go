@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -20,8 +21,6 @@ import (
 const (
 	// DeletedType is the wire name of the event that deletes a stream.
 	DeletedType = "cqrsflow.v1.Deleted"
-	// CodeStreamDeleted is the code of the rejection for a command to a deleted stream. Package producer exports it.
-	CodeStreamDeleted = "stream_deleted"
 	// tombstoneField is the number of the unknown field. The next number, which is the highest, marks encrypted events.
 	tombstoneField = protowire.MaxValidNumber - 1
 )
@@ -43,7 +42,7 @@ func SetDeleted(state proto.Message) {
 
 // RejectDeleted returns the rejection for a command to a deleted stream.
 func RejectDeleted(aggregate string, stream event.StreamID) error {
-	return event.Reject(CodeStreamDeleted, "%s %s has been deleted", aggregate, stream)
+	return event.Reject(wire.CodeStreamDeleted, "%s %s has been deleted", aggregate, stream)
 }
 
 // CompleteDeletion returns the events of a decision as they are recorded. If they delete a stream with personal fields,

@@ -4,9 +4,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// HandlerCommand is the part of an event.Command that handlers receive. It has the same fields as decider.Command,
+// HandlerCommand is the part of an wire.Command that handlers receive. It has the same fields as decider.CommandInfo,
 // which documents them, so that each type can be converted to the other.
 type HandlerCommand struct {
 	ID           string
@@ -20,7 +21,7 @@ type HandlerCommand struct {
 }
 
 // HandlerCommandOf returns the fields of c that handlers receive.
-func HandlerCommandOf(c *event.Command) HandlerCommand {
+func HandlerCommandOf(c *wire.Command) HandlerCommand {
 	return HandlerCommand{
 		ID:           c.ID,
 		Tenant:       c.Tenant,
@@ -33,9 +34,9 @@ func HandlerCommandOf(c *event.Command) HandlerCommand {
 	}
 }
 
-// Command returns an event.Command with these fields. Its other fields are zero.
-func (c HandlerCommand) Command() event.Command {
-	return event.Command{
+// Command returns an wire.Command with these fields. Its other fields are zero.
+func (c HandlerCommand) Command() wire.Command {
+	return wire.Command{
 		ID:           c.ID,
 		Tenant:       c.Tenant,
 		Aggregate:    c.Aggregate,

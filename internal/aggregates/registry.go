@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Upcaster converts a message of an old type to the type that replaced it. The argument "at" is when the event
@@ -98,10 +99,10 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 
 	// Unless the upcasters form a cycle, each type is visited at most once. So this limit detects a cycle.
 	for range len(r.entries) {
-		entry, registered := r.entries[schemas.Name(message)]
+		entry, registered := r.entries[codec.Name(message)]
 		if !registered {
 			return nil, fmt.Errorf("%w: upcast %s: the result, %s, is not registered",
-				event.ErrUndecodable, typ, schemas.Name(message))
+				event.ErrUndecodable, typ, codec.Name(message))
 		}
 
 		if entry.upcast == nil {
@@ -109,7 +110,7 @@ func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) 
 		}
 
 		if message, err = entry.upcast.callChecked(message, at); err != nil {
-			return nil, event.OneCategory(fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err))
+			return nil, wire.OneCategory(fmt.Errorf("%w: upcast %s: %w", event.ErrUndecodable, typ, err))
 		}
 		if message == nil || !message.ProtoReflect().IsValid() { // IsValid is false for a typed nil pointer
 			return nil, nil

@@ -8,16 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
-)
-
-// The codes of rejections that transactions and unique constraints cause. Package producer exports them.
-const (
-	CodeInvalid             = "invalid_command"
-	CodeNotUnique           = "not_unique"
-	CodeOutsideBoundary     = "outside_boundary"
-	CodeTransactionTooLarge = "transaction_too_large"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 // MaxTxStreams limits the streams that a transaction reads or sends commands to. MaxTxEvents limits the events that it
@@ -33,7 +26,7 @@ const (
 // functions. It is not safe for concurrent use.
 type Tx struct {
 	// Command is the transaction's command. The stream that this command is sent to is called the subject.
-	Command event.Command
+	Command wire.Command
 	// Member returns the aggregate type that the application has registered under a name, or nil if the boundary has no
 	// such type.
 	Member func(name string) *Type
@@ -136,15 +129,15 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 	typ := tx.Member(aggregate)
 	switch {
 	case typ == nil:
-		return nil, tx.Fail(event.Reject(CodeOutsideBoundary,
+		return nil, tx.Fail(event.Reject(wire.CodeOutsideBoundary,
 			"the transaction %s uses the aggregate type %s, which this program does not have in the boundary %s",
 			tx.Command.Type, aggregate, tx.Command.Boundary))
 	case event.CheckStreamID(id) != nil:
-		return nil, tx.Fail(event.Reject(CodeInvalid,
+		return nil, tx.Fail(event.Reject(wire.CodeInvalid,
 			"%.140q is not valid as the ID of a %s: it needs 1 to %d characters of A-Z a-z 0-9 . _ : -",
-			id, aggregate, event.MaxStreamID))
+			id, aggregate, maxsize.StreamID))
 	case len(tx.Streams) == MaxTxStreams:
-		return nil, tx.Fail(event.Reject(CodeTransactionTooLarge, "the transaction would use more than %d streams",
+		return nil, tx.Fail(event.Reject(wire.CodeTransactionTooLarge, "the transaction would use more than %d streams",
 			MaxTxStreams))
 	}
 
@@ -171,7 +164,7 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	}
 
 	step := tx.Command
-	step.Type = schemas.Name(body)
+	step.Type = codec.Name(body)
 	step.Aggregate = aggregate
 	step.Stream = id
 	step.Version = stream.Version
@@ -183,7 +176,7 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 
 	if fields := stream.Type.Codec.ValidateCommand(body); len(fields) > 0 {
 		return nil, tx.Fail(&event.Rejection{
-			Code:    CodeInvalid,
+			Code:    wire.CodeInvalid,
 			Message: "the step " + step.Type + " breaks the rules of its schema",
 			Fields:  fields,
 		})
@@ -194,21 +187,21 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	switch rejection, rejected := errors.AsType[*event.Rejection](err); {
 	case err != nil && !rejected:
 		return nil, tx.Fail(fmt.Errorf("the step %s: %w", step.Type, err))
-	case rejected && rejection.Code == personal.CodeInvalidSubject: // like any other invalid step
+	case rejected && rejection.Code == wire.CodeInvalidDataSubject: // like any other invalid step
 		return nil, tx.Fail(err)
 	case err != nil || len(bodies) == 0:
 		return stream, err
 	}
 
 	if len(tx.Events)+len(bodies) > MaxTxEvents {
-		return nil, tx.Fail(event.Reject(CodeTransactionTooLarge, "the transaction would append more than %d events",
+		return nil, tx.Fail(event.Reject(wire.CodeTransactionTooLarge, "the transaction would append more than %d events",
 			MaxTxEvents))
 	}
 
 	state := stream.Type.Funcs.Copy(stream.State)
 	for _, eventBody := range bodies {
 		message, isMessage := eventBody.(proto.Message)
-		canAppend := isMessage && slices.Contains(stream.Type.Appended, schemas.Name(message))
+		canAppend := isMessage && slices.Contains(stream.Type.Appended, codec.Name(message))
 		if !canAppend {
 			return nil, tx.Fail(Unhandled(eventBody))
 		}

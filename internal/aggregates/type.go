@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Type is an aggregate type. It never changes once it is in use, and is then safe for concurrent use.
@@ -38,8 +39,8 @@ type Type struct {
 	Messages map[string]protoreflect.MessageType
 	// Relations are the relations between a stream and users, sorted by name.
 	Relations []Relation
-	// AnyFirst and Deletable are set by the options with the same names in package decider.
-	AnyFirst, Deletable bool
+	// NoCreationEvent and Deletable are set by the options with the same names in package decider.
+	NoCreationEvent, Deletable bool
 	// Boundary, Shared and Unique are also set by options of package decider. The application sets Tenanted if it has
 	// tenants and the type is not Shared.
 	Boundary         string
@@ -95,7 +96,7 @@ type Variant struct {
 	Name string
 	// Decide returns the events that a command causes. A rejection is an *event.Rejection. Any other error, and a
 	// panic, is a bug in the aggregate.
-	Decide func(c event.Command, body, state any) ([]any, error)
+	Decide func(c wire.Command, body, state any) ([]any, error)
 	// Transact calls the handler of a transaction: see Tx.Run.
 	Transact func(tx *Tx, body any) error
 }
@@ -104,7 +105,7 @@ type Variant struct {
 func (t *Type) Initial() any { return t.Funcs.Initial() }
 
 // Decide decides a command with the default variant.
-func (t *Type) Decide(c event.Command, body, state any) ([]any, error) {
+func (t *Type) Decide(c wire.Command, body, state any) ([]any, error) {
 	return t.Funcs.Variants[0].Decide(c, body, state)
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Unique is a unique constraint: a field of a state in which no two streams of a tenant may have the same value.
@@ -113,7 +114,7 @@ func (u *Unique) collect(value protoreflect.Value, path []protoreflect.FieldDesc
 // because the caller may not be allowed to see it.
 func (t *Type) Duplicate(c Claim) *event.Rejection {
 	return &event.Rejection{
-		Code: CodeNotUnique, Message: "another " + t.Name + " has the same " + c.Field,
+		Code: wire.CodeNotUnique, Message: "another " + t.Name + " has the same " + c.Field,
 		Fields: []event.FieldError{{Field: c.Field, Message: "must be unique"}},
 	}
 }

@@ -16,7 +16,7 @@ import (
 // required.
 type Backup struct {
 	// Subject names the state in messages, such as "the progress of schedules".
-	Subject string
+	Description string
 	// Save calls write for each value of the complete state. It runs before the events are copied, so the backup has
 	// all events that the state counts as done. The system may be running, or may never have created the feature's
 	// tables. Save must not change anything. Without the setting "postgres.url", the backup fails before it calls

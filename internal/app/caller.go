@@ -7,6 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // errNoPrincipal is returned for a context without a principal. Such a context may have replaced the context of a user,
@@ -36,6 +37,6 @@ func (a *App) withCaller(ctx context.Context) (context.Context, error) {
 
 // asApplication returns a context that acts as "service:app".
 func asApplication(ctx context.Context) context.Context {
-	ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: event.AppService})
+	ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: wire.AppService})
 	return queryservice.WithoutQuota(ctx)
 }

@@ -6,14 +6,14 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // CommandLineConfig contains the arguments of AsCommandLine.
@@ -21,8 +21,8 @@ type CommandLineConfig struct {
 	Program  *Program
 	Settings *config.Settings
 	// Keys sign the commands. If Keys is nil, commands are not signed.
-	Keys      *principal.Keyring
-	Publisher *producer.Publisher
+	Keys      *signature.Keyring
+	Publisher *publish.Publisher
 	// Logger receives the errors of the functions of cqrsflow.Prepare.
 	Logger *slog.Logger
 }

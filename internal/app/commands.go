@@ -10,13 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-var _ producer.Commands = (*App)(nil)
+var _ publish.Transport = (*App)(nil)
 
 // errNoTenants is returned if the caller has a tenant but the application has no tenants. Ignoring the tenant would mix
 // streams that the callers expect to be separate.
@@ -27,36 +28,36 @@ var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lack
 var errSendWhilePreparing = fmt.Errorf("%w: a function of cqrsflow.Prepare must not send commands, because it runs "+
 	"before the permission is checked, and again for each repetition", event.ErrConfig)
 
-// Do implements producer.Commands. It waits until the App has started. It sends the command as the principal in ctx.
+// Do implements publish.Transport. It waits until the App has started. It sends the command as the principal in ctx.
 func (a *App) Do(
 	ctx context.Context,
-	command event.Command,
+	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (event.Outcome, error) {
+) (wire.Outcome, error) {
 	ctx, err := a.withCaller(ctx)
 	if err != nil {
-		return event.Outcome{}, err
+		return wire.Outcome{}, err
 	}
 
 	sender, err := a.addressCommand(ctx, &command, aggregate)
 	if err != nil {
-		return event.Outcome{}, err
+		return wire.Outcome{}, err
 	}
 
 	outcome, err := sender.Do(ctx, command, aggregate, contentType, body)
 	return a.redact(ctx, outcome), err
 }
 
-// Await implements producer.Commands, like Do. It skips streams that the principal may not read. The error wraps
+// Await implements publish.Transport, like Do. It skips streams that the principal may not read. The error wraps
 // event.ErrUnknownType if an awaited event type belongs to no aggregate.
 func (a *App) Await(
 	ctx context.Context,
-	command event.Command,
+	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	until producer.Until,
-) (first, last event.Outcome, err error) {
+	until publish.Until,
+) (first, last wire.Outcome, err error) {
 	ctx, err = a.withCaller(ctx)
 	if err != nil {
 		return first, last, err
@@ -78,24 +79,24 @@ func (a *App) Await(
 		until.History = history.Followed
 	}
 
-	until.Visible = func(ctx context.Context, outcome event.Outcome) bool {
+	until.Visible = func(ctx context.Context, outcome wire.Outcome) bool {
 		return outcome.Kind != event.Accepted || a.maySee(ctx, outcome, actionRead)
 	}
 	first, last, err = sender.Await(ctx, command, aggregate, contentType, body, until)
 	lastUnsuccessful := last.Kind > event.Accepted
 	if lastUnsuccessful && !a.maySee(ctx, last, actionRead) {
-		last = event.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
+		last = wire.Outcome{Kind: last.Kind, Code: "rejected", Message: "a command that followed was rejected"}
 	}
 
 	return a.redact(ctx, first), a.redact(ctx, last), err
 }
 
 // redact removes from an outcome the data that the principal in ctx may not see, as the HTTP API does.
-func (a *App) redact(ctx context.Context, full event.Outcome) event.Outcome {
+func (a *App) redact(ctx context.Context, full wire.Outcome) wire.Outcome {
 	historyHidden := func(ref event.Ref) bool {
 		return !a.maySee(ctx, full.ForStream(full.AddressOf(ref)), actionHistory)
 	}
-	streamHidden := func(stream event.StreamState) bool {
+	streamHidden := func(stream wire.StreamState) bool {
 		address := full.AddressOf(event.Ref{Aggregate: stream.Aggregate, Stream: stream.Stream})
 		return !a.maySee(ctx, full.ForStream(address), actionRead)
 	}
@@ -129,7 +130,7 @@ const (
 )
 
 // maySee reports whether the principal in ctx may perform the action on the stream of an outcome.
-func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) bool {
+func (a *App) maySee(ctx context.Context, outcome wire.Outcome, action string) bool {
 	aggregateType, known := a.process.Program.Lookup(outcome.Aggregate)
 	if !known {
 		return false
@@ -158,7 +159,7 @@ func (a *App) maySee(ctx context.Context, outcome event.Outcome, action string) 
 }
 
 // latestState returns a state of an outcome's stream that is at least as new as the outcome.
-func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, outcome event.Outcome) (any, error) {
+func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, outcome wire.Outcome) (any, error) {
 	if outcome.State != nil {
 		return aggregateType.Codec.DecodeState(outcome.State)
 	}
@@ -176,7 +177,7 @@ func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, o
 
 // addressCommand sets the address of a command for the caller in ctx, and returns a publisher that signs as that
 // caller.
-func (a *App) addressCommand(ctx context.Context, command *event.Command, aggregate string) (Signing, error) {
+func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggregate string) (Signing, error) {
 	if preparer.IsRunning(ctx) {
 		return Signing{}, errSendWhilePreparing
 	}
@@ -210,7 +211,7 @@ func (a *App) addressCommand(ctx context.Context, command *event.Command, aggreg
 	return a.process.asPrincipal(principal.FromContext(ctx)), nil
 }
 
-// Partitions implements producer.Commands.
+// Partitions implements publish.Transport.
 func (a *App) Partitions(aggregate string) int32 {
 	if !slices.Contains(a.process.Program.Names(), aggregate) {
 		return 0

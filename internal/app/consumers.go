@@ -23,7 +23,7 @@ type Consumer struct {
 	Kind consumeradmin.Kind
 	// Unverifiable means that the rows depend on more than the events, so they cannot be compared with the log.
 	Unverifiable bool
-	// StoresPersonalData is subscribe.Spec.StoresPersonalData.
+	// StoresPersonalData is subscriber.Spec.StoresPersonalData.
 	StoresPersonalData bool
 	// Off means that the settings disable the consumer. Its name stays reserved.
 	Off bool
@@ -63,7 +63,7 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 			Sink: func(process *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store {
 				runnerConfig.Once = true
 				runnerConfig.Purpose = personal.ForEffects
-				runnerConfig.FromEnd = subscriber.First == consumers.End
+				runnerConfig.FromEnd = subscriber.BeginAt == consumers.End
 				runnerConfig.CheckPause = process.PauseCheck(subscriber.Name)
 				runnerConfig.BatchRecords = subscribers.BatchRecords
 				return subscribers.NewVersions(versions, subscribers.Subscriber{

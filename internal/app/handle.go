@@ -5,23 +5,12 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// Handle is the content of a cqrsflow.App. It must have no exported fields or methods, because cqrsflow.App embeds it
-// and would expose them.
-type Handle struct{ app *App }
-
-// AnyHandle is a *cqrsflow.App. Like [AnyPart], it lets features look inside a public type, but not applications.
-type AnyHandle interface{ unwrap() *App }
-
-func (h Handle) unwrap() *App { return h.app }
-
-// HandleOf returns the Handle of an App.
-func HandleOf(a *App) Handle { return Handle{app: a} }
-
 // Of returns the App inside a *cqrsflow.App.
-func Of(h AnyHandle) *App { return h.unwrap() }
+func Of(public hidden.Holder[*App]) *App { return hidden.Get(public) }
 
 // Enter begins a call from the application's code to a feature. Like Reads, it waits until the App has started, and
 // returns a context with the caller. The returned process has the role "api" or "project".

@@ -1,62 +1,61 @@
 package app
 
-import "github.com/cqrsflow/cqrsflow/internal/app/program"
+import (
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/part"
+)
 
-// Part is the content of a cqrsflow.Part: a piece of the application's domain, a feature, or both.
-//
-// Part must have no exported fields or methods, because cqrsflow.Part embeds it and would expose them.
-type Part struct {
+// partContent is the content of a cqrsflow.Part: a piece of the application's domain, a feature, or both.
+type partContent struct {
 	domain  *program.Part
 	feature *Feature
 	// item is set in addition to feature, if an application can add the feature several times.
 	item any
 }
 
-// AnyPart is a Part or a cqrsflow.Part.
-//
-// The interface is needed because this package cannot import the root package. cqrsflow.Part embeds Part, and therefore
-// has the unexported methods get and set. Only this package can call these methods, so applications cannot look inside
-// a cqrsflow.Part.
-type AnyPart interface{ get() Part }
-
-func (p Part) get() Part { return p }
-
-func (p *Part) set(content Part) { *p = content }
-
-// partPointer is a pointer to a Part or to a cqrsflow.Part.
-type partPointer[P any] interface {
-	*P
-	set(Part)
+func (c partContent) wrap() (wrapped part.Part) {
+	hidden.Set[any](&wrapped, c)
+	return wrapped
 }
 
-// PartOf returns a piece of the application's domain as a Part.
-func PartOf(p program.Part) Part { return Part{domain: &p} }
-
-// FeaturePart returns a feature as a part. Call it as FeaturePart[cqrsflow.Part](feature).
-func FeaturePart[P any, Pointer partPointer[P]](f Feature) P {
-	f.Settings.Name = f.Name
-
-	var part P
-	Pointer(&part).set(Part{feature: &f})
-	return part
+// contentOf returns the content of a part, which is empty for the zero value.
+func contentOf(p part.Part) partContent {
+	switch content := hidden.Get(p).(type) {
+	case partContent:
+		return content
+	case projection.Spec:
+		return partContent{domain: &program.Part{Projection: &content}}
+	case reactor.Spec:
+		return partContent{domain: &program.Part{Reactor: &content}}
+	case subscriber.Spec:
+		return partContent{domain: &program.Part{Subscriber: &content}}
+	default:
+		return partContent{}
+	}
 }
+
+// PartOf returns a piece of the application's domain as a part.
+func PartOf(p program.Part) part.Part { return partContent{domain: &p}.wrap() }
+
+// FeaturePart returns a feature as a part.
+func FeaturePart(f Feature) part.Part { return ItemPart(f, nil) }
 
 // ItemPart returns a part for a feature that an application can add several times, such as one part for each schedule.
-// The program contains the feature once, and [Items] returns the items of all its parts. item must not be nil.
-func ItemPart[P any, Pointer partPointer[P]](f Feature, item any) P {
+// The program contains the feature once, and [Items] returns the items of all its parts.
+func ItemPart(f Feature, item any) part.Part {
 	f.Settings.Name = f.Name
-
-	var part P
-	Pointer(&part).set(Part{feature: &f, item: item})
-	return part
+	return partContent{feature: &f, item: item}.wrap()
 }
 
 // WithDomain adds a piece of the application's domain to a feature's part.
-func WithDomain[P AnyPart, Pointer partPointer[P]](part P, domain program.Part) P {
-	content := part.get()
+func WithDomain(p part.Part, domain program.Part) part.Part {
+	content := contentOf(p)
 	content.domain = &domain
-	Pointer(&part).set(content)
-	return part
+	return content.wrap()
 }
 
 // Items returns the program's items of type T, in the order of their parts. See [ItemPart].
@@ -72,8 +71,8 @@ func Items[T any](p *Program) []T {
 }
 
 // FeatureOf returns the name of the part's feature, or "" if the part is not a feature.
-func FeatureOf(p AnyPart) string {
-	feature := p.get().feature
+func FeatureOf(p part.Part) string {
+	feature := contentOf(p).feature
 	if feature == nil {
 		return ""
 	}

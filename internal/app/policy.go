@@ -15,10 +15,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // CommandLine is the name of the service that publishes commands from the command line: "service:cli".
@@ -60,7 +61,7 @@ func BuiltInPolicies(prog *Program) []policy.Source {
 	}
 
 	for _, d := range prog.Deadlines {
-		sources = append(sources, permitCommands(reactors.ServiceName, "deadline", d.Name(), schemas.Name(d.Command)))
+		sources = append(sources, permitCommands(reactors.ServiceName, "deadline", d.Name(), codec.Name(d.Command)))
 	}
 
 	for _, i := range prog.Inbounds() {
@@ -131,7 +132,7 @@ func (p *Process) readPolicies() (err error) {
 	p.commandKeys = p.Keys
 	if settings.Mode == "off" {
 		// Without policies, keys are optional.
-		p.commandKeys = cmp.Or(p.Keys, principal.Unkeyed())
+		p.commandKeys = cmp.Or(p.Keys, signature.Unkeyed())
 		if p.Public() {
 			p.Log.Warn("no policies are enforced: anyone who has a token may do and see everything",
 				"setting", p.Settings.Name("policy.mode"))
@@ -180,7 +181,7 @@ func (p *Process) warnOfUnpermittedRoutes() {
 		}
 
 		p.Log.Warn("no policy permits anything to the service of a route, so its commands and reads will fail; "+
-			"check the name in cqrsflow.As, or add a policy for the service",
+			"check the name in cqrsflow.AsService, or add a policy for the service",
 			"route", route.Pattern(), "service", route.Service)
 	}
 }
@@ -212,12 +213,12 @@ const devSignatureValidity = 24 * time.Hour
 
 // signer returns a signer that signs commands as the named service. It returns nil if there are no keys, which happens
 // only in roles that do not need keys.
-func (p *Process) signer(service string) *principal.Signer {
+func (p *Process) signer(service string) *signature.Signer {
 	if p.commandKeys == nil {
 		return nil
 	}
 
-	return &principal.Signer{
+	return &signature.Signer{
 		Keys:  p.commandKeys,
 		As:    principal.Principal{Kind: principal.Service, ID: service},
 		Valid: p.signatureValidity(),
@@ -231,5 +232,5 @@ func (p *Process) signatureValidity() time.Duration {
 		return devSignatureValidity
 	}
 
-	return principal.DefaultValid
+	return signature.DefaultValid
 }

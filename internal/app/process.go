@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
@@ -39,11 +38,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Process is a running program. Its exported fields are for features, which may use them only in their start steps.
@@ -73,7 +73,7 @@ type Process struct {
 	// Kafka contains the options for creating Kafka clients.
 	Kafka []kgo.Opt
 	// Keys sign and verify principals. The field is nil if no keys are configured.
-	Keys *principal.Keyring
+	Keys *signature.Keyring
 	// Policies authorize requests. The field is nil if policies are turned off.
 	Policies *policy.Engine
 	// Verifiers check access tokens.
@@ -146,11 +146,11 @@ type Process struct {
 	personalStores []string
 
 	// publisher is nil until a role or the application publishes commands. publisherMu guards its creation.
-	publisher   *producer.Publisher
+	publisher   *publish.Publisher
 	publisherMu sync.Mutex
-	// commandKeys sign and verify commands. The field equals Keys, but is principal.Unkeyed if policies are off and no
+	// commandKeys sign and verify commands. The field equals Keys, but is signature.Unkeyed if policies are off and no
 	// keys are configured.
-	commandKeys *principal.Keyring
+	commandKeys *signature.Keyring
 	// preparer runs the functions of cqrsflow.Prepare.
 	preparer *preparer.Preparer
 	// reads returns the service for queries from Go.

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/part"
 )
 
 // Program consists of the application's parts and its features. It is immutable.
@@ -33,34 +34,34 @@ var (
 )
 
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
-func NewProgram[P AnyPart](parts ...P) (*Program, error) {
+func NewProgram(parts ...part.Part) (*Program, error) {
 	prog := &Program{}
 	builtIn := program.Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
 	var domainParts []program.Part
 	var sections []config.Section
 	var roles []config.Role
 	for i, wrapped := range parts {
-		part := wrapped.get()
-		if part.domain == nil && part.feature == nil {
+		content := contentOf(wrapped)
+		if content.domain == nil && content.feature == nil {
 			return nil, fmt.Errorf("%w: part %d is the zero cqrsflow.Part; create parts with functions such as "+
 				"cqrsflow.Aggregate", event.ErrConfig, i+1)
 		}
 
-		if part.domain != nil {
-			domainParts = append(domainParts, *part.domain)
+		if content.domain != nil {
+			domainParts = append(domainParts, *content.domain)
 		}
 
-		feature := part.feature
+		feature := content.feature
 		if feature == nil {
 			continue
 		}
 
-		if part.item != nil {
-			prog.items = append(prog.items, part.item)
+		if content.item != nil {
+			prog.items = append(prog.items, content.item)
 		}
 
 		if prog.Feature(feature.Name) != nil {
-			if part.item != nil {
+			if content.item != nil {
 				continue
 			}
 
@@ -169,7 +170,7 @@ func (p *Program) Check(settings *config.Settings, options Options) error {
 	return errors.Join(errs...)
 }
 
-// checkKeysForPrepare returns an error if prepared commands would be signed with principal.Unkeyed, whose signatures
+// checkKeysForPrepare returns an error if prepared commands would be signed with signature.Unkeyed, whose signatures
 // anyone can forge. If policies are enforced, Settings.Require already demands keys.
 func (p *Program) checkKeysForPrepare(settings *config.Settings) error {
 	signs := slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Signs })

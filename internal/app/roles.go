@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 )
 
 // startProcessor starts the "command" role.
@@ -119,7 +119,7 @@ func (p *Process) startPublisher(ctx context.Context) error {
 		return nil
 	}
 
-	publisher, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+	publisher, err := publish.New(ctx, publish.Config{
 		Kafka:      p.Kafka,
 		Prefix:     p.Settings.General.Prefix,
 		Aggregates: p.Program.Names(),

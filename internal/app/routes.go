@@ -9,12 +9,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // routeTraceKey is the key under which the context of a custom route contains the trace.Context of its request.
@@ -47,7 +47,7 @@ func (a *App) routeContext(ctx context.Context, traced trace.Context) context.Co
 }
 
 // continueTrace links the command of a custom route to its request, as the API does for the commands that it receives.
-func continueTrace(ctx context.Context, command *event.Command) {
+func continueTrace(ctx context.Context, command *wire.Command) {
 	traced, _ := ctx.Value(routeTraceKey{}).(trace.Context)
 	command.TraceParent = cmp.Or(command.TraceParent, traced.Parent)
 	command.CorrelationID = cmp.Or(command.CorrelationID, traced.RequestID)

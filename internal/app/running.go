@@ -136,5 +136,5 @@ func (p *Program) CheckConsumerName(name string) error {
 	return nil
 }
 
-// CheckFirst checks the field First of a feature's consumer.
-func CheckFirst(first consumers.From) error { return program.CheckFirst(first) }
+// CheckBeginAt checks the field BeginAt of a feature's consumer.
+func CheckBeginAt(first consumers.InitialPosition) error { return program.CheckBeginAt(first) }

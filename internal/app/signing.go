@@ -7,7 +7,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Signing prepares commands (see cqrsflow.Prepare), signs them as one principal, and publishes them. The underlying
@@ -16,10 +18,10 @@ import (
 // A command that is rejected while it is prepared is not published. It gets an outcome of the kind event.Invalid,
 // which is not in the log.
 type Signing struct {
-	publisher *producer.Publisher
+	publisher *publish.Publisher
 	preparer  *preparer.Preparer
 	// signer is nil if the process has no keys.
-	signer *principal.Signer
+	signer *signature.Signer
 	sender principal.Principal
 }
 
@@ -51,20 +53,20 @@ func (p *Process) asPrincipal(sender principal.Principal) Signing {
 	return Signing{publisher: p.publisher, preparer: p.preparer, signer: signer, sender: sender}
 }
 
-// Publish is like producer.Publisher.Publish. If the command is rejected while it is prepared, the error is an
+// Publish is like publish.Publisher.Publish. If the command is rejected while it is prepared, the error is an
 // *event.Rejection.
 func (s Signing) Publish(
 	ctx context.Context,
-	command event.Command,
+	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (producer.Receipt, error) {
+) (publish.Receipt, error) {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
 	if err == nil {
 		return s.publisher.Publish(ctx, command, aggregate, signed.ContentType, signed.Data)
 	}
 
-	receipt := producer.Receipt{CommandID: command.ID}
+	receipt := publish.Receipt{CommandID: command.ID}
 	outcome, err := unpublishedOutcome(&command, err)
 	if err != nil {
 		return receipt, err
@@ -73,13 +75,13 @@ func (s Signing) Publish(
 	return receipt, &event.Rejection{Code: outcome.Code, Message: outcome.Explanation(), Fields: outcome.Fields}
 }
 
-// Enqueue is like producer.Publisher.Enqueue. It returns after the command has been prepared.
+// Enqueue is like publish.Publisher.Enqueue. It returns after the command has been prepared.
 func (s Signing) Enqueue(
 	ctx context.Context,
-	command event.Command,
+	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	done func(event.Outcome, error),
+	done func(wire.Outcome, error),
 ) error {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
 	if err == nil {
@@ -95,13 +97,13 @@ func (s Signing) Enqueue(
 	return nil
 }
 
-// Do is like producer.Publisher.Do.
+// Do is like publish.Publisher.Do.
 func (s Signing) Do(
 	ctx context.Context,
-	command event.Command,
+	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (event.Outcome, error) {
+) (wire.Outcome, error) {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
 	if err != nil {
 		return unpublishedOutcome(&command, err)
@@ -110,14 +112,14 @@ func (s Signing) Do(
 	return s.publisher.Do(ctx, command, aggregate, signed.ContentType, signed.Data)
 }
 
-// Await is like producer.Publisher.Await.
+// Await is like publish.Publisher.Await.
 func (s Signing) Await(
 	ctx context.Context,
-	command event.Command,
+	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	until producer.Until,
-) (first, last event.Outcome, err error) {
+	until publish.Until,
+) (first, last wire.Outcome, err error) {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
 	if err != nil {
 		first, err = unpublishedOutcome(&command, err)
@@ -131,16 +133,16 @@ func (s Signing) Await(
 // command ID, so prepareAndSign generates an ID if there is none.
 func (s Signing) prepareAndSign(
 	ctx context.Context,
-	command *event.Command,
+	command *wire.Command,
 	aggregate, contentType string,
 	data []byte,
-) (event.Body, error) {
+) (wire.Body, error) {
 	command.Aggregate = aggregate
 	if command.ID == "" {
-		command.ID = producer.NewCommandID()
+		command.ID = publish.NewCommandID()
 	}
 
-	body, err := s.preparer.Prepare(ctx, s.sender, command, event.Body{ContentType: contentType, Data: data})
+	body, err := s.preparer.Prepare(ctx, s.sender, command, wire.Body{ContentType: contentType, Data: data})
 	if err != nil {
 		return body, err
 	}
@@ -154,13 +156,13 @@ func (s Signing) prepareAndSign(
 
 // unpublishedOutcome converts a rejection to an outcome, so that senders can treat it like the processor's rejections.
 // It returns any other error unchanged.
-func unpublishedOutcome(command *event.Command, err error) (event.Outcome, error) {
+func unpublishedOutcome(command *wire.Command, err error) (wire.Outcome, error) {
 	rejection, ok := errors.AsType[*event.Rejection](err)
 	if !ok {
-		return event.Outcome{}, err
+		return wire.Outcome{}, err
 	}
 
-	return event.Outcome{
+	return wire.Outcome{
 		Tenant:    command.Tenant,
 		Boundary:  command.Boundary,
 		Aggregate: command.Aggregate,

@@ -141,7 +141,7 @@ func (s *Settings) RequireKeys(neededBy string, keys ...string) error {
 }
 
 // Name returns the names of a setting for use in messages, such as "data (--data or CQRSFLOW_DATA)" on the command line
-// and "cqrsflow.Config.Data (or CQRSFLOW_DATA)" in an application that embeds cqrsflow.
+// and "cqrsflow.Config.DataDir (or CQRSFLOW_DATA)" in an application that embeds cqrsflow.
 func (s *Settings) Name(key string) string {
 	setting := cmp.Or(s.schema, Core).find(key)
 	switch {

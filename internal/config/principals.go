@@ -3,17 +3,17 @@ package config
 import (
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Keyring returns the keys that sign and verify principals, or nil if none are set. Errors wrap event.ErrConfig and do
 // not reveal keys.
-func (p *Principals) Keyring() (*principal.Keyring, error) {
+func (p *Principals) Keyring() (*signature.Keyring, error) {
 	if p.Keys == "" {
 		return nil, nil
 	}
 
-	keys, err := principal.ParseKeyring(p.Keys)
+	keys, err := signature.ParseKeyring(p.Keys)
 	if err != nil {
 		return nil, fmt.Errorf("principal.keys: %w", err)
 	}
@@ -22,15 +22,15 @@ func (p *Principals) Keyring() (*principal.Keyring, error) {
 }
 
 // Services returns the keys of other services. Errors wrap event.ErrConfig and do not reveal keys.
-func (p *Principals) Services() (principal.Services, error) {
+func (p *Principals) Services() (signature.Services, error) {
 	system, err := p.Keyring()
 	if err != nil {
-		return principal.Services{}, err
+		return signature.Services{}, err
 	}
 
-	services, err := principal.ParseServices(p.ServiceKeys, system)
+	services, err := signature.ParseServices(p.ServiceKeys, system)
 	if err != nil {
-		return principal.Services{}, fmt.Errorf("principal.service_keys: %w", err)
+		return signature.Services{}, fmt.Errorf("principal.service_keys: %w", err)
 	}
 
 	return services, nil

@@ -43,7 +43,7 @@ func Part(metrics ...Metric) cqrsflow.Part {
 			},
 		}
 	}
-	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "compare", Commands: commands})
+	return app.FeaturePart(app.Feature{Name: "compare", Commands: commands})
 }
 
 // metricsOf returns the application's metrics of an aggregate type.

@@ -34,7 +34,7 @@ var routes string
 // Part returns the part that adds experiments to an application: the aggregate type "experiment", its projection, the
 // endpoints below /v1/experiments, and the subcommand `experiment`.
 func Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
 		Consumers: func(open []*aggregates.Type, _ []*listing.List, _ *config.Settings) []app.Consumer {

@@ -28,7 +28,7 @@ func runWithTenants(t *testing.T) *cqrsflow.App {
 	t.Helper()
 	const freePort = "127.0.0.1:0"
 	app, err := cqrsflow.New(cqrsflow.Config{
-		Data:       t.TempDir(),
+		DataDir:    t.TempDir(),
 		OpsAddr:    freePort,
 		Partitions: 2,
 		Logger:     slog.New(slog.DiscardHandler),

@@ -10,11 +10,10 @@ package console
 import (
 	"context"
 	"crypto/rand"
+	_ "embed"
 	"encoding/base64"
 	"net/http"
 	"slices"
-
-	_ "embed"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -42,7 +41,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name:   "console",
 		Routes: routes,
 		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },

@@ -15,10 +15,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
 )
@@ -39,7 +39,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name: role,
 		Role: config.Role{Name: role, Public: true},
 		Start: func(p *app.Process) error {
@@ -140,7 +140,7 @@ func backends(p *app.Process, c *Config) (out []proxy.Backend) {
 
 // checkBackendKeys returns an error if an external backend has one of the principal keys, because the backend could
 // then send commands as any principal. principalKeys may be nil.
-func checkBackendKeys(principalKeys *principal.Keyring, external []proxy.Backend) error {
+func checkBackendKeys(principalKeys *signature.Keyring, external []proxy.Backend) error {
 	now := time.Now()
 	from := netip.IPv4Unspecified()
 	for _, b := range external {

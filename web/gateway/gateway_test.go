@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
 )
 
@@ -17,8 +17,8 @@ func TestForeignBackendsHaveTheirOwnKeys(t *testing.T) {
 		current = "new:bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU="
 		other   = "new:b3RoZXJvdGhlcm90aGVyb3RoZXJvdGhlcm90aGVyb3Q="
 	)
-	ring := func(text string) *principal.Keyring {
-		k, err := principal.ParseKeyring(text)
+	ring := func(text string) *signature.Keyring {
+		k, err := signature.ParseKeyring(text)
 		if err != nil {
 			t.Fatal(err)
 		}

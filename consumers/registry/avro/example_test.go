@@ -31,6 +31,6 @@ func ExampleFormat() {
 
 	// Pass this part and registry.Part() to cli.Main or cqrsflow.New.
 	_ = inbound.Part(inbound.Spec{
-		Name: "payments", Topic: "bank.payments", First: consumers.Start, On: inbound.Registered(payments, handle),
+		Name: "payments", Topic: "bank.payments", BeginAt: consumers.Start, On: inbound.Registered(payments, handle),
 	})
 }

@@ -26,7 +26,7 @@ func ExampleFormat() {
 
 	// Pass this part and registry.Part() to cli.Main or cqrsflow.New.
 	_ = outbound.Part(outbound.Spec{
-		Name: "sales", Topic: "public.sales", First: consumers.Start,
+		Name: "sales", Topic: "public.sales", BeginAt: consumers.Start,
 		On: []outbound.Handler{outbound.Registered("public.sales-value", sales, publish)},
 	})
 }

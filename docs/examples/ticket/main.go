@@ -7,6 +7,7 @@ import (
 	"example.com/shop/desk"
 	"example.com/shop/device"
 	"example.com/shop/ticket"
+	ticketv1 "example.com/shop/ticket/v1"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
@@ -14,23 +15,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/web/console"
 	"github.com/cqrsflow/cqrsflow/web/gateway"
-
-	ticketv1 "example.com/shop/ticket/v1"
 )
 
 var parts = []cqrsflow.Part{
 	cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer", "closed", "until"), cqrsflow.Search("subject"),
 		cqrsflow.Deadline("until", &ticketv1.Close{})),
-	cqrsflow.Schema(ticket.Schema),
-	cqrsflow.Projection(desk.OpenTickets),
+	cqrsflow.ProtoFiles(ticket.Schema),
+	projection.Part(desk.OpenTickets),
 	cqrsflow.Query(desk.Busiest),
-	cqrsflow.Reactor(desk.Replacements),
+	reactor.Part(desk.Replacements),
 	cqrsflow.Aggregate(device.Aggregate, cqrsflow.List("serialNumber", "warrantyUntil", "duplicateOf"),
 		cqrsflow.Search("modelName")),
 	cqrsflow.Aggregate(device.Serial),
-	cqrsflow.Schema(device.Schema),
-	cqrsflow.Reactor(desk.Serials),
-	cqrsflow.Subscriber(desk.Surveys),
+	cqrsflow.ProtoFiles(device.Schema),
+	reactor.Part(desk.Serials),
+	subscriber.Part(desk.Surveys),
 	cqrsflow.Policies(desk.Policies),
 	accounts.Part(), gateway.Part(), console.Part(), embedded.Servers(),
 }

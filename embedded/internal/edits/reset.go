@@ -163,7 +163,7 @@ func (d *dev) consumersToPosition(log string) (names []string) {
 	isInLog := func(name string) bool { return aggregates.LogOf(d.Program.Logs, name).Name == log }
 	for _, subscriber := range d.Program.Subscribers {
 		read := subscriber.Projection.Aggregates // Empty means all logs.
-		if subscriber.First == consumers.End && (len(read) == 0 || slices.ContainsFunc(read, isInLog)) {
+		if subscriber.BeginAt == consumers.End && (len(read) == 0 || slices.ContainsFunc(read, isInLog)) {
 			names = append(names, subscriber.Name)
 		}
 	}

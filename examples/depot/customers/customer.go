@@ -18,7 +18,7 @@ var Customers = decider.New[*depotv1.Customer]("customer",
 	decider.Handle(bill, decider.Internal), decider.Apply(billed),
 )
 
-func leave(c decider.Command, s *depotv1.Customer, _ *depotv1.Leave) (decider.Events, error) {
+func leave(c decider.CommandInfo, s *depotv1.Customer, _ *depotv1.Leave) (decider.Events, error) {
 	switch {
 	case c.Version == 0:
 		return nil, event.Reject("customer_unknown", "customer %s does not exist", c.Stream)
@@ -29,7 +29,7 @@ func leave(c decider.Command, s *depotv1.Customer, _ *depotv1.Leave) (decider.Ev
 	return decider.Events{&depotv1.Left{}, decider.Delete()}, nil
 }
 
-func signUp(c decider.Command, _ *depotv1.Customer, cmd *depotv1.SignUp) (decider.Events, error) {
+func signUp(c decider.CommandInfo, _ *depotv1.Customer, cmd *depotv1.SignUp) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("customer_exists", "customer %s has already signed up", c.Stream)
 	}
@@ -42,7 +42,7 @@ func signedUp(s *depotv1.Customer, e *depotv1.SignedUp) {
 	s.Plan = e.Plan
 }
 
-func bill(_ decider.Command, _ *depotv1.Customer, cmd *depotv1.Bill) (decider.Events, error) {
+func bill(_ decider.CommandInfo, _ *depotv1.Customer, cmd *depotv1.Bill) (decider.Events, error) {
 	return decider.Events{&depotv1.Billed{Cents: cmd.Cents}}, nil
 }
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
@@ -50,10 +50,10 @@ permit (principal is User, action == Action::"notes.read", resource) when { reso
 
 // longStreams get more events with one command than the history needs to cache a state.
 var longStreams = decider.New[*depotv1.Ledger]("ledger", decider.Deletable(), decider.Ignore[*depotv1.Charged](),
-	decider.Handle(func(decider.Command, *depotv1.Ledger, *depotv1.Charge) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *depotv1.Ledger, *depotv1.Charge) (decider.Events, error) {
 		return slices.Repeat(decider.Events{&depotv1.Charged{}}, 1001), nil
 	}),
-	decider.Handle(func(decider.Command, *depotv1.Ledger, *depotv1.Close) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *depotv1.Ledger, *depotv1.Close) (decider.Events, error) {
 		return decider.Events{decider.Delete()}, nil
 	}))
 
@@ -68,13 +68,13 @@ var notes = decider.New[*depotv1.Parcel]("note", decider.Deletable(), decider.Bo
 
 		return s
 	}),
-	decider.Handle(func(_ decider.Command, _ *depotv1.Parcel, cmd *depotv1.Pay) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *depotv1.Parcel, cmd *depotv1.Pay) (decider.Events, error) {
 		return decider.Events{&depotv1.Paid{Payment: cmd.Payment}}, nil
 	}),
-	decider.Handle(func(_ decider.Command, _ *depotv1.Parcel, cmd *depotv1.Scan) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *depotv1.Parcel, cmd *depotv1.Scan) (decider.Events, error) {
 		return decider.Events{&depotv1.Scanned{Depot: cmd.Depot}}, nil
 	}),
-	decider.Handle(func(decider.Command, *depotv1.Parcel, *depotv1.Dispatch) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *depotv1.Parcel, *depotv1.Dispatch) (decider.Events, error) {
 		return decider.Events{&depotv1.Dispatched{}, decider.Delete()}, nil
 	}),
 	decider.Apply(func(s *depotv1.Parcel, e *depotv1.Paid) { s.Payment = e.Payment }),
@@ -101,9 +101,9 @@ func TestMain(m *testing.M) {
 		customers.InvoicesPart,
 		cqrsflow.Aggregate(longStreams),
 		cqrsflow.Aggregate(linkedNotes, cqrsflow.List()),
-		cqrsflow.Reactor(reactor.Spec{Name: "billing", First: consumers.Start, On: []reactor.Handler{billing}}),
-		cqrsflow.Subscriber(subscribe.Spec{
-			Name: "farewells", First: consumers.Start, On: []subscribe.Handler{subscribe.On(readPlan)},
+		reactor.Part(reactor.Spec{Name: "billing", BeginAt: consumers.Start, On: []reactor.Handler{billing}}),
+		subscriber.Part(subscriber.Spec{
+			Name: "farewells", BeginAt: consumers.Start, On: []subscriber.Handler{subscriber.On(readPlan)},
 		}))
 }
 
@@ -309,11 +309,11 @@ func TestADeadLetteredRowIsNotServedAfterTheDeletion(t *testing.T) {
 }
 
 func TestAProjectionMustHandleDeletions(t *testing.T) {
-	spec := postgres.Spec{
+	spec := projection.Spec{
 		Name: "revenue", SchemaVersion: 1, Migrations: fstest.MapFS{"00001_a.sql": {Data: []byte("-- +goose Up")}},
-		On: []postgres.Handler{postgres.On(func(*pgx.Batch, *event.Recorded, *depotv1.Issued) {})},
+		On: []projection.Handler{projection.On(func(*pgx.Batch, *event.Recorded, *depotv1.Issued) {})},
 	}
-	_, err := cqrsflow.New(cqrsflow.Config{}, customers.InvoicesPart, cqrsflow.Projection(spec))
+	_, err := cqrsflow.New(cqrsflow.Config{}, customers.InvoicesPart, projection.Part(spec))
 	require.ErrorContains(t, err, "would not notice that a stream of invoice is deleted")
 }
 

@@ -19,7 +19,7 @@ var Invoices = decider.New[*depotv1.Invoice]("invoice",
 // InvoicesPart adds the invoices, and deletes each at the end of its retention period.
 var InvoicesPart = cqrsflow.Aggregate(Invoices, cqrsflow.List(), cqrsflow.Deadline("keep_until", &depotv1.Expire{}))
 
-func issue(c decider.Command, _ *depotv1.Invoice, cmd *depotv1.Issue) (decider.Events, error) {
+func issue(c decider.CommandInfo, _ *depotv1.Invoice, cmd *depotv1.Issue) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("invoice_exists", "invoice %s has already been issued", c.Stream)
 	}
@@ -33,6 +33,6 @@ func issued(s *depotv1.Invoice, e *depotv1.Issued) {
 	s.KeepUntil = e.KeepUntil
 }
 
-func expire(decider.Command, *depotv1.Invoice, *depotv1.Expire) (decider.Events, error) {
+func expire(decider.CommandInfo, *depotv1.Invoice, *depotv1.Expire) (decider.Events, error) {
 	return decider.Events{decider.Delete()}, nil
 }

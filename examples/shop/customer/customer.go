@@ -21,7 +21,7 @@ const CodeAmountTooLarge = "amount_too_large"
 // Aggregate is the aggregate of customers. The state of a customer without purchases has no orders.
 var Aggregate = decider.New[*customerv1.CustomerState](Name,
 	decider.Handle(recordPurchase, decider.Internal), decider.Apply(purchaseRecorded),
-	decider.View(view), decider.OwnedByID(), decider.AnyFirst())
+	decider.View(view), decider.OwnedByID(), decider.NoCreationEvent())
 
 // Schema contains the .proto files, whose comments appear in the API's documentation.
 //
@@ -39,7 +39,7 @@ var Fields = []string{"spent", "orders", "units", "first_purchase", "last_purcha
 // recordPurchase counts each order only once, even if the command has a new ID, because a reactor that restarts from
 // the beginning may send its commands twice.
 func recordPurchase(
-	_ decider.Command,
+	_ decider.CommandInfo,
 	state *customerv1.CustomerState,
 	cmd *customerv1.RecordPurchase,
 ) (decider.Events, error) {

@@ -31,7 +31,7 @@ func amount(s, currency string) *typev1.Money { return &typev1.Money{Amount: s, 
 
 func record(id, order, total, currency string, units int32, on int) command {
 	return command{
-		Command: decider.Command{ID: id, Stream: "ann", Time: day(on).AsTime()},
+		CommandInfo: decider.CommandInfo{ID: id, Stream: "ann", Time: day(on).AsTime()},
 		Body: &customerv1.RecordPurchase{
 			Order:       order,
 			Total:       amount(total, currency),

@@ -19,7 +19,7 @@ const (
 	cancelled = orderv1.OrderStatus_ORDER_STATUS_CANCELLED
 )
 
-func place(c decider.Command, s *State, cmd *orderv1.PlaceOrder) (decider.Events, error) {
+func place(c decider.CommandInfo, s *State, cmd *orderv1.PlaceOrder) (decider.Events, error) {
 	if s.Status != absent {
 		return nil, event.Reject(CodeAlreadyPlaced, "order %s already exists; it is %s",
 			c.Stream, schemas.Word(s.Status))
@@ -41,7 +41,7 @@ func place(c decider.Command, s *State, cmd *orderv1.PlaceOrder) (decider.Events
 	}, nil
 }
 
-func pay(c decider.Command, s *State, _ *orderv1.PayOrder) (decider.Events, error) {
+func pay(c decider.CommandInfo, s *State, _ *orderv1.PayOrder) (decider.Events, error) {
 	if s.Status != placed {
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
@@ -51,7 +51,7 @@ func pay(c decider.Command, s *State, _ *orderv1.PayOrder) (decider.Events, erro
 	}, nil
 }
 
-func ship(c decider.Command, s *State, _ *orderv1.ShipOrder) (decider.Events, error) {
+func ship(c decider.CommandInfo, s *State, _ *orderv1.ShipOrder) (decider.Events, error) {
 	switch s.Status {
 	case paid:
 		return decider.Events{&orderv1.OrderShipped{ShippedAt: timestamppb.New(c.Time)}}, nil
@@ -62,7 +62,7 @@ func ship(c decider.Command, s *State, _ *orderv1.ShipOrder) (decider.Events, er
 	return nil, notNow(c, s, CodeAlreadyShipped)
 }
 
-func deliver(c decider.Command, s *State, _ *orderv1.DeliverOrder) (decider.Events, error) {
+func deliver(c decider.CommandInfo, s *State, _ *orderv1.DeliverOrder) (decider.Events, error) {
 	switch s.Status {
 	case shipped:
 		return decider.Events{&orderv1.OrderDelivered{DeliveredAt: timestamppb.New(c.Time)}}, nil
@@ -75,7 +75,7 @@ func deliver(c decider.Command, s *State, _ *orderv1.DeliverOrder) (decider.Even
 }
 
 // cancel accepts an order that is already cancelled, and changes nothing.
-func cancel(c decider.Command, s *State, cmd *orderv1.CancelOrder) (decider.Events, error) {
+func cancel(c decider.CommandInfo, s *State, cmd *orderv1.CancelOrder) (decider.Events, error) {
 	switch s.Status {
 	case placed, paid:
 		return decider.Events{&orderv1.OrderCancelled{Reason: cmd.Reason, CancelledAt: timestamppb.New(c.Time)}}, nil
@@ -86,7 +86,7 @@ func cancel(c decider.Command, s *State, cmd *orderv1.CancelOrder) (decider.Even
 	return nil, notNow(c, s, CodeAlreadyShipped)
 }
 
-func annotate(c decider.Command, s *State, cmd *orderv1.AnnotateOrder) (decider.Events, error) {
+func annotate(c decider.CommandInfo, s *State, cmd *orderv1.AnnotateOrder) (decider.Events, error) {
 	switch {
 	case s.Status == absent:
 		return nil, notFound(c)
@@ -104,7 +104,7 @@ func annotate(c decider.Command, s *State, cmd *orderv1.AnnotateOrder) (decider.
 
 // notNow rejects a command that the order's status does not allow. tooLate is the code if the order is past the
 // required status.
-func notNow(c decider.Command, s *State, tooLate string) error {
+func notNow(c decider.CommandInfo, s *State, tooLate string) error {
 	switch s.Status {
 	case absent:
 		return notFound(c)
@@ -115,6 +115,6 @@ func notNow(c decider.Command, s *State, tooLate string) error {
 	return event.Reject(tooLate, "order %s is already %s", c.Stream, schemas.Word(s.Status))
 }
 
-func notFound(c decider.Command) error {
+func notFound(c decider.CommandInfo) error {
 	return event.Reject(CodeNotFound, "order %s does not exist", c.Stream)
 }

@@ -91,7 +91,7 @@ func rejectAmount(subject string, err error) error {
 	return fmt.Errorf("%s: %w", subject, err)
 }
 
-func addLine(c decider.Command, s *State, cmd *orderv1.AddLine) (decider.Events, error) {
+func addLine(c decider.CommandInfo, s *State, cmd *orderv1.AddLine) (decider.Events, error) {
 	if s.Status != placed {
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}
@@ -123,7 +123,7 @@ func addLine(c decider.Command, s *State, cmd *orderv1.AddLine) (decider.Events,
 	}, nil
 }
 
-func removeLine(c decider.Command, s *State, cmd *orderv1.RemoveLine) (decider.Events, error) {
+func removeLine(c decider.CommandInfo, s *State, cmd *orderv1.RemoveLine) (decider.Events, error) {
 	if s.Status != placed {
 		return nil, notNow(c, s, CodeAlreadyPaid)
 	}

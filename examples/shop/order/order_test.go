@@ -27,8 +27,8 @@ func day(n int) *timestamppb.Timestamp { return timestamppb.New(epoch.AddDate(0,
 // cmd returns a command to order-1 on the n-th day.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: decider.Command{Stream: "order-1", Time: epoch.AddDate(0, 0, n), Principal: "user:ann"},
-		Body:    body,
+		CommandInfo: decider.CommandInfo{Stream: "order-1", Time: epoch.AddDate(0, 0, n), Principal: "user:ann"},
+		Body:        body,
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 // payWithShipping is pay with a shipping fee for small orders. The fee is decided when the order is paid, because its
 // lines may change until then, and is recorded in OrderPaid. The order's own total remains the sum of its lines. So an
 // order may be paid under one variant and shipped under the other.
-func payWithShipping(c decider.Command, s *State, cmd *orderv1.PayOrder) (decider.Events, error) {
+func payWithShipping(c decider.CommandInfo, s *State, cmd *orderv1.PayOrder) (decider.Events, error) {
 	events, err := pay(c, s, cmd)
 	if err != nil {
 		return nil, err

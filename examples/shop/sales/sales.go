@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -21,13 +21,13 @@ var tables embed.FS
 
 // Daily is the projection of paid orders by day and currency. Each partition updates separate rows, so partitions can
 // be applied in parallel.
-var Daily = postgres.Spec{
+var Daily = projection.Spec{
 	Name:          "daily_sales",
 	SchemaVersion: 1,
 	Migrations:    tables,
 	Parallel:      true,
-	On: []postgres.Handler{
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
+	On: []projection.Handler{
+		projection.On(func(q *pgx.Batch, e *event.Recorded, paid *orderv1.OrderPaid) {
 			q.Queue(`INSERT INTO partition_sales AS s (day, currency, partition, orders, units, revenue_cents)
 			VALUES ($1::timestamp::date, $2, $3, 1, $4, (100 * $5::text::numeric)::bigint)
 			ON CONFLICT (day, currency, partition) DO UPDATE

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
+	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
@@ -23,7 +23,7 @@ func paid(amount, currency string, units int32) *orderv1.OrderPaid {
 
 func TestDailySales(t *testing.T) {
 	testmode.RequireServers(t)
-	model := postgrestest.Given(t, sales.Daily).
+	model := projectiontest.Given(t, sales.Daily).
 		When("o-1", &orderv1.OrderPlaced{}, paid("7", "USD", 7), &orderv1.OrderShipped{}).
 		When("o-2", paid("0.5", "EUR", 1)).
 		When("o-3", paid("11.77", "USD", 2)).

@@ -13,10 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/schedule"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -46,7 +46,7 @@ var optionalConsumers = []struct {
 var migrations embed.FS
 
 func visits(name string) cqrsflow.Part {
-	apply := func(ctx context.Context, tx pgx.Tx, b *postgres.Batch) error {
+	apply := func(ctx context.Context, tx pgx.Tx, b *projection.Batch) error {
 		for _, e := range b.Events {
 			booked, isBooked := e.Body.(*hotelv1.Booked)
 			if !isBooked {
@@ -64,7 +64,7 @@ func visits(name string) cqrsflow.Part {
 
 		return nil
 	}
-	return cqrsflow.Projection(postgres.Spec{
+	return projection.Part(projection.Spec{
 		Name: name, SchemaVersion: 1, Migrations: migrations, Aggregates: []string{"booking"}, Apply: apply,
 	})
 }
@@ -90,30 +90,30 @@ func sendNote(ctx context.Context, app *cqrsflow.App, consumer, input string) er
 	return err
 }
 
-func subscriber(name string) subscribe.Spec {
+func subscriberSpec(name string) subscriber.Spec {
 	handle := func(ctx context.Context, e *event.Recorded, _ *hotelv1.Booked) error {
 		return sendNote(ctx, cqrsflow.FromContext(ctx), name, string(e.Stream))
 	}
-	return subscribe.Spec{
-		Name: name, First: consumers.Start, Timeout: timeout, On: []subscribe.Handler{subscribe.On(handle)},
+	return subscriber.Spec{
+		Name: name, BeginAt: consumers.Start, Timeout: timeout, On: []subscriber.Handler{subscriber.On(handle)},
 	}
 }
 
-func mails(name string) cqrsflow.Part { return cqrsflow.Subscriber(subscriber(name)) }
+func mails(name string) cqrsflow.Part { return subscriber.Part(subscriberSpec(name)) }
 
 func carrier(name string) cqrsflow.Part {
-	spec := subscriber(name)
+	spec := subscriberSpec(name)
 	spec.RetryFor = time.Hour
 	if !has("Forgotten") {
-		return cqrsflow.Subscriber(spec)
+		return subscriber.Part(spec)
 	}
 
 	spec.StoresPersonalData = true
-	spec.On = append(spec.On, subscribe.On(func(_ context.Context, e *event.Recorded, _ *decider.Forgotten) error {
+	spec.On = append(spec.On, subscriber.On(func(_ context.Context, e *event.Recorded, _ *decider.Forgotten) error {
 		_, err := ask(name, "erase-"+string(e.Stream))
 		return err
 	}))
-	return cqrsflow.Subscriber(spec)
+	return subscriber.Part(spec)
 }
 
 // webhooks calls the endpoint of each booking's guest, and sends no commands.
@@ -122,10 +122,10 @@ func webhooks(name string) cqrsflow.Part {
 		_, err := ask(name+"/"+body.GuestId, e.ID())
 		return err
 	}
-	return cqrsflow.Subscriber(subscribe.Spec{
-		Name: name, First: consumers.Start, Timeout: timeout, RetryFor: time.Hour,
-		Key: func(e *event.Recorded) string { return e.Body.(*hotelv1.Booked).GuestId },
-		On:  []subscribe.Handler{subscribe.On(call)},
+	return subscriber.Part(subscriber.Spec{
+		Name: name, BeginAt: consumers.Start, Timeout: timeout, RetryFor: time.Hour,
+		RetryKey: func(e *event.Recorded) string { return e.Body.(*hotelv1.Booked).GuestId },
+		On:       []subscriber.Handler{subscriber.On(call)},
 	})
 }
 
@@ -138,7 +138,7 @@ func welcome(name string) cqrsflow.Part {
 
 		return guest, note
 	}
-	return cqrsflow.Reactor(reactor.Spec{Name: name, First: consumers.Start, On: []reactor.Handler{reactor.On(react)}})
+	return reactor.Part(reactor.Spec{Name: name, BeginAt: consumers.Start, On: []reactor.Handler{reactor.On(react)}})
 }
 
 func published(name string) cqrsflow.Part {
@@ -147,7 +147,7 @@ func published(name string) cqrsflow.Part {
 		return []outbound.Record{{Key: []byte(e.Stream), Value: []byte(text)}}, err
 	}
 	return outbound.Part(outbound.Spec{
-		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), First: consumers.Start, Timeout: timeout,
+		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), BeginAt: consumers.Start, Timeout: timeout,
 		On: []outbound.Handler{outbound.Raw(publish)},
 	})
 }
@@ -158,7 +158,7 @@ func payments(name string) cqrsflow.Part {
 		return inbound.Command[*hotelv1.Note]{Stream: guest, Body: note}, err
 	}
 	return inbound.Part(inbound.Spec{
-		Name: name, Topic: os.Getenv("CONTRACT_INBOUND"), First: consumers.Start, Timeout: timeout,
+		Name: name, Topic: os.Getenv("CONTRACT_INBOUND"), BeginAt: consumers.Start, Timeout: timeout,
 		On: inbound.Raw(handle),
 	})
 }
@@ -168,7 +168,7 @@ func otherTopic(name string) cqrsflow.Part {
 		return inbound.Command[*hotelv1.Note]{}, consumers.ErrSkip
 	}
 	return inbound.Part(inbound.Spec{
-		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), First: consumers.End, On: inbound.Raw(ignore),
+		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), BeginAt: consumers.End, On: inbound.Raw(ignore),
 	})
 }
 

@@ -44,11 +44,11 @@ func main() {
 // bookings are the input of the consumers.
 func bookings() *decider.Aggregate[*hotelv1.Booking] {
 	options := []decider.Option{
-		decider.Handle(func(_ decider.Command, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
 			booked := &hotelv1.Booked{GuestId: cmd.GuestId, Contact: cmd.Contact, AnonymizeAt: cmd.AnonymizeAt}
 			return decider.Events{booked}, nil
 		}),
-		decider.Handle(func(decider.Command, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
 			return decider.Events{&hotelv1.Anonymized{}}, nil
 		}),
 		decider.Apply(func(s *hotelv1.Booking, e *hotelv1.Booked) {
@@ -60,7 +60,7 @@ func bookings() *decider.Aggregate[*hotelv1.Booking] {
 	}
 	if has("Linked") {
 		options = append(options,
-			decider.Handle(func(decider.Command, *hotelv1.Booking, *hotelv1.Link) (decider.Events, error) {
+			decider.Handle(func(decider.CommandInfo, *hotelv1.Booking, *hotelv1.Link) (decider.Events, error) {
 				return decider.Events{&hotelv1.Linked{}}, nil
 			}),
 			decider.Apply(func(*hotelv1.Booking, *hotelv1.Linked) {}))
@@ -72,7 +72,7 @@ func bookings() *decider.Aggregate[*hotelv1.Booking] {
 // guests receive the commands of the consumers. Each accepted command appends one event. They have no personal fields,
 // because a backup would otherwise lack the digests by which corrected commands are recognized.
 var guests = decider.New[*hotelv1.Commented]("guest",
-	decider.Handle(func(_ decider.Command, _ *hotelv1.Commented, cmd *hotelv1.Note) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Commented, cmd *hotelv1.Note) (decider.Events, error) {
 		switch {
 		case cmd.Text == "rejected":
 			return nil, event.Reject("unwanted", "the guest wants no such note")

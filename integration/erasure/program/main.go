@@ -9,7 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
@@ -28,18 +28,18 @@ CREATE TABLE arrivals (
 );
 CREATE VIEW all_prices AS SELECT price_cents FROM arrivals;`
 
-var arrivals = postgres.Spec{
+var arrivals = projection.Spec{
 	Name:          "arrivals",
 	SchemaVersion: 1,
 	Migrations:    fstest.MapFS{"00001_arrivals.sql": {Data: []byte(migration)}},
-	Views:         map[string]string{"all_prices": "all_prices"},
-	On: []postgres.Handler{
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, booked *hotelv1.Booked) {
+	SQLViews:      map[string]string{"all_prices": "all_prices"},
+	On: []projection.Handler{
+		projection.On(func(q *pgx.Batch, e *event.Recorded, booked *hotelv1.Booked) {
 			q.Queue(`DELETE FROM arrivals WHERE booking = $1`, string(e.Stream))
 			q.Queue(`INSERT INTO arrivals (booking, guest_id, guest_name, price_cents) VALUES ($1, $2, $3, $4)`,
 				string(e.Stream), booked.GuestId, booked.Contact.GetName(), booked.PriceCents)
 		}),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, f *decider.Forgotten) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, f *decider.Forgotten) {
 			q.Queue(`UPDATE arrivals SET guest_name = '' WHERE booking = $1 AND ($2 OR guest_id = $3)`,
 				string(e.Stream), f.AllSubjects, f.Subject)
 		}),
@@ -47,6 +47,6 @@ var arrivals = postgres.Spec{
 }
 
 func main() {
-	parts := hotel.Parts(cqrsflow.Tenants(), cqrsflow.Projection(arrivals), elasticsearch.Part(), personaldata.Part())
+	parts := hotel.Parts(cqrsflow.Tenants(), projection.Part(arrivals), elasticsearch.Part(), personaldata.Part())
 	cli.Main(parts...)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 )
 
 // StartEmbedded returns the address of a new broker, and the URL of a new PostgreSQL for its superuser. Both

@@ -15,13 +15,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/producer"
-
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -204,8 +203,8 @@ func (w *writer) decide(ctx context.Context, target *order, at time.Time, typ st
 		return err
 	}
 
-	command := event.Command{
-		ID:           producer.NewCommandID(),
+	command := wire.Command{
+		ID:           publish.NewCommandID(),
 		Type:         typ,
 		Stream:       target.id,
 		Time:         at.UTC().Truncate(time.Microsecond),
@@ -219,7 +218,7 @@ func (w *writer) decide(ctx context.Context, target *order, at time.Time, typ st
 	}
 
 	digest := sha256.Sum256(append([]byte(typ+"\x00"), data...))
-	outcome := event.Outcome{
+	outcome := wire.Outcome{
 		Aggregate:     w.typ.Name,
 		Stream:        target.id,
 		CommandID:     command.ID,

@@ -20,10 +20,10 @@ import (
 
 func main() {
 	addresses := outbound.Spec{
-		Name:  "addresses",
-		Topic: "public.addresses",
-		First: consumers.Start,
-		On:    []outbound.Handler{outbound.On(address), outbound.Raw(unacceptable)},
+		Name:    "addresses",
+		Topic:   "public.addresses",
+		BeginAt: consumers.Start,
+		On:      []outbound.Handler{outbound.On(address), outbound.Raw(unacceptable)},
 	}
 	cli.Main(cqrsflow.Tenants(), cqrsflow.Aggregate(school.Students), personaldata.Part(),
 		outbound.Part(school.Enrolments), outbound.Part(addresses))

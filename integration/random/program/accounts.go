@@ -41,7 +41,7 @@ func transfer(tx *decider.Tx, cmd *bankv1.Transfer) error {
 	return err
 }
 
-func debit(_ decider.Command, s *bankv1.Account, cmd *bankv1.Debit) (decider.Events, error) {
+func debit(_ decider.CommandInfo, s *bankv1.Account, cmd *bankv1.Debit) (decider.Events, error) {
 	if s.Balance < cmd.Amount {
 		return nil, event.Reject("insufficient_funds", "the balance is less than %d", cmd.Amount)
 	}
@@ -49,7 +49,7 @@ func debit(_ decider.Command, s *bankv1.Account, cmd *bankv1.Debit) (decider.Eve
 	return decider.Events{&bankv1.Debited{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}}, nil
 }
 
-func credit(c decider.Command, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
+func credit(c decider.CommandInfo, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
 	if hasDefect(c.Tenant, c.Stream) {
 		panic("the test has switched on a defect")
 	}
@@ -57,11 +57,11 @@ func credit(c decider.Command, s *bankv1.Account, cmd *bankv1.Credit) (decider.E
 	return creditIfCovered(c, s, cmd)
 }
 
-func adjust(c decider.Command, s *bankv1.Account, cmd *bankv1.Adjust) (decider.Events, error) {
+func adjust(c decider.CommandInfo, s *bankv1.Account, cmd *bankv1.Adjust) (decider.Events, error) {
 	return creditIfCovered(c, s, &bankv1.Credit{Ref: cmd.Ref, Amount: cmd.Amount})
 }
 
-func creditIfCovered(c decider.Command, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
+func creditIfCovered(c decider.CommandInfo, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {
 	if s.Balance+cmd.Amount < 0 {
 		return nil, event.Reject("insufficient_funds", bank.OverdraftFormat, cmd.Ref, -cmd.Amount, c.Stream)
 	}
@@ -69,6 +69,6 @@ func creditIfCovered(c decider.Command, s *bankv1.Account, cmd *bankv1.Credit) (
 	return decider.Events{&bankv1.Credited{Ref: cmd.Ref, Amount: cmd.Amount, Person: cmd.Person}}, nil
 }
 
-func reward(_ decider.Command, _ *bankv1.Account, cmd *bankv1.Reward) (decider.Events, error) {
+func reward(_ decider.CommandInfo, _ *bankv1.Account, cmd *bankv1.Reward) (decider.Events, error) {
 	return decider.Events{&bankv1.Rewarded{Ref: cmd.Ref}}, nil
 }

@@ -38,7 +38,7 @@ when { resource has holder && resource.holder == principal };
 permit (principal == Service::"billing", action in Action::"account.commands", resource);
 `
 
-func issue(_ decider.Command, _ *bankv1.Card, cmd *bankv1.Issue) (decider.Events, error) {
+func issue(_ decider.CommandInfo, _ *bankv1.Card, cmd *bankv1.Issue) (decider.Events, error) {
 	return decider.Events{&bankv1.Issued{Ref: cmd.Ref, Holder: cmd.Holder, Number: cmd.Number}}, nil
 }
 
@@ -47,14 +47,14 @@ func issued(s *bankv1.Card, e *bankv1.Issued) {
 	s.Number = e.Number
 }
 
-func pay(_ decider.Command, _ *bankv1.Card, cmd *bankv1.Pay) (decider.Events, error) {
+func pay(_ decider.CommandInfo, _ *bankv1.Card, cmd *bankv1.Pay) (decider.Events, error) {
 	return decider.Events{&bankv1.Paid{Ref: cmd.Ref, Account: cmd.Account, Amount: cmd.Amount}}, nil
 }
 
-func give(_ decider.Command, _ *bankv1.Card, cmd *bankv1.Give) (decider.Events, error) {
+func give(_ decider.CommandInfo, _ *bankv1.Card, cmd *bankv1.Give) (decider.Events, error) {
 	return decider.Events{&bankv1.Given{Ref: cmd.Ref, Holder: cmd.Holder}}, nil
 }
 
-func cancel(_ decider.Command, _ *bankv1.Card, cmd *bankv1.Cancel) (decider.Events, error) {
+func cancel(_ decider.CommandInfo, _ *bankv1.Card, cmd *bankv1.Cancel) (decider.Events, error) {
 	return decider.Events{&bankv1.Cancelled{Ref: cmd.Ref}}, nil
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -17,10 +17,10 @@ import (
 
 // contacts copies the names of credits to another system, and removes them there when they are erased.
 func contacts() cqrsflow.Part {
-	return cqrsflow.Subscriber(subscribe.Spec{
-		Name: bank.Contacts, First: consumers.Start, StoresPersonalData: true, AcceptErased: true,
+	return subscriber.Part(subscriber.Spec{
+		Name: bank.Contacts, BeginAt: consumers.Start, StoresPersonalData: true, AcceptErased: true,
 		Timeout: 2 * time.Second, RetryFor: 30 * time.Minute,
-		On: []subscribe.Handler{subscribe.On(addContact), subscribe.On(removeContact)},
+		On: []subscriber.Handler{subscriber.On(addContact), subscriber.On(removeContact)},
 	})
 }
 

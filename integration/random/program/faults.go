@@ -22,7 +22,7 @@ func hasDefect(tenant string, account event.StreamID) bool {
 
 // wrongClock lets the test change the clock of this process.
 func wrongClock() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name: "clock",
 		Start: func(p *app.Process) error {
 			p.Clock.Local = readClock
@@ -40,7 +40,7 @@ func readClock() time.Time {
 
 // shortWindow lets the test choose a deduplication window that is shorter than the settings allow.
 func shortWindow() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{
+	return app.FeaturePart(app.Feature{
 		Name: "window",
 		Start: func(p *app.Process) (err error) {
 			if age := os.Getenv(bank.WindowEnv); age != "" {

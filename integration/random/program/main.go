@@ -21,6 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata"
@@ -44,7 +45,7 @@ func main() {
 		cqrsflow.Aggregate(accounts, cqrsflow.List("balance")),
 		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), cqrsflow.Deadline("closes_at", &bankv1.Close{})),
 		cqrsflow.Aggregate(cards), cqrsflow.Policies(policies),
-		cqrsflow.Projection(statements()), cqrsflow.Query(statement),
+		projection.Part(statements()), cqrsflow.Query(statement),
 		payments(), bonuses(), webhooks(), contacts(), interest(), deposits(), credits(),
 		wrongClock(), shortWindow(),
 	}

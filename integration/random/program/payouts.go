@@ -18,7 +18,7 @@ var payouts = decider.New[*bankv1.Payout]("payout",
 	decider.Apply(relinked),
 	decider.Apply(func(s *bankv1.Payout, _ *bankv1.Closed) { s.ClosesAt = nil }))
 
-func order(_ decider.Command, _ *bankv1.Payout, cmd *bankv1.Order) (decider.Events, error) {
+func order(_ decider.CommandInfo, _ *bankv1.Payout, cmd *bankv1.Order) (decider.Events, error) {
 	return decider.Events{&bankv1.Ordered{
 		Ref: cmd.Ref, Account: cmd.Account, Payer: cmd.Payer, ClosesAt: cmd.ClosesAt, Lines: cmd.Lines,
 	}}, nil
@@ -31,7 +31,7 @@ func ordered(s *bankv1.Payout, e *bankv1.Ordered) {
 	s.ClosesAt = e.ClosesAt
 }
 
-func relink(c decider.Command, _ *bankv1.Payout, cmd *bankv1.Relink) (decider.Events, error) {
+func relink(c decider.CommandInfo, _ *bankv1.Payout, cmd *bankv1.Relink) (decider.Events, error) {
 	if c.Version == 0 {
 		return nil, event.Reject("payout_unknown", "the payout has not been ordered")
 	}
@@ -45,7 +45,7 @@ func relinked(s *bankv1.Payout, e *bankv1.Relinked) {
 }
 
 // closePayout erases the name that the refund still needs, and deletes some payouts.
-func closePayout(_ decider.Command, s *bankv1.Payout, _ *bankv1.Close) (decider.Events, error) {
+func closePayout(_ decider.CommandInfo, s *bankv1.Payout, _ *bankv1.Close) (decider.Events, error) {
 	closed := &bankv1.Closed{Ref: s.Ref, Account: s.Account, Payer: s.Payer}
 	if bank.IsDeletedWhenClosed(s.Ref) {
 		return decider.Events{closed, decider.Delete()}, nil

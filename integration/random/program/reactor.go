@@ -13,8 +13,8 @@ import (
 
 // payments copies the money and the names of payouts into accounts, and charges the payments of cards.
 func payments() cqrsflow.Part {
-	return cqrsflow.Reactor(reactor.Spec{
-		Name: bank.Reactor, First: consumers.Start,
+	return reactor.Part(reactor.Spec{
+		Name: bank.Reactor, BeginAt: consumers.Start,
 		On: []reactor.Handler{reactor.OnEach(payLines), reactor.On(refund), reactor.On(charge)},
 	})
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -18,20 +18,20 @@ import (
 var migrations embed.FS
 
 // statements has a row for each debit and each credit.
-func statements() postgres.Spec {
+func statements() projection.Spec {
 	insert := func(q *pgx.Batch, e *event.Recorded, ref string, amount int32, person *bankv1.Person) {
 		q.Queue(`INSERT INTO statements (account, version, ref, amount, person, name, release)
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`,
 			e.Stream, e.Version, ref, amount, person.GetId(), person.GetName(), release())
 	}
-	return postgres.Spec{Name: "statements", SchemaVersion: release(), Migrations: migrations, On: []postgres.Handler{
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
+	return projection.Spec{Name: "statements", SchemaVersion: release(), Migrations: migrations, On: []projection.Handler{
+		projection.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
 			insert(q, e, body.Ref, -body.Amount, nil)
 		}),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Credited) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Credited) {
 			insert(q, e, body.Ref, body.Amount, body.Person)
 		}),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *decider.Forgotten) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, body *decider.Forgotten) {
 			q.Queue(`UPDATE statements SET name = '' WHERE account = $1 AND ($2 OR person = $3)`,
 				e.Stream, body.AllSubjects, body.Subject)
 		}),

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
@@ -15,11 +15,11 @@ import (
 
 // bonuses pays a bonus for each debit and each reward, and takes a fee for each payment of a card.
 func bonuses() cqrsflow.Part {
-	spec := subscribe.Spec{Name: bank.Subscriber, First: consumers.Start, On: []subscribe.Handler{
-		subscribe.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Debited) error {
+	spec := subscriber.Spec{Name: bank.Subscriber, BeginAt: consumers.Start, On: []subscriber.Handler{
+		subscriber.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Debited) error {
 			return payBonus(ctx, e.Stream, body.Ref)
 		}),
-		subscribe.On(func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
+		subscriber.On(func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
 			fee := &bankv1.Credit{Ref: body.Ref + "/fee", Amount: -body.Amount}
 			return sendCredit(ctx, event.StreamID(body.Account), fee)
 		}),
@@ -27,12 +27,12 @@ func bonuses() cqrsflow.Part {
 	if release() == 2 {
 		spec.RetryFor = time.Hour
 		spec.On = append(spec.On,
-			subscribe.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Rewarded) error {
+			subscriber.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Rewarded) error {
 				return payBonus(ctx, e.Stream, body.Ref)
 			}))
 	}
 
-	return cqrsflow.Subscriber(spec)
+	return subscriber.Part(spec)
 }
 
 func payBonus(ctx context.Context, account event.StreamID, ref string) error {

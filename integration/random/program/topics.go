@@ -19,7 +19,7 @@ import (
 // deposits turns the records of the inbound topic into credits.
 func deposits() cqrsflow.Part {
 	return inbound.Part(inbound.Spec{
-		Name: bank.Inbound, Topic: os.Getenv(bank.InboundTopicEnv), First: consumers.Start, On: inbound.JSON(onDeposit),
+		Name: bank.Inbound, Topic: os.Getenv(bank.InboundTopicEnv), BeginAt: consumers.Start, On: inbound.JSON(onDeposit),
 	})
 }
 
@@ -44,7 +44,7 @@ func credits() cqrsflow.Part {
 		return []outbound.Record{{Key: []byte(e.Tenant + "/" + string(e.Stream)), Value: []byte(body.Ref)}}, nil
 	}
 	return outbound.Part(outbound.Spec{
-		Name: bank.Outbound, Topic: os.Getenv(bank.OutboundTopicEnv), First: consumers.Start, AcceptErased: true,
+		Name: bank.Outbound, Topic: os.Getenv(bank.OutboundTopicEnv), BeginAt: consumers.Start, AcceptErased: true,
 		On: []outbound.Handler{outbound.Raw(publish)},
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
@@ -17,17 +17,17 @@ import (
 
 // webhooks reports each credit to another system. Two accounts share a key.
 func webhooks() cqrsflow.Part {
-	return cqrsflow.Subscriber(subscribe.Spec{
-		Name: bank.Webhooks, First: consumers.Start, AcceptErased: true,
+	return subscriber.Part(subscriber.Spec{
+		Name: bank.Webhooks, BeginAt: consumers.Start, AcceptErased: true,
 		Timeout: 2 * time.Second, RetryFor: 30 * time.Minute,
-		Key: func(e *event.Recorded) string {
+		RetryKey: func(e *event.Recorded) string {
 			if e.Stream == "a0" || e.Stream == "a1" {
 				return "partner"
 			}
 
 			return ""
 		},
-		On: []subscribe.Handler{subscribe.On(callWebhook)},
+		On: []subscriber.Handler{subscriber.On(callWebhook)},
 	})
 }
 

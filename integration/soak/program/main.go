@@ -19,7 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/school"
@@ -49,7 +49,7 @@ func main() {
 func upgradeRoster() {
 	school.Roster.SchemaVersion++
 	school.Roster.On = append(school.Roster.On,
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *schoolv1.CourseOpened) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, _ *schoolv1.CourseOpened) {
 			q.Queue(`UPDATE offer SET title = upper(title) WHERE id = $1`, e.Stream)
 		}))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/schedule"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -23,11 +23,11 @@ import (
 
 // additionalParts returns a reactor, a subscriber, a deadline, and a schedule that is due more often than once a month.
 func additionalParts() []cqrsflow.Part {
-	refunds := reactor.Spec{Name: "refunds", First: consumers.Start, On: []reactor.Handler{reactor.On(refund)}}
-	gifts := subscribe.Spec{Name: "gifts", First: consumers.Start, On: []subscribe.Handler{subscribe.On(gift)}}
+	refunds := reactor.Spec{Name: "refunds", BeginAt: consumers.Start, On: []reactor.Handler{reactor.On(refund)}}
+	gifts := subscriber.Spec{Name: "gifts", BeginAt: consumers.Start, On: []subscriber.Handler{subscriber.On(gift)}}
 	return []cqrsflow.Part{
-		cqrsflow.Reactor(refunds),
-		cqrsflow.Subscriber(gifts),
+		reactor.Part(refunds),
+		subscriber.Part(gifts),
 		cqrsflow.Aggregate(orders, cqrsflow.List("paid_at"), cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		schedule.Part(schedule.Spec{Name: "grants", Cron: "* * * * *", Location: "UTC", Run: grant}),
 	}
@@ -56,10 +56,10 @@ func gift(ctx context.Context, e *event.Recorded, _ *schoolv1.StudentRegistered)
 // orders are shipped by a deadline as soon as they are paid. The handlers have no rules, so a repeated command or
 // deadline would be recorded.
 var orders = decider.New[*orderv1.OrderState]("order",
-	decider.Handle(func(c decider.Command, _ *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
+	decider.Handle(func(c decider.CommandInfo, _ *orderv1.OrderState, _ *orderv1.PayOrder) (decider.Events, error) {
 		return decider.Events{&orderv1.OrderPaid{PaidAt: timestamppb.New(c.RecordedTime)}}, nil
 	}),
-	decider.Handle(func(decider.Command, *orderv1.OrderState, *orderv1.ShipOrder) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *orderv1.OrderState, *orderv1.ShipOrder) (decider.Events, error) {
 		return decider.Events{&orderv1.OrderShipped{}}, nil
 	}),
 	decider.Apply(func(s *orderv1.OrderState, e *orderv1.OrderPaid) { s.PaidAt = e.PaidAt }),

@@ -21,10 +21,10 @@ import (
 
 // purses accepts any number of equal credits, so that a repeated effect shows.
 var purses = decider.New[*schoolv1.Wallet]("purse",
-	decider.Handle(func(decider.Command, *schoolv1.Wallet, *schoolv1.OpenWallet) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *schoolv1.Wallet, *schoolv1.OpenWallet) (decider.Events, error) {
 		return decider.Events{&schoolv1.WalletOpened{}}, nil
 	}),
-	decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
+	decider.Handle(func(c decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
 		if c.Version == 0 {
 			return nil, event.Reject("purse_unknown", "it is not open")
 		}
@@ -61,23 +61,23 @@ func main() {
 	cli.Main(
 		cqrsflow.Aggregate(purses),
 		inbound.Part(inbound.Spec{
-			Name:  "openings",
-			Topic: prefix + "openings",
-			First: consumers.Start,
-			On:    inbound.Raw(onOpening),
+			Name:    "openings",
+			Topic:   prefix + "openings",
+			BeginAt: consumers.Start,
+			On:      inbound.Raw(onOpening),
 		}),
 		inbound.Part(inbound.Spec{
 			Name:    "credits",
 			Topic:   prefix + "credits",
-			First:   consumers.Start,
+			BeginAt: consumers.Start,
 			On:      inbound.JSON(onCredit),
 			RetryOn: []string{"purse_unknown"},
 		}),
 		outbound.Part(outbound.Spec{
-			Name:  "published",
-			Topic: prefix + "published",
-			First: consumers.Start,
-			On:    []outbound.Handler{outbound.On(publishCredit)},
+			Name:    "published",
+			Topic:   prefix + "published",
+			BeginAt: consumers.Start,
+			On:      []outbound.Handler{outbound.On(publishCredit)},
 		}),
 		embedded.Servers(),
 	)

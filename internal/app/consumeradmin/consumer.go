@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Kind is what a consumer does. The API and the metrics show it.
@@ -132,8 +133,8 @@ type DeadLetter struct {
 	Reason   string `json:"reason"`
 	Attempts int    `json:"attempts"`
 	// Hold is set if a command of a replay is held. Unverified is true for a reactor's command that may be forged.
-	Hold       event.Hold `json:"hold,omitempty"`
-	Unverified bool       `json:"unverified,omitempty"`
+	Hold       wire.Hold `json:"hold,omitempty"`
+	Unverified bool      `json:"unverified,omitempty"`
 	// Retry is true if the event is marked for a retry. The worker of the event's partition runs the retry.
 	Retry          bool      `json:"retry"`
 	DeadLetteredAt time.Time `json:"deadLetteredAt"`
@@ -148,10 +149,10 @@ type DeadLetterRequest struct {
 	Record int64 `json:"record,omitempty"`
 	// All confirms that all dead letters are meant. The remaining fields need it. Hold and Unverified select only the
 	// dead letters that have the same value. Waiting also drops all waiting events or records.
-	All        bool       `json:"all,omitempty"`
-	Hold       event.Hold `json:"hold,omitempty"`
-	Unverified bool       `json:"unverified,omitempty"`
-	Waiting    bool       `json:"waiting,omitempty"`
+	All        bool      `json:"all,omitempty"`
+	Hold       wire.Hold `json:"hold,omitempty"`
+	Unverified bool      `json:"unverified,omitempty"`
+	Waiting    bool      `json:"waiting,omitempty"`
 }
 
 // NoDeadLetters implements the methods of Consumer for dead letters, for a kind that has none.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // DeadLetterResult contains the number of events or records that were marked for a retry or dropped.
@@ -182,7 +183,7 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 // selectHold returns the hold that a request concerns, or 0 if no selected dead letter is held. For one stream or
 // record, that is the first hold. For all dead letters, the request must name the hold unless there is only one,
 // because holds differ in what their release can do.
-func selectHold(ctx context.Context, consumer Consumer, request DeadLetterRequest) (event.Hold, error) {
+func selectHold(ctx context.Context, consumer Consumer, request DeadLetterRequest) (wire.Hold, error) {
 	if request.Stream == "" && request.Record == 0 && !request.All {
 		return 0, fmt.Errorf("%w: a stream, a record or all is required", event.ErrInvalid)
 	}
@@ -192,7 +193,7 @@ func selectHold(ctx context.Context, consumer Consumer, request DeadLetterReques
 	}
 
 	letters, err := consumer.DeadLetters(ctx)
-	counts := map[event.Hold]int{}
+	counts := map[wire.Hold]int{}
 	for _, letter := range letters {
 		isNamed := letter.Record == request.Record && letter.Aggregate == request.Aggregate &&
 			letter.Stream == request.Stream

@@ -34,7 +34,7 @@ type Stored struct {
 	Runner runner.Config
 	// Driver runs the consumer. It is nil unless this process has the role "project".
 	Driver *rebuild.Driver
-	// StoresPersonalData is subscribe.Spec.StoresPersonalData.
+	// StoresPersonalData is subscriber.Spec.StoresPersonalData.
 	StoresPersonalData bool
 
 	admin *Admin

@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // rowQuerier is a connection or a pool.
@@ -27,7 +27,7 @@ func DatabaseTime(ctx context.Context, database rowQuerier) (time.Time, error) {
 }
 
 // CompareClocks describes the problem if the clocks of this machine and of PostgreSQL differ by more than
-// event.MaxClockSkew. Otherwise it returns "".
+// wire.MaxClockSkew. Otherwise it returns "".
 func CompareClocks(ctx context.Context, own clock.Clock, database rowQuerier) (problem string, err error) {
 	before := own.Now()
 	databaseTime, err := DatabaseTime(ctx, database)
@@ -42,7 +42,7 @@ func CompareClocks(ctx context.Context, own clock.Clock, database rowQuerier) (p
 		skew, direction = databaseTime.Sub(own.Now()), "behind"
 	}
 
-	if skew <= event.MaxClockSkew {
+	if skew <= wire.MaxClockSkew {
 		return "", nil
 	}
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 

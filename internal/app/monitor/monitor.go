@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/commandstats"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -43,7 +43,7 @@ type Monitor struct {
 	// lastRequest is the time of the last call of Status, in Unix nanoseconds.
 	lastRequest atomic.Int64
 	// samples passes outcomes to Run, which measures when their events become visible.
-	samples chan event.Outcome
+	samples chan wire.Outcome
 
 	// mu guards the fields below. It is held during a measurement, so that other callers wait for the result.
 	mu sync.Mutex
@@ -61,7 +61,7 @@ func New(cfg Config) *Monitor {
 	return &Monitor{
 		consumers:    cfg.Consumers,
 		commandGroup: cfg.CommandGroup,
-		samples:      make(chan event.Outcome, 1),
+		samples:      make(chan wire.Outcome, 1),
 		processed:    map[string]int64{},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -26,7 +27,7 @@ func (m *Monitor) ObserveLatency(aggregate string, took time.Duration) {
 }
 
 // ObserveOutcome must be called for every outcome in the log. It does not block.
-func (m *Monitor) ObserveOutcome(outcome event.Outcome) {
+func (m *Monitor) ObserveOutcome(outcome wire.Outcome) {
 	m.commands.Decided(outcome)
 
 	hasNewEvents := outcome.Kind == event.Accepted && len(outcome.Events) > 0 && !outcome.Replayed
@@ -69,7 +70,7 @@ func (m *Monitor) Run(ctx context.Context, progress map[string]api.Progress) err
 
 // timeVisibility waits until each projection has applied the events of an outcome, and records the delays. A wait that
 // times out is recorded, too, so that a stalled projection shows a long delay.
-func (m *Monitor) timeVisibility(ctx context.Context, outcome event.Outcome, progress map[string]api.Progress) {
+func (m *Monitor) timeVisibility(ctx context.Context, outcome wire.Outcome, progress map[string]api.Progress) {
 	ctx, cancel := context.WithTimeout(ctx, maxVisibilityDelay)
 	defer cancel()
 

@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 const (
@@ -83,9 +83,9 @@ func New(funcs []Func, withApp func(context.Context) context.Context, log *slog.
 func (p *Preparer) Prepare(
 	ctx context.Context,
 	sender principal.Principal,
-	command *event.Command,
-	body event.Body,
-) (event.Body, error) {
+	command *wire.Command,
+	body wire.Body,
+) (wire.Body, error) {
 	command.Prepared = "" // only this function may set the field
 	if p == nil || p.functions[command.Type] == nil {
 		return body, nil
@@ -112,19 +112,19 @@ func (p *Preparer) Prepare(
 	}
 
 	command.Prepared = f.fingerprint
-	return event.Body{ContentType: schemas.ContentTypeProtobuf, Data: data}, nil
+	return wire.Body{ContentType: codec.ContentTypeProtobuf, Data: data}, nil
 }
 
 // decodeInput decodes and validates the body that the sender has provided. The error is an *event.Rejection.
-func (f *function) decodeInput(body event.Body) (proto.Message, error) {
+func (f *function) decodeInput(body wire.Body) (proto.Message, error) {
 	input := f.Command.New().Interface()
-	if err := schemas.Unmarshal(body.ContentType, body.Data, input); err != nil {
-		return nil, &event.Rejection{Code: producer.CodeMalformed, Message: err.Error()}
+	if err := codec.Unmarshal(body.ContentType, body.Data, input); err != nil {
+		return nil, &event.Rejection{Code: wire.CodeMalformed, Message: err.Error()}
 	}
 
-	if fields := schemas.ValidateUnprepared(input); len(fields) > 0 {
+	if fields := codec.ValidateUnprepared(input); len(fields) > 0 {
 		return nil, &event.Rejection{
-			Code:    producer.CodeInvalid,
+			Code:    wire.CodeInvalid,
 			Message: "the command breaks the rules of its schema",
 			Fields:  fields,
 		}
@@ -181,7 +181,7 @@ func (f *function) run(ctx context.Context, stream event.StreamID, input proto.M
 		return nil, errors.New("the function has changed a field that lacks the option (cqrsflow.v1.prepared)")
 	}
 
-	data, err := schemas.Marshal(output)
+	data, err := codec.Marshal(output)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (f *function) run(ctx context.Context, stream event.StreamID, input proto.M
 // checkPreparedFields returns an error if a prepared field breaks its rules, which only the function can have caused.
 // Rules of a whole message are left to the processor, because the sender's fields may be at fault.
 func checkPreparedFields(command proto.Message) error {
-	for _, invalid := range schemas.Validate(command) {
+	for _, invalid := range codec.Validate(command) {
 		if prepared.Covers(command.ProtoReflect().Descriptor(), invalid.Field) {
 			return fmt.Errorf("the function has left the prepared field %s invalid: %s", invalid.Field, invalid.Message)
 		}
@@ -212,7 +212,7 @@ func (f *function) call(ctx context.Context, stream event.StreamID, command prot
 // report logs the error of a function, and returns the error for the sender. Apart from a rejection, the result does
 // not wrap the function's error. Its category would be mistaken for a statement about the command, such as
 // event.ErrNotFound or event.ErrOutcomeUnknown.
-func (p *Preparer) report(ctx context.Context, command *event.Command, err error) error {
+func (p *Preparer) report(ctx context.Context, command *wire.Command, err error) error {
 	log := p.log.With("command", command.Type, "commandId", command.ID, "stream", command.Address().String())
 	if rejection, ok := errors.AsType[*event.Rejection](err); ok {
 		if command.CausationID != "" { // as in the processor: usually no caller waits for such a command
@@ -232,7 +232,7 @@ func (p *Preparer) report(ctx context.Context, command *event.Command, err error
 	}
 
 	log.Error("preparing a command failed", "error", err, usercode.Stack(err))
-	return event.Reject(producer.CodeInternal, "the command could not be prepared; the server's log has the reason")
+	return event.Reject(wire.CodeInternal, "the command could not be prepared; the server's log has the reason")
 }
 
 type runningKey struct{}

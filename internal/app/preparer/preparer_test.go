@@ -22,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // fixture is a Preparer with one function for Book, and one that always succeeds for Charge.
@@ -55,10 +55,10 @@ func newFixture(quote func(context.Context, *freightv1.Book) error) *fixture {
 }
 
 // prepare prepares a command of the type "freight.v1.<name>" with a body in JSON.
-func (f *fixture) prepare(ctx context.Context, name, body string) (event.Body, error) {
-	command := event.Command{Type: "freight.v1." + name, Tenant: "acme", Aggregate: "parcel", Stream: "p-1"}
+func (f *fixture) prepare(ctx context.Context, name, body string) (wire.Body, error) {
+	command := wire.Command{Type: "freight.v1." + name, Tenant: "acme", Aggregate: "parcel", Stream: "p-1"}
 	sender := principal.Principal{Kind: principal.Service, ID: "inbound.scans"}
-	return f.Prepare(ctx, sender, &command, event.Body{ContentType: schemas.ContentTypeJSON, Data: []byte(body)})
+	return f.Prepare(ctx, sender, &command, wire.Body{ContentType: codec.ContentTypeJSON, Data: []byte(body)})
 }
 
 // requireRejection checks the code of a rejection, and returns its field errors.
@@ -86,8 +86,8 @@ func TestFieldsAreFilledInAtAnyDepth(t *testing.T) {
 	require.NoError(t, err)
 
 	var book freightv1.Book
-	require.NoError(t, schemas.Unmarshal(body.ContentType, body.Data, &book))
-	got, err := schemas.JSON(&book)
+	require.NoError(t, codec.Unmarshal(body.ContentType, body.Data, &book))
+	got, err := codec.JSON(&book)
 	require.NoError(t, err)
 	require.JSONEq(t, `{"zone": "a", "quotedFor": "service:inbound.scans in acme", "gifts": [{"sku": "pen"}],
 		"priceCents": 3, "items": [{"parts": [{"priceCents": 1}]}], "extras": {"x": {"priceCents": 2}}}`, string(got))
@@ -102,7 +102,7 @@ func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
 	} {
 		t.Run(field, func(t *testing.T) {
 			_, err := f.prepare(t.Context(), "Book", body)
-			fields := requireRejection(t, err, producer.CodeInvalid)
+			fields := requireRejection(t, err, wire.CodeInvalid)
 			require.Len(t, fields, 1, "the rules of prepared fields must not apply yet")
 			require.Equal(t, field, fields[0].Field)
 		})
@@ -110,7 +110,7 @@ func TestInvalidInputDoesNotReachTheFunction(t *testing.T) {
 
 	t.Run("malformed", func(t *testing.T) {
 		_, err := f.prepare(t.Context(), "Book", `{`)
-		requireRejection(t, err, producer.CodeMalformed)
+		requireRejection(t, err, wire.CodeMalformed)
 	})
 }
 
@@ -135,7 +135,7 @@ func TestBugsAreLoggedAndNotRevealed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(func(_ context.Context, book *freightv1.Book) error { return tc.quote(book) })
 			_, err := f.prepare(t.Context(), "Book", `{"zone": "a", "items": [{}]}`)
-			requireRejection(t, err, producer.CodeInternal)
+			requireRejection(t, err, wire.CodeInternal)
 			require.NotContains(t, err.Error(), "secret")
 			require.Contains(t, f.logged.String(), tc.logged)
 		})
@@ -163,7 +163,7 @@ func TestTemporaryErrorsCanBeRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(func(context.Context, *freightv1.Book) error { return cause })
 			_, err := f.prepare(t.Context(), "Book", `{"zone": "a"}`)
-			require.True(t, event.SafeToRetry(err), "got %v, want an error that is safe to retry", err)
+			require.True(t, wire.SafeToRetry(err), "got %v, want an error that is safe to retry", err)
 		})
 	}
 }
@@ -226,9 +226,9 @@ func TestNoCallStartsAfterTheSendersDeadline(t *testing.T) {
 func TestOtherCommandsCostNothing(t *testing.T) {
 	f := newFixture(nil)
 	ctx := t.Context()
-	command := event.Command{Type: "freight.v1.Note", Prepared: "forged"}
+	command := wire.Command{Type: "freight.v1.Note", Prepared: "forged"}
 	allocations := testing.AllocsPerRun(100, func() {
-		if _, err := f.Prepare(ctx, principal.Principal{}, &command, event.Body{}); err != nil {
+		if _, err := f.Prepare(ctx, principal.Principal{}, &command, wire.Body{}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -253,7 +253,7 @@ func TestUnexpectedEndOfInputIsRepeated(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		require.NoError(t, prepareAfter(t, 2), "two broken connections")
-		requireRejection(t, prepareAfter(t, 100), producer.CodeInternal)
+		requireRejection(t, prepareAfter(t, 100), wire.CodeInternal)
 	})
 }
 

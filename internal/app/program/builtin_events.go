@@ -78,7 +78,7 @@ func checkDeletion(projection string, types []*aggregates.Type, eventTypes []str
 		for _, source := range sourcesOf(types, eventTypes, name) {
 			if source.Deletable && !isBuiltInEvent(name) {
 				return configErrorf("the projection %s handles %s, but it would not notice that a stream of %s is "+
-					"deleted: add postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *decider.Deleted) { … }) to "+
+					"deleted: add projection.On(func(q *pgx.Batch, e *event.Recorded, _ *decider.Deleted) { … }) to "+
 					"remove its rows, with an empty function if the rows are to stay", projection, name, source.Name)
 			}
 		}

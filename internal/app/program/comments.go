@@ -46,7 +46,7 @@ func readComments(files fs.FS, comments map[string]string) error {
 		return readFile(name, text, comments)
 	})
 	if err != nil {
-		return fmt.Errorf("%w: cqrsflow.Schema: %w", event.ErrConfig, err)
+		return fmt.Errorf("%w: cqrsflow.ProtoFiles: %w", event.ErrConfig, err)
 	}
 
 	return nil

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -38,13 +38,13 @@ func (s Subscriber) KeepingErasures(types []*aggregates.Type) Subscriber {
 	}
 
 	keep := func(context.Context, *event.Recorded) error { return consumers.DeadLetter(errNoErasureHandler) }
-	s.On = append(slices.Clip(s.On), subscribe.Handler{Event: personal.ForgottenType, Call: keep})
+	s.On = append(slices.Clip(s.On), subscriber.Handler{Event: personal.ForgottenType, Call: keep})
 	s.StoresPersonalData = true // so that a seek skips no erasure either
 	s.Projection.Wants = wants
 	s.Projection.Aggregates = slices.Sorted(maps.Keys(wants))
 	s.Projection.Filter = filterBuiltInEvents(types, events, nil)
-	if key := s.Key; key != nil {
-		s.Key = func(e *event.Recorded) string {
+	if key := s.RetryKey; key != nil {
+		s.RetryKey = func(e *event.Recorded) string {
 			if e.Type == personal.ForgottenType { // The application's function does not expect this type.
 				return ""
 			}
@@ -66,7 +66,7 @@ func checkErasure(projection string, types []*aggregates.Type, eventTypes []stri
 		for _, source := range withEvent(types, name) {
 			if field := findPersonalField(source, name); field != "" {
 				return configErrorf("the projection %s handles %s and can receive the personal field %s, but it would "+
-					"not notice an erasure: add postgres.On(func(q *pgx.Batch, e *event.Recorded, body "+
+					"not notice an erasure: add projection.On(func(q *pgx.Batch, e *event.Recorded, body "+
 					"*decider.Forgotten) { … }) to remove the data, with an empty function if the projection stores "+
 					"no personal data", projection, name, field)
 			}

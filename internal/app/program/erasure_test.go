@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -30,7 +30,7 @@ import (
 
 // visitors are in the same boundary as the guests. Only the old type of their event Commented has personal fields.
 var visitors = decider.New[*hotelv1.Guest]("visitor", decider.Boundary("reception"),
-	decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.SignedUp) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.SignedUp) (decider.Events, error) {
 		return nil, nil
 	}),
 	decider.Ignore[*hotelv1.Commented](),
@@ -44,18 +44,18 @@ func hotelWith(part program.Part) (*program.Set, error) {
 		program.Part{Type: aggregates.MustTypeOf(hotel.Bookings.With(decider.Shared()))})
 }
 
-func project[E proto.Message]() postgres.Handler {
-	return postgres.On(func(*pgx.Batch, *event.Recorded, E) {})
+func project[E proto.Message]() projection.Handler {
+	return projection.On(func(*pgx.Batch, *event.Recorded, E) {})
 }
 
-func projectionOf(handlers ...postgres.Handler) program.Part {
+func projectionOf(handlers ...projection.Handler) program.Part {
 	tables := fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
-	spec := postgres.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: handlers}
+	spec := projection.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: handlers}
 	return program.Part{Projection: &spec}
 }
 
-func subscribeTo[E proto.Message]() subscribe.Handler {
-	return subscribe.On(func(context.Context, *event.Recorded, E) error { return nil })
+func subscribeTo[E proto.Message]() subscriber.Handler {
+	return subscriber.On(func(context.Context, *event.Recorded, E) error { return nil })
 }
 
 // reactTo returns a handler that sends a command to a guest, which belongs to a tenant.
@@ -65,14 +65,14 @@ func reactTo[E proto.Message]() reactor.Handler {
 
 func TestProjectionsMustHandleErasures(t *testing.T) {
 	tests := map[string]struct {
-		on []postgres.Handler
+		on []projection.Handler
 		// wantField is the field that the error names. It is empty if the program is valid.
 		wantField string
 	}{
-		"personal field":      {[]postgres.Handler{project[*hotelv1.Registered]()}, "hotel.v1.Registered.name"},
-		"through an upcaster": {[]postgres.Handler{project[*hotelv1.Commented]()}, "hotel.v1.Arrived.name"},
-		"no personal field":   {on: []postgres.Handler{project[*hotelv1.Anonymized]()}},
-		"with Forgotten":      {on: []postgres.Handler{project[*hotelv1.Booked](), project[*decider.Forgotten]()}},
+		"personal field":      {[]projection.Handler{project[*hotelv1.Registered]()}, "hotel.v1.Registered.name"},
+		"through an upcaster": {[]projection.Handler{project[*hotelv1.Commented]()}, "hotel.v1.Arrived.name"},
+		"no personal field":   {on: []projection.Handler{project[*hotelv1.Anonymized]()}},
+		"with Forgotten":      {on: []projection.Handler{project[*hotelv1.Booked](), project[*decider.Forgotten]()}},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -110,7 +110,7 @@ func selectionOf(set *program.Set) (wants map[string][]string, filter func(*even
 func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 	const registered = "hotel.v1.Registered"
 	ofGuests := map[string][]string{"reception": {registered, personal.ForgottenType}}
-	outbound := &program.Outbound{Name: "public", First: consumers.Start, Events: ofGuests["reception"]}
+	outbound := &program.Outbound{Name: "public", BeginAt: consumers.Start, Events: ofGuests["reception"]}
 	outbound.Topic = "public.guests"
 	outbound.Records = func(*event.Recorded) ([]*kgo.Record, error) { return nil, nil }
 	tests := map[string]struct {
@@ -122,14 +122,14 @@ func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 			projectionOf(project[*hotelv1.Registered](), project[*decider.Forgotten]()), ofGuests, []string{"guest"},
 		},
 		"subscriber": {
-			program.Part{Subscriber: &subscribe.Spec{Name: "mail", First: consumers.End, On: []subscribe.Handler{
+			program.Part{Subscriber: &subscriber.Spec{Name: "mail", BeginAt: consumers.End, On: []subscriber.Handler{
 				subscribeTo[*hotelv1.Registered](), subscribeTo[*decider.Forgotten](),
 			}}},
 			ofGuests,
 			[]string{"guest"},
 		},
 		"reactor": {
-			program.Part{Reactor: &reactor.Spec{Name: "notes", First: consumers.Start, On: []reactor.Handler{
+			program.Part{Reactor: &reactor.Spec{Name: "notes", BeginAt: consumers.Start, On: []reactor.Handler{
 				reactTo[*hotelv1.Registered](), reactTo[*decider.Forgotten](),
 			}}},
 			ofGuests,
@@ -185,7 +185,7 @@ func TestFilterOfProjectionCannotSkipErasures(t *testing.T) {
 }
 
 func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
-	spec := reactor.Spec{Name: "notes", First: consumers.Start, On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
+	spec := reactor.Spec{Name: "notes", BeginAt: consumers.Start, On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
 	_, err := hotelWith(program.Part{Reactor: &spec})
 	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "but bookings do not") {
 		t.Errorf("got %v, want a configuration error that names the bookings", err)
@@ -204,7 +204,7 @@ func TestMarksOfEventAndStateMustAgree(t *testing.T) {
 
 func TestHandlersWithoutMarksAreNotCalled(t *testing.T) {
 	board := decider.New[*hotelv1.Commented]("board",
-		decider.Handle(func(decider.Command, *hotelv1.Commented, *hotelv1.Note) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, *hotelv1.Commented, *hotelv1.Note) (decider.Events, error) {
 			return nil, nil
 		}),
 		decider.Apply(func(_, _ *hotelv1.Commented) { t.Error("the event handler was called") }))

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // recordedEventTypes returns, by log, the recorded event types that a consumer must read to receive the types in
@@ -98,7 +98,7 @@ func decodedType(aggregateType *aggregates.Type, recorded string) string {
 		Stream:      "s",
 		Version:     1,
 		Type:        recorded,
-		ContentType: schemas.ContentTypeProtobuf,
+		ContentType: codec.ContentTypeProtobuf,
 		Time:        time.Unix(0, 0),
 	})
 	message, ok := body.(proto.Message)
@@ -106,5 +106,5 @@ func decodedType(aggregateType *aggregates.Type, recorded string) string {
 		return ""
 	}
 
-	return schemas.Name(message)
+	return codec.Name(message)
 }

@@ -9,7 +9,7 @@ import (
 // Outbound is an outbound topic, as package outbound passes it to the core. It runs as a reactor.
 type Outbound struct {
 	Name         string
-	First        consumers.From
+	BeginAt      consumers.InitialPosition
 	AcceptErased bool
 	// Events are the current types of the events that Records needs.
 	Events []string
@@ -24,7 +24,7 @@ func (r *resolver) addOutbound(part Part) error {
 	}
 
 	resolved := Reactor{
-		Spec:     reactor.Spec{Name: spec.Name, First: spec.First, AcceptErased: spec.AcceptErased},
+		Spec:     reactor.Spec{Name: spec.Name, BeginAt: spec.BeginAt, AcceptErased: spec.AcceptErased},
 		Outbound: &spec.Outbound,
 	}
 	var missing string

@@ -7,16 +7,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // Deadline is a time field of a state, and the command that is sent at that time.
@@ -36,10 +35,10 @@ type Part struct {
 	// Deadlines are the commands that are sent to the list's streams at certain times.
 	Deadlines []Deadline
 
-	Projection *postgres.Spec
+	Projection *projection.Spec
 	Reactor    *reactor.Spec
 	Outbound   *Outbound
-	Subscriber *subscribe.Spec
+	Subscriber *subscriber.Spec
 	Query      *readstore.Operation
 	Composite  *compose.Route
 	Prepare    *preparer.Func
@@ -53,5 +52,5 @@ type Part struct {
 	Policies string
 	// Schema contains .proto files, of which only the comments are used.
 	Schema fs.FS
-	Import *producer.Import
+	Import *Import
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
@@ -19,8 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -46,7 +45,7 @@ type Set struct {
 	Composites  []compose.Route
 	Routes      []routeapi.Route
 	Workers     []Worker
-	Imports     []producer.Import
+	Imports     []Import
 	Prepares    []preparer.Func
 	// Removed contains the names of parts that earlier releases had.
 	Removed []string
@@ -71,7 +70,7 @@ type Reactor struct {
 
 // Subscriber is a subscriber with the projection that delivers its events.
 type Subscriber struct {
-	subscribe.Spec
+	subscriber.Spec
 	Projection pgmodel.Projection
 }
 
@@ -168,7 +167,7 @@ func (s *Set) Names() []string { return namesOf(s.Logs) }
 func (s *Set) CheckRules() error {
 	for _, t := range s.Types {
 		for _, c := range t.Commands {
-			if err := schemas.CheckRules(t.Messages[c.Type].New().Interface()); err != nil {
+			if err := codec.CheckRules(t.Messages[c.Type].New().Interface()); err != nil {
 				return configErrorf("aggregate %q: %v", t.Name, err)
 			}
 		}

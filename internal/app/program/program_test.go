@@ -14,40 +14,36 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/query"
-
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
 )
 
 var tables = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
 
 // notes returns a projection of notes. The log also has an old type of their event.
-func notes() postgres.Spec {
-	return postgres.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: []postgres.Handler{
-		postgres.On(func(*pgx.Batch, *event.Recorded, *orderv2.OrderAnnotated) {}),
-		postgres.On(func(*pgx.Batch, *event.Recorded, *customerv1.PurchaseRecorded) {}),
+func notes() projection.Spec {
+	return projection.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: []projection.Handler{
+		projection.On(func(*pgx.Batch, *event.Recorded, *orderv2.OrderAnnotated) {}),
+		projection.On(func(*pgx.Batch, *event.Recorded, *customerv1.PurchaseRecorded) {}),
 	}}
 }
 
 func shipping() reactor.Spec {
-	return reactor.Spec{Name: "shipping", First: consumers.Start, On: []reactor.Handler{
+	return reactor.Spec{Name: "shipping", BeginAt: consumers.Start, On: []reactor.Handler{
 		reactor.On(func(e *event.Recorded, _ *orderv1.OrderPaid) (event.StreamID, *orderv1.ShipOrder) {
 			return e.Stream, &orderv1.ShipOrder{}
 		}),
@@ -110,7 +106,7 @@ func TestResolve(t *testing.T) {
 func TestASchemaWithASyntaxErrorIsRefused(t *testing.T) {
 	_, err := New(Builtins{}, Part{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}})
 	require.ErrorIs(t, err, event.ErrConfig)
-	require.ErrorContains(t, err, "cqrsflow.Schema: b.proto:1")
+	require.ErrorContains(t, err, "cqrsflow.ProtoFiles: b.proto:1")
 }
 
 func TestCommentsAreRead(t *testing.T) {
@@ -153,7 +149,7 @@ enum Kind { KIND_UNSPECIFIED = 0; }
 // The error for every mistake names the part and explains what to do.
 func TestMistakes(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
-	model := func(change func(*postgres.Spec)) Part {
+	model := func(change func(*projection.Spec)) Part {
 		m := notes()
 		change(&m)
 		return Part{Projection: &m}
@@ -173,7 +169,7 @@ func TestMistakes(t *testing.T) {
 		part.Query.Relations = map[string]string{relation: condition}
 		return part
 	}
-	fine := model(func(*postgres.Spec) {})
+	fine := model(func(*projection.Spec) {})
 	misspelled := *applyProjection("daily_sales", "tikcet")
 	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
@@ -204,24 +200,24 @@ func TestMistakes(t *testing.T) {
 			},
 		},
 		`the read model "orders" needs another name: it is the plural of order`: {
-			model(func(m *postgres.Spec) { m.Name = "orders" }),
+			model(func(m *projection.Spec) { m.Name = "orders" }),
 		},
 		`the read model "notes" needs another name: a read model of this program has this one`: {fine, fine},
 		`the read model "customers" needs another name: it is the plural`: {
-			model(func(m *postgres.Spec) { m.Name = "customers" }),
+			model(func(m *projection.Spec) { m.Name = "customers" }),
 		},
 		`the read model "claims" needs another name: a read model of cqrsflow`: {
-			model(func(m *postgres.Spec) { m.Name = "claims" }),
+			model(func(m *projection.Spec) { m.Name = "claims" }),
 		},
 		`cannot both have the view "daily_sales"`: {
-			model(func(m *postgres.Spec) { m.Views = map[string]string{"daily_sales": "notes"} }),
+			model(func(m *projection.Spec) { m.SQLViews = map[string]string{"daily_sales": "notes"} }),
 		},
 		`schema version is 0; it must be 1 or more`: {
-			model(func(m *postgres.Spec) { m.SchemaVersion = 0 }),
+			model(func(m *projection.Spec) { m.SchemaVersion = 0 }),
 		},
-		`it has no migrations`: {model(func(m *postgres.Spec) { m.Migrations = nil })},
+		`it has no migrations`: {model(func(m *projection.Spec) { m.Migrations = nil })},
 		`use fs.Sub to select a subdirectory`: {
-			model(func(m *postgres.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} }),
+			model(func(m *projection.Spec) { m.Migrations = fstest.MapFS{"sql/1.sql": {}} }),
 		},
 		`rename the migration 00001.sql`:    {model(withMigrations("00001.sql"))},
 		`rename the migration 2-more.sql`:   {model(withMigrations("1_notes.sql", "2-more.sql"))},
@@ -229,11 +225,11 @@ func TestMistakes(t *testing.T) {
 		`rename the migration 2_more.SQL`:   {model(withMigrations("1_notes.sql", "2_more.SQL"))},
 		`rename the migration V2__more.sql`: {model(withMigrations("1_notes.sql", "V2__more.sql"))},
 		`shorten the name of the index`: {
-			model(func(m *postgres.Spec) { m.Indexes = map[string]string{strings.Repeat("i", 64): "notes (id)"} }),
+			model(func(m *projection.Spec) { m.Indexes = map[string]string{strings.Repeat("i", 64): "notes (id)"} }),
 		},
-		`reads no events`: {model(func(m *postgres.Spec) { m.On = nil })},
+		`reads no events`: {model(func(m *projection.Spec) { m.On = nil })},
 		`events of the type cqrsflow.bench.v1.Deposited, which no aggregate registers`: {
-			model(func(m *postgres.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" }),
+			model(func(m *projection.Spec) { m.On[0].Event = "cqrsflow.bench.v1.Deposited" }),
 		},
 		`reads the aggregate type "tikcet", which is not registered; registered are order, customer`: {{Projection: &misspelled}},
 		`the reactor "shipping" needs another name: a reactor of this program`: {
@@ -254,7 +250,7 @@ func TestMistakes(t *testing.T) {
 			react(func(r *reactor.Spec) { r.On[0].Command = "order.v1.OrderPaid" }),
 		},
 		`an old type that functions receive as order.v2.OrderAnnotated`: {
-			model(func(m *postgres.Spec) { m.On[0].Event = "order.v1.OrderAnnotated" }),
+			model(func(m *projection.Spec) { m.On[0].Event = "order.v1.OrderAnnotated" }),
 		},
 		`reacts to events of the type order.v1.PayOrder, which no aggregate registers`: {
 			react(func(r *reactor.Spec) { r.On[0].Event = "order.v1.PayOrder" }),
@@ -328,9 +324,9 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 	nilReactor := shipping()
 	nilReactor.On[0] = reactor.On[*orderv1.OrderPaid, *orderv1.ShipOrder](nil)
 	nilModel := notes()
-	nilModel.On[0] = postgres.On[*orderv1.OrderPaid](nil)
-	nilSubscriber := subscribe.Spec{
-		Name: "mails", First: consumers.End, On: []subscribe.Handler{subscribe.On[*orderv1.OrderPaid](nil)},
+	nilModel.On[0] = projection.On[*orderv1.OrderPaid](nil)
+	nilSubscriber := subscriber.Spec{
+		Name: "mails", BeginAt: consumers.End, On: []subscriber.Handler{subscriber.On[*orderv1.OrderPaid](nil)},
 	}
 
 	for want, parts := range map[string][]Part{
@@ -408,22 +404,22 @@ func TestTypesAreAdded(t *testing.T) {
 }
 
 // applyProjection returns a projection that applies the events of an aggregate type with a Go function.
-func applyProjection(name, aggregate string) *postgres.Spec {
-	return &postgres.Spec{
+func applyProjection(name, aggregate string) *projection.Spec {
+	return &projection.Spec{
 		Name:          name,
 		SchemaVersion: 1,
 		Migrations:    tables,
 		Aggregates:    []string{aggregate},
-		Apply:         func(context.Context, pgx.Tx, *postgres.Batch) error { return nil },
+		Apply:         func(context.Context, pgx.Tx, *projection.Batch) error { return nil },
 	}
 }
 
 // withMigrations gives a projection empty migrations with these names.
-func withMigrations(names ...string) func(*postgres.Spec) {
+func withMigrations(names ...string) func(*projection.Spec) {
 	files := fstest.MapFS{}
 	for _, name := range names {
 		files[name] = &fstest.MapFile{}
 	}
 
-	return func(m *postgres.Spec) { m.Migrations = files }
+	return func(m *projection.Spec) { m.Migrations = files }
 }

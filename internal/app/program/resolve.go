@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -20,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // resolver checks the application's parts, and connects them with each other and with the built-in parts.
@@ -188,19 +189,19 @@ func checkDeadlineCommand(typ *aggregates.Type, declared Deadline) error {
 		return configErrorf("the deadline %s of %s has no command", declared.Field, typ.Plural)
 	}
 
-	command, known := typ.CommandOf(schemas.Name(declared.Command))
+	command, known := typ.CommandOf(codec.Name(declared.Command))
 	switch {
 	case !known:
 		return configErrorf("the deadline %s of %s sends %s, which is not one of their commands",
-			declared.Field, typ.Plural, schemas.Name(declared.Command))
+			declared.Field, typ.Plural, codec.Name(declared.Command))
 	case command.Step:
 		return configErrorf("the deadline %s of %s sends %s, which is only a decider.Step: send a transaction",
 			declared.Field, typ.Plural, command.Type)
 	}
 
-	validate := schemas.Validate
+	validate := codec.Validate
 	if command.Prepared != "" {
-		validate = schemas.ValidateUnprepared
+		validate = codec.ValidateUnprepared
 	}
 
 	if violations := validate(declared.Command); len(violations) > 0 {
@@ -231,8 +232,8 @@ func (r *resolver) addProjection(part Part) error {
 	if spec.Apply == nil {
 		var events []string
 		for _, handler := range spec.On {
-			if !handler.HasFunc() {
-				return configErrorf("the read model %s has no function for %s: pass one to postgres.On",
+			if hidden.Get(handler) == nil {
+				return configErrorf("the read model %s has no function for %s: pass one to projection.On",
 					name, handler.Event)
 			}
 
@@ -299,7 +300,7 @@ func (r *resolver) addSubscriber(part Part) error {
 	var events []string
 	for _, handler := range resolved.On {
 		if handler.Call == nil {
-			return configErrorf("the subscriber %s has no function for %s: pass one to subscribe.On",
+			return configErrorf("the subscriber %s has no function for %s: pass one to subscriber.On",
 				resolved.Name, handler.Event)
 		}
 
@@ -327,14 +328,14 @@ func (r *resolver) addSubscriber(part Part) error {
 }
 
 // checkSubscriber checks the settings of a subscriber that handles the given types of events.
-func checkSubscriber(spec subscribe.Spec, events []string) error {
+func checkSubscriber(spec subscriber.Spec, events []string) error {
 	switch {
 	case spec.Timeout < 0:
 		return fmt.Errorf("its Timeout is %v; it must be positive, or 0 for the default", spec.Timeout)
 	case spec.RetryFor != 0 && spec.RetryFor < time.Second:
 		return fmt.Errorf("its RetryFor is %v; it must be at least 1s, such as 48 * time.Hour, or 0", spec.RetryFor)
-	case spec.RetryFor == 0 && (spec.Key != nil || spec.MaxWaiting != 0):
-		return errors.New("it sets Key or MaxWaiting, which need RetryFor")
+	case spec.RetryFor == 0 && (spec.RetryKey != nil || spec.MaxWaiting != 0):
+		return errors.New("it sets RetryKey or MaxWaiting, which need RetryFor")
 	case spec.MaxWaiting < 0:
 		return fmt.Errorf("its MaxWaiting is %d; it must be positive, or 0 for the default", spec.MaxWaiting)
 	case spec.StoresPersonalData && !slices.Contains(events, personal.ForgottenType):
@@ -342,13 +343,13 @@ func checkSubscriber(spec subscribe.Spec, events []string) error {
 			"*decider.Forgotten")
 	}
 
-	return CheckFirst(spec.First)
+	return CheckBeginAt(spec.BeginAt)
 }
 
-// CheckFirst checks the field First of a consumer of any kind.
-func CheckFirst(first consumers.From) error {
+// CheckBeginAt checks the field BeginAt of a consumer of any kind.
+func CheckBeginAt(first consumers.InitialPosition) error {
 	if first != consumers.Start && first != consumers.End {
-		return errors.New("set First to consumers.Start, to handle all that exists already, too, or to " +
+		return errors.New("set BeginAt to consumers.Start, to handle all that exists already, too, or to " +
 			"consumers.End, to handle only what is new")
 	}
 
@@ -369,7 +370,7 @@ func (r *resolver) addReactor(part Part) error {
 	}
 
 	for _, handler := range resolved.On {
-		if !handler.HasFunc() {
+		if hidden.Get(handler) == nil {
 			return configErrorf("the reactor %s has no function for %s: pass one to reactor.On",
 				resolved.Name, handler.Event)
 		}
@@ -421,7 +422,7 @@ func (r *resolver) addReactor(part Part) error {
 		return configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
 
-	if err := CheckFirst(resolved.First); err != nil {
+	if err := CheckBeginAt(resolved.BeginAt); err != nil {
 		return configErrorf("the reactor %s: %w", resolved.Name, err)
 	}
 
@@ -440,7 +441,7 @@ func (r *resolver) addReactor(part Part) error {
 // options.
 func (r Reactor) Configure(base reactors.Config) reactors.Config {
 	base.Name = r.Name
-	base.First = r.First
+	base.BeginAt = r.BeginAt
 	base.MaxReactions = r.MaxReactions
 	base.AcceptErased = r.AcceptErased
 	base.Wants = r.Wants

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -95,11 +95,11 @@ func checkRouteOptions(route routeapi.Route) error {
 	case route.Service == "":
 		return nil
 	case !route.Public:
-		return configErrorf("the route %s has cqrsflow.As without cqrsflow.Public, so every user could act as %q: "+
+		return configErrorf("the route %s has cqrsflow.AsService without cqrsflow.Public, so every user could act as %q: "+
 			"add Public and let the handler authenticate requests, or remove As", route.Pattern(), route.Service)
 	}
 
-	if err := event.CheckServiceName(route.Service); err != nil {
+	if err := wire.CheckServiceName(route.Service); err != nil {
 		return configErrorf("the route %s cannot act as %q: %v", route.Pattern(), route.Service, err)
 	}
 

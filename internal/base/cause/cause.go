@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Cause is one call of a subscriber for an event. It is safe for concurrent use.
@@ -21,7 +22,7 @@ type Cause struct {
 	Subscriber string
 	Event      *event.Envelope
 	// Replay is the mark of the commands. It is set if an operator has made the subscriber handle the event again.
-	Replay event.Replay
+	Replay wire.Replay
 	// Applied contains the HeldCommand.Name of the single commands whose holds an operator has released.
 	Applied []string
 	// CanWait is true if the subscriber has RetryFor, so that the event can be retried without stopping the others.
@@ -52,7 +53,7 @@ func FromContext(ctx context.Context) *Cause {
 
 // Link makes a command a consequence of the event, like a reactor's command. The metadata is not set, because the
 // handler's context contains it.
-func (c *Cause) Link(command *event.Command) {
+func (c *Cause) Link(command *wire.Command) {
 	command.CausationID = c.Event.ID()
 	command.CorrelationID = cmp.Or(c.Event.CorrelationID, c.Event.CausationID)
 	command.TraceParent = c.Event.TraceParent
@@ -64,21 +65,21 @@ func (c *Cause) Link(command *event.Command) {
 
 // HeldCommand is a command that the processor has held. The zero value means that there is none.
 type HeldCommand struct {
-	Hold event.Hold
+	Hold wire.Hold
 	// Name identifies the command and the reason for its hold.
 	Name string
 	// Err is the error that the handler gets.
 	Err error
 }
 
-func heldName(hold event.Hold, command *event.Command) string {
+func heldName(hold wire.Hold, command *wire.Command) string {
 	return hold.String() + " " + command.Address().String() + " " + command.ID
 }
 
 // Mark sets the replay mark of a command, which must have its ID.
-func (c *Cause) Mark(command *event.Command) {
+func (c *Cause) Mark(command *wire.Command) {
 	command.Replay = c.Replay
-	for hold := event.HoldDifferent; hold <= event.HoldMissing && len(c.Applied) > 0; hold++ {
+	for hold := wire.HoldDifferent; hold <= wire.HoldMissing && len(c.Applied) > 0; hold++ {
 		if slices.Contains(c.Applied, heldName(hold, command)) {
 			command.Replay = command.Replay.Release(hold)
 		}
@@ -86,7 +87,7 @@ func (c *Cause) Mark(command *event.Command) {
 }
 
 // Hold records that the processor has held a command, with the error that the handler gets.
-func (c *Cause) Hold(command *event.Command, hold event.Hold, err error) {
+func (c *Cause) Hold(command *wire.Command, hold wire.Hold, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held.Err == nil {
@@ -111,7 +112,7 @@ var namespace = uuid.MustParse("3b0e5d7a-91c4-4f26-8a6d-5e2f0c7b19d4")
 // For the same reason, a call can send only one such command to each stream, even if that command is rejected: in a
 // repeated call, one command would be mistaken for a repetition of the other. The error for a further command wraps
 // event.ErrInvalid.
-func (c *Cause) Claim(command *event.Command, body []byte) (id string, err error) {
+func (c *Cause) Claim(command *wire.Command, body []byte) (id string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 

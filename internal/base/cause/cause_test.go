@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func newCall(subscriber, tenant string, version event.Version) *cause.Cause {
@@ -17,8 +18,8 @@ func newCall(subscriber, tenant string, version event.Version) *cause.Cause {
 	}
 }
 
-func commandTo(stream event.StreamID) *event.Command {
-	return &event.Command{Aggregate: "payment", Stream: stream, Type: "payment.v1.Confirm"}
+func commandTo(stream event.StreamID) *wire.Command {
+	return &wire.Command{Aggregate: "payment", Stream: stream, Type: "payment.v1.Confirm"}
 }
 
 func mustClaim(t *testing.T, call *cause.Cause, stream event.StreamID, body string) string {

@@ -12,8 +12,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Publisher publishes commands without waiting for their outcomes.
@@ -22,10 +23,10 @@ type Publisher interface {
 	// commands are in flight. If it returns nil, done is called exactly once, from any goroutine; otherwise never.
 	Enqueue(
 		ctx context.Context,
-		cmd event.Command,
+		cmd wire.Command,
 		aggregate, contentType string,
 		body []byte,
-		done func(event.Outcome, error),
+		done func(wire.Outcome, error),
 	) error
 }
 
@@ -87,7 +88,7 @@ func Run(
 	ctx context.Context,
 	publisher Publisher,
 	types []*aggregates.Type,
-	commands []producer.Imported,
+	commands []program.Imported,
 	onProgress func(n int),
 ) (Report, error) {
 	im := &importer{
@@ -121,7 +122,7 @@ type importer struct {
 	// aggregates are the aggregate types, by the types of their commands.
 	aggregates map[string]*aggregates.Type
 	onProgress func(int)
-	commands   []producer.Imported
+	commands   []program.Imported
 	// results contains one element per command. Each is written by the command's callback, and read after the attempt.
 	results []result
 
@@ -168,7 +169,7 @@ func (im *importer) check() error {
 	numbers := make(map[identity]int, len(im.commands)) // each command's place in the import, counted from 1
 	for i := range im.commands {
 		command := &im.commands[i]
-		typ := schemas.Name(command.Body)
+		typ := codec.Name(command.Body)
 		aggregate := im.aggregates[typ]
 		if aggregate == nil {
 			return fmt.Errorf("%w: the import sends %s, a command that no aggregate of this program registers",
@@ -193,8 +194,8 @@ func (im *importer) check() error {
 
 // orderingKey returns a key that is equal for commands that may depend on each other. These are the commands of one
 // stream or, within a boundary, all commands of one tenant.
-func (im *importer) orderingKey(command *producer.Imported) string {
-	if t := im.aggregates[schemas.Name(command.Body)]; t != nil {
+func (im *importer) orderingKey(command *program.Imported) string {
+	if t := im.aggregates[codec.Name(command.Body)]; t != nil {
 		return t.At(command.Tenant, command.Stream).RecordKey()
 	}
 
@@ -211,14 +212,14 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 			continue
 		}
 
-		typ := schemas.Name(command.Body)
+		typ := codec.Name(command.Body)
 		aggregate := im.aggregates[typ]
-		body, err := schemas.Marshal(command.Body)
+		body, err := codec.Marshal(command.Body)
 		if err != nil {
 			return fmt.Errorf("encode %s: %w", command.ID, err)
 		}
 
-		cmd := event.Command{
+		cmd := wire.Command{
 			ID:       command.ID,
 			Type:     typ,
 			Tenant:   command.Tenant,
@@ -227,13 +228,13 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 			Time:     command.Time,
 			Metadata: command.Metadata,
 		}
-		onOutcome := func(outcome event.Outcome, err error) {
+		onOutcome := func(outcome wire.Outcome, err error) {
 			defer outstanding.Done()
 			im.recordOutcome(i, outcome, err)
 		}
 
 		outstanding.Add(1)
-		err = im.publisher.Enqueue(ctx, cmd, aggregate.Name, schemas.ContentTypeProtobuf, body, onOutcome)
+		err = im.publisher.Enqueue(ctx, cmd, aggregate.Name, codec.ContentTypeProtobuf, body, onOutcome)
 		if err != nil {
 			outstanding.Done()
 			return fmt.Errorf("publish %s: %w", command.ID, err)
@@ -244,7 +245,7 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 }
 
 // recordOutcome stores the outcome of the i-th command. If err is not nil, the command received no outcome.
-func (im *importer) recordOutcome(i int, outcome event.Outcome, err error) {
+func (im *importer) recordOutcome(i int, outcome wire.Outcome, err error) {
 	stored := &im.results[i]
 	command := &im.commands[i]
 	switch {

@@ -15,8 +15,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // shop is a Publisher that decides commands itself, in order, and responds from another goroutine.
@@ -29,8 +30,8 @@ type shop struct {
 	ids    map[string]bool
 	forget bool
 	// fail is called before each command is decided. If it returns an error, the command has no outcome.
-	fail func(c event.Command) error
-	seen []event.Command
+	fail func(c wire.Command) error
+	seen []wire.Command
 	body map[string][]byte
 }
 
@@ -52,10 +53,10 @@ func newShop(t *testing.T) *shop {
 
 func (o *shop) Enqueue(
 	ctx context.Context,
-	c event.Command,
+	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	done func(event.Outcome, error),
+	done func(wire.Outcome, error),
 ) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -68,23 +69,23 @@ func (o *shop) Enqueue(
 	return nil
 }
 
-func (o *shop) decide(c event.Command, body []byte) (event.Outcome, error) {
+func (o *shop) decide(c wire.Command, body []byte) (wire.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.fail != nil {
 		if err := o.fail(c); err != nil {
-			return event.Outcome{}, err
+			return wire.Outcome{}, err
 		}
 	}
 
 	o.seen = append(o.seen, c)
 	o.body[c.ID] = body
 	if o.ids[c.ID] && !o.forget {
-		return event.Outcome{Kind: event.Accepted, Replayed: true}, nil
+		return wire.Outcome{Kind: event.Accepted, Replayed: true}, nil
 	}
 
-	reject := func(code string) (event.Outcome, error) {
-		return event.Outcome{Kind: event.Rejected, Code: code, Message: "no"}, nil
+	reject := func(code string) (wire.Outcome, error) {
+		return wire.Outcome{Kind: event.Rejected, Code: code, Message: "no"}, nil
 	}
 	switch status := o.status[c.Stream]; {
 	case c.Type == "order.v1.PlaceOrder" && status != "":
@@ -100,22 +101,22 @@ func (o *shop) decide(c event.Command, body []byte) (event.Outcome, error) {
 	}
 
 	o.ids[c.ID] = true
-	return event.Outcome{Kind: event.Accepted}, nil
+	return wire.Outcome{Kind: event.Accepted}, nil
 }
 
 // orders returns the commands that place and pay n orders.
-func orders(n int) (all []producer.Imported) {
+func orders(n int) (all []program.Imported) {
 	for i := range n {
 		id := event.StreamID(fmt.Sprint("o-", i+1))
 		at := time.Date(1997, 1, 1+i, 0, 0, 0, 0, time.UTC)
-		all = append(all, producer.Imported{
+		all = append(all, program.Imported{
 			ID:            string(id) + "-place",
 			Stream:        id,
 			Time:          at,
 			Body:          &orderv1.PlaceOrder{Customer: "ada"},
 			DuplicateCode: "order_already_placed",
 		},
-			producer.Imported{
+			program.Imported{
 				ID:            string(id) + "-pay",
 				Stream:        id,
 				Time:          at,
@@ -148,7 +149,7 @@ func TestImport(t *testing.T) {
 	}
 
 	day := func(d int) time.Time { return time.Date(1997, 1, d, 0, 0, 0, 0, time.UTC) }
-	commands := []event.Command{
+	commands := []wire.Command{
 		{ID: "o-1-place", Type: "order.v1.PlaceOrder", Stream: "o-1", Time: day(1)},
 		{ID: "o-1-pay", Type: "order.v1.PayOrder", Stream: "o-1", Time: day(1)},
 		{ID: "o-2-place", Type: "order.v1.PlaceOrder", Stream: "o-2", Time: day(2)},
@@ -182,7 +183,7 @@ func TestSecondImportChangesNothing(t *testing.T) {
 
 // A command that no aggregate of the program accepts is a mistake of the program.
 func TestImportOfAnUnknownCommand(t *testing.T) {
-	all := []producer.Imported{{ID: "x", Stream: "x", Body: &orderv1.OrderPaid{}}}
+	all := []program.Imported{{ID: "x", Stream: "x", Body: &orderv1.OrderPaid{}}}
 	if _, err := Run(t.Context(), newShop(t), shoptest.Types(), all, nil); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "order.v1.OrderPaid") {
 		t.Errorf("%v", err)
@@ -194,7 +195,7 @@ func TestImportOfAnUnknownCommand(t *testing.T) {
 func TestImportRepeatsWhatGotNoOutcome(t *testing.T) {
 	o := newShop(t)
 	failures := 1
-	o.fail = func(c event.Command) error {
+	o.fail = func(c wire.Command) error {
 		if c.ID == "o-2-place" && failures > 0 {
 			failures--
 			return fmt.Errorf("%w: away", event.ErrUnavailable)
@@ -218,7 +219,7 @@ func TestImportRepeatsWhatGotNoOutcome(t *testing.T) {
 func TestImportIncomplete(t *testing.T) {
 	o := newShop(t)
 	o.status["o-1"] = "cancelled"
-	o.fail = func(c event.Command) error {
+	o.fail = func(c wire.Command) error {
 		if c.ID == "o-2-pay" {
 			return fmt.Errorf("%w: gone", event.ErrOutcomeUnknown)
 		}
@@ -239,7 +240,7 @@ func TestImportIncomplete(t *testing.T) {
 func TestImportStopsWithItsContext(t *testing.T) {
 	o := newShop(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	o.fail = func(event.Command) error { cancel(); return nil }
+	o.fail = func(wire.Command) error { cancel(); return nil }
 	r, err := run(ctx, o, 1000, nil)
 	if !errors.Is(err, context.Canceled) || r.Failed == 0 || r.Accepted == 0 {
 		t.Errorf("%s, %v, want it cancelled half-way", &r, err)

@@ -19,8 +19,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Publish is the publish subcommand. Features also use it to send their commands.
@@ -94,12 +95,12 @@ func (c *Publish) Run(env *Env) error {
 		return err
 	}
 
-	metadata, err := event.ParseMetadata(strings.Join(c.Metadata, ","))
+	metadata, err := wire.ParseMetadata(strings.Join(c.Metadata, ","))
 	if err != nil {
 		return UsageError{Err: fmt.Errorf("--metadata: %w", err)}
 	}
 
-	cmd := event.Command{
+	cmd := wire.Command{
 		ID:            c.ID,
 		Type:          commandType.Type,
 		Time:          c.Time,
@@ -109,8 +110,8 @@ func (c *Publish) Run(env *Env) error {
 	}
 	cmd.SendTo(stream)
 	if c.ID == "" {
-		cmd.ID = producer.NewCommandID()
-	} else if err := event.CheckCommandID(c.ID); err != nil {
+		cmd.ID = publish.NewCommandID()
+	} else if err := wire.CheckCommandID(c.ID); err != nil {
 		return UsageError{Err: err}
 	}
 
@@ -157,11 +158,11 @@ func (c *Publish) Run(env *Env) error {
 		waitCtx, cancel := context.WithTimeout(env.Ctx, c.Wait)
 		defer cancel()
 
-		var outcome, awaited event.Outcome
+		var outcome, awaited wire.Outcome
 		if len(c.Await) == 0 {
 			outcome, err = publisher.Do(waitCtx, cmd, aggregate.Name, "application/json", body)
 		} else {
-			until := producer.Until{Events: c.Await, History: env.historyLookup(settings)}
+			until := publish.Until{Events: c.Await, History: env.historyLookup(settings)}
 			outcome, awaited, err = publisher.Await(waitCtx, cmd, aggregate.Name, "application/json", body, until)
 		}
 
@@ -175,7 +176,7 @@ func (c *Publish) Run(env *Env) error {
 
 // withRetryHint explains how to continue after a wait has failed. outcome is the zero value if the command has no
 // outcome yet.
-func withRetryHint(err error, commandID string, outcome event.Outcome) error {
+func withRetryHint(err error, commandID string, outcome wire.Outcome) error {
 	if outcome.Kind == event.Accepted {
 		if !outcome.Replayed { // A repeated command can have a different correlation ID than the original.
 			correlationID := cmp.Or(outcome.CorrelationID, commandID)
@@ -195,12 +196,12 @@ func withRetryHint(err error, commandID string, outcome event.Outcome) error {
 	return err
 }
 
-// historyLookup returns a function for producer.Until.History. The function connects to PostgreSQL on each call,
+// historyLookup returns a function for publish.Until.History. The function connects to PostgreSQL on each call,
 // because only repeated commands need the history.
 func (e *Env) historyLookup(
 	settings *config.Settings,
-) func(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
-	return func(ctx context.Context, repeat event.Outcome, events []string) ([]event.Outcome, error) {
+) func(context.Context, wire.Outcome, []string) ([]wire.Outcome, error) {
+	return func(ctx context.Context, repeat wire.Outcome, events []string) ([]wire.Outcome, error) {
 		if err := settings.RequireKeys("finding the earlier events of a repeated command", "postgres.url"); err != nil {
 			return nil, err
 		}
@@ -232,7 +233,7 @@ func (c *Publish) readBody(env *Env) ([]byte, error) {
 
 // printOutcome prints the outcome of the command and, with --await, the outcome that ended the wait. It returns Failed
 // if either outcome is unsuccessful.
-func (c *Publish) printOutcome(env *Env, outcome, awaited event.Outcome) error {
+func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 	out := env.describeOutcome(outcome)
 	if awaited.Kind != 0 {
 		out.Awaited = env.describeOutcome(awaited)
@@ -253,7 +254,7 @@ func (c *Publish) printOutcome(env *Env, outcome, awaited event.Outcome) error {
 
 // describeOutcome converts an outcome for printing. It omits bodies and states that cannot be decoded, because an error
 // would make an accepted command look like a failed command.
-func (e *Env) describeOutcome(outcome event.Outcome) *publishResult {
+func (e *Env) describeOutcome(outcome wire.Outcome) *publishResult {
 	out := &publishResult{
 		CommandID: outcome.CommandID,
 		Outcome:   outcome.Kind.String(),

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 )
 
 // WithPublisher connects a publisher that prepares and signs commands, calls use with it, and closes the publisher.
@@ -23,7 +23,7 @@ func WithPublisher(env *Env, settings *config.Settings, aggregates []string, use
 		return err
 	}
 
-	publisher, err := producer.NewPublisher(env.Ctx, producer.PublisherConfig{
+	publisher, err := publish.New(env.Ctx, publish.Config{
 		Kafka:      opts,
 		Prefix:     settings.General.Prefix,
 		Aggregates: aggregates,

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -82,7 +83,7 @@ func (a *attemptState) maySend(now time.Time) bool {
 }
 
 // addOutcome records the outcome of a command. The pause doubles with each command that leaves the stream due.
-func (a *attemptState) addOutcome(outcome *event.Outcome, now time.Time) {
+func (a *attemptState) addOutcome(outcome *wire.Outcome, now time.Time) {
 	if len(outcome.Events) > 0 {
 		a.appendedUntil = outcome.Version
 		a.exhausted = outcome.Version == a.version // a transaction has changed only other streams

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // appendingStream is a stream whose deadline command always appends an event.
@@ -38,11 +39,11 @@ func (s *appendingStream) Due(
 	return found, nil
 }
 
-func (s *appendingStream) do(context.Context, event.Command, string, string, []byte) (event.Outcome, error) {
+func (s *appendingStream) do(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
 	s.version++
 	s.due = s.move(s.due, s.now)
 	s.updated = s.now
-	return event.Outcome{Kind: event.Accepted, Version: s.version, Events: make([]event.Ref, 1)}, nil
+	return wire.Outcome{Kind: event.Accepted, Version: s.version, Events: make([]event.Ref, 1)}, nil
 }
 
 // newProcess returns a Scheduler for the stream.

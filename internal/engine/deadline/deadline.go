@@ -24,7 +24,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Deadline sends a command to each stream of a list when the time in a field of its state has come.
@@ -51,7 +52,7 @@ type Scheduler struct {
 		) (readstore.Page[readstore.DueStream], error)
 	}
 	// Do signs a command, publishes it, and waits for its outcome.
-	Do func(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	Do func(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
 	// Now returns the time up to which deadlines are due. Only Run needs it.
 	Now    func(context.Context) (time.Time, error)
 	Logger *slog.Logger
@@ -139,7 +140,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 // still sends the other commands and returns the first such error. A later sweep sends the command again, with the
 // same ID.
 func (s *Scheduler) Sweep(ctx context.Context, now time.Time) error {
-	body, err := schemas.Marshal(s.Deadline.Command)
+	body, err := codec.Marshal(s.Deadline.Command)
 	if err != nil {
 		return err
 	}
@@ -214,7 +215,7 @@ func (s *Scheduler) reportStuck(streams []string) {
 // a cause.
 func (s *Scheduler) send(
 	ctx context.Context, row readstore.DueStream, attempt int, body []byte,
-) (event.Outcome, error) {
+) (wire.Outcome, error) {
 	deadline := s.Deadline
 	// The stream's latest event counts as the cause of the command, so all processes derive the same command ID.
 	latest := event.Envelope{
@@ -224,16 +225,16 @@ func (s *Scheduler) send(
 		Stream:    event.StreamID(row.ID),
 		Version:   row.Version,
 	}
-	command := event.Command{
+	command := wire.Command{
 		ID:          reactors.CommandID(deadline.Name(), &latest, attempt),
-		Type:        schemas.Name(deadline.Command),
+		Type:        codec.Name(deadline.Command),
 		CausationID: latest.ID(),
 		Deadline:    deadline.Field.Name,
 	}
 	command.SendTo(latest.Address())
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	outcome, err := s.Do(ctx, command, latest.Aggregate, schemas.ContentTypeProtobuf, body)
+	outcome, err := s.Do(ctx, command, latest.Aggregate, codec.ContentTypeProtobuf, body)
 	if err != nil {
 		return outcome, fmt.Errorf("send %s to %s: %w", command.Type, latest.Address(), err)
 	}

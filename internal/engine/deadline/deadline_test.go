@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // world has rows that are due, one per page, and accepts commands.
@@ -24,7 +24,7 @@ type world struct {
 	rows []readstore.DueStream
 	// asked is the time of the last query.
 	asked time.Time
-	sent  []event.Command
+	sent  []wire.Command
 	// undecided is the stream whose commands are not decided.
 	undecided event.StreamID
 }
@@ -44,15 +44,15 @@ func (w *world) Due(
 	return p, nil
 }
 
-func (w *world) Do(_ context.Context, c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
+func (w *world) Do(_ context.Context, c wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c.Stream == w.undecided {
-		return event.Outcome{}, event.ErrUnavailable
+		return wire.Outcome{}, event.ErrUnavailable
 	}
 
 	w.sent = append(w.sent, c)
-	return event.Outcome{}, nil
+	return wire.Outcome{}, nil
 }
 
 func (w *world) take() (streams []event.StreamID, ids []string) {

@@ -11,11 +11,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 //go:embed migrations/*.sql
@@ -258,10 +259,10 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 		envelope.Aggregate,
 		string(envelope.Stream),
 		int64(envelope.Version),
-		postgres.Text(envelope.Type),
+		projection.Text(envelope.Type),
 		envelope.Time,
 		envelope.RecordedTime,
-		postgres.Text(envelope.ContentType),
+		projection.Text(envelope.ContentType),
 		data,
 		nullableText(envelope.CausationID),
 		nullableText(envelope.CorrelationID),
@@ -311,7 +312,7 @@ var outcomeColumns = []string{
 }
 
 // fillOutcomeRow writes the values of outcomeColumns to row.
-func fillOutcomeRow(outcome *event.Outcome, row []any) error {
+func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 	type eventRef struct {
 		Type      string         `json:"type"`
 		Sequence  event.Version  `json:"sequence"`
@@ -323,7 +324,7 @@ func fillOutcomeRow(outcome *event.Outcome, row []any) error {
 	if len(outcome.Fields) > 0 {
 		clean := make([]event.FieldError, len(outcome.Fields))
 		for i, f := range outcome.Fields {
-			clean[i] = event.FieldError{Field: postgres.Text(f.Field), Message: postgres.Text(f.Message)}
+			clean[i] = event.FieldError{Field: projection.Text(f.Field), Message: projection.Text(f.Message)}
 		}
 
 		encoded, err := json.Marshal(clean)
@@ -338,7 +339,7 @@ func fillOutcomeRow(outcome *event.Outcome, row []any) error {
 		refs := make([]eventRef, len(outcome.Events))
 		for i, ref := range outcome.Events {
 			refs[i] = eventRef{
-				Type:      postgres.Text(ref.Type),
+				Type:      projection.Text(ref.Type),
 				Sequence:  ref.Version,
 				Aggregate: ref.Aggregate,
 				Stream:    ref.Stream,
@@ -355,8 +356,8 @@ func fillOutcomeRow(outcome *event.Outcome, row []any) error {
 
 	copy(row, []any{
 		outcome.Aggregate,
-		postgres.Text(string(outcome.Stream)),
-		postgres.Text(outcome.CommandID),
+		projection.Text(string(outcome.Stream)),
+		projection.Text(outcome.CommandID),
 		int16(outcome.Kind),
 		nullableText(outcome.Code),
 		nullableText(outcome.Message),
@@ -387,7 +388,7 @@ func nullableText(s string) any {
 		return nil
 	}
 
-	return postgres.Text(s)
+	return projection.Text(s)
 }
 
 // Parallel implements pgmodel.Parallel. Partitions are independent, because the model only appends rows.

@@ -11,13 +11,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -189,7 +189,7 @@ func TestInvalidTextInHeadersIsReplaced(t *testing.T) {
 	b := &runner.Batch{
 		Partition: part,
 		To:        runner.Checkpoint{Next: 1},
-		Outcomes: []event.Outcome{{
+		Outcomes: []wire.Outcome{{
 			Aggregate:     "order",
 			Stream:        "o",
 			CommandID:     "c",

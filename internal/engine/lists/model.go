@@ -18,7 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -446,7 +446,7 @@ func (m Model) encode(changed *row) (encodedState, error) {
 		return encodedState{}, err
 	}
 
-	encoded.view = new(string(postgres.JSON(viewJSON)))
+	encoded.view = new(string(projection.JSON(viewJSON)))
 	encoded.words = m.List.Vector(changed.id, view.(proto.Message)) // listing.New checks this type
 	return encoded, nil
 }

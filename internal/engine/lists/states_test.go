@@ -18,12 +18,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
-
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }

@@ -7,13 +7,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // CheckSpec verifies that the fields of a spec fit together. Errors wrap event.ErrConfig.
-func CheckSpec(spec postgres.Spec) error {
+func CheckSpec(spec projection.Spec) error {
 	if spec.Apply != nil && len(spec.On) > 0 {
 		return fmt.Errorf("%w: projection %s has both On and Apply; set only one of them", event.ErrConfig, spec.Name)
 	}
@@ -28,7 +28,7 @@ func CheckSpec(spec postgres.Spec) error {
 }
 
 // ProjectionOf returns the projection of a spec. If the spec has handlers, the caller must set Wants and Aggregates.
-func ProjectionOf(spec postgres.Spec) Projection {
+func ProjectionOf(spec projection.Spec) Projection {
 	p := Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
 	if spec.Outcomes {
 		p.Sources = []runner.Source{runner.Events, runner.Outcomes}
@@ -38,9 +38,9 @@ func ProjectionOf(spec postgres.Spec) Projection {
 }
 
 // FromSpec returns the read model of a spec.
-func FromSpec(spec postgres.Spec) ReadModel {
-	if spec.Views == nil {
-		spec.Views = map[string]string{spec.Name: spec.Name}
+func FromSpec(spec projection.Spec) ReadModel {
+	if spec.SQLViews == nil {
+		spec.SQLViews = map[string]string{spec.Name: spec.Name}
 	}
 
 	base := specModel{spec}
@@ -64,7 +64,7 @@ func FromSpec(spec postgres.Spec) ReadModel {
 // effect if their methods return zero values. Queued, Durable and Parallel have an effect as soon as a type implements
 // them, so each combination of them needs a separate type.
 type (
-	specModel           struct{ spec postgres.Spec }
+	specModel           struct{ spec projection.Spec }
 	queuedSpec          struct{ specModel }
 	durableSpec         struct{ specModel }
 	parallelSpec        struct{ specModel }
@@ -90,7 +90,7 @@ func (parallelDurableSpec) Parallel() {}
 func (m specModel) Name() string               { return m.spec.Name }
 func (m specModel) SchemaVersion() int         { return m.spec.SchemaVersion }
 func (m specModel) Migrations() fs.FS          { return m.spec.Migrations }
-func (m specModel) Views() map[string]string   { return m.spec.Views }
+func (m specModel) Views() map[string]string   { return m.spec.SQLViews }
 func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
 func (m specModel) Columns() []string          { return m.spec.ViewColumns }
 func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
@@ -108,7 +108,12 @@ func (m specModel) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 
 func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 	if m.spec.Apply != nil {
-		return m.spec.Apply(ctx, tx, &postgres.Batch{Events: b.Events, Outcomes: b.Outcomes, Gaps: b.Gaps})
+		batch := projection.Batch{Events: b.Events, Gaps: b.Gaps}
+		for i := range b.Outcomes {
+			batch.Outcomes = append(batch.Outcomes, b.Outcomes[i].Public())
+		}
+
+		return m.spec.Apply(ctx, tx, &batch)
 	}
 
 	var statements pgx.Batch

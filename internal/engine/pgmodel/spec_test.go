@@ -7,14 +7,15 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestFromSpecImplementsOptionalInterfaces(t *testing.T) {
-	apply := func(context.Context, pgx.Tx, *postgres.Batch) error { return nil }
-	for _, spec := range []postgres.Spec{
+	apply := func(context.Context, pgx.Tx, *projection.Batch) error { return nil }
+	for _, spec := range []projection.Spec{
 		{Name: "on"},
 		{Name: "on_parallel", Parallel: true},
 		{Name: "on_durable", Durable: true},
@@ -41,10 +42,10 @@ func TestFromSpecImplementsOptionalInterfaces(t *testing.T) {
 }
 
 func TestApplyReceivesEventsOutcomesAndGaps(t *testing.T) {
-	var got postgres.Batch
-	projection := ProjectionOf(postgres.Spec{
+	var got projection.Batch
+	projection := ProjectionOf(projection.Spec{
 		Outcomes: true,
-		Apply: func(_ context.Context, _ pgx.Tx, b *postgres.Batch) error {
+		Apply: func(_ context.Context, _ pgx.Tx, b *projection.Batch) error {
 			got = *b
 			return nil
 		},
@@ -56,7 +57,7 @@ func TestApplyReceivesEventsOutcomesAndGaps(t *testing.T) {
 	afterGap := event.Recorded{Envelope: event.Envelope{Stream: "o-1", Version: 3}}
 	err := projection.Model.Apply(t.Context(), nil, &runner.Batch{
 		Events:   []event.Recorded{afterGap},
-		Outcomes: make([]event.Outcome, 2),
+		Outcomes: make([]wire.Outcome, 2),
 		Gaps:     map[event.StreamKey]bool{afterGap.Key(): true},
 	})
 	if err != nil {

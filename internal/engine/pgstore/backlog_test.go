@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -40,10 +40,10 @@ type backlog struct {
 func newBacklog(t *testing.T, parallel bool) *backlog {
 	t.Helper()
 	b := &backlog{}
-	b.model = pgmodel.FromSpec(postgres.Spec{
+	b.model = pgmodel.FromSpec(projection.Spec{
 		Name: "backlog", SchemaVersion: 1, Parallel: parallel,
 		Migrations: fstest.MapFS{"00001_backlog.sql": {Data: []byte(backlogTables)}},
-		On:         []postgres.Handler{postgres.On(b.handle)},
+		On:         []projection.Handler{projection.On(b.handle)},
 	})
 
 	cfg := pgstore.Config{URL: pgtest.URL(t), Logger: slog.New(slog.DiscardHandler)}

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // boundedSink is a sink that applies each partition up to an end offset, and ignores later records. Verify uses it to
@@ -132,7 +133,7 @@ func truncateBatch(batch runner.Batch, end int64) *runner.Batch {
 		batch.Events = batch.Events[:i]
 	}
 
-	if i := slices.IndexFunc(batch.Outcomes, func(o event.Outcome) bool { return o.Offset >= end }); i >= 0 {
+	if i := slices.IndexFunc(batch.Outcomes, func(o wire.Outcome) bool { return o.Offset >= end }); i >= 0 {
 		batch.Outcomes = batch.Outcomes[:i]
 	}
 

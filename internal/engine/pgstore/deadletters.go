@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Selection selects dead letters. Fields with the zero value match everything.
@@ -28,7 +29,7 @@ type DeadLetter struct {
 	Partition int32
 	runner.DeadLetter
 	// Hold is set if a command of the event is held.
-	Hold event.Hold
+	Hold wire.Hold
 }
 
 // eventColumns identify an event in the tables dead_letters, dropped and holds.

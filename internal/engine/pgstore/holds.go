@@ -12,14 +12,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // This file stores what operators decide about the events of a subscriber's replay (docs/adr/0073).
 
-// holdsWithEffect is the SQL list of the holds for which event.Hold.MayHaveHadEffect is true.
+// holdsWithEffect is the SQL list of the holds for which wire.Hold.MayHaveHadEffect is true.
 var holdsWithEffect = func() string {
 	var numbers []string
-	for _, hold := range event.HoldsWithEffect() {
+	for _, hold := range wire.HoldsWithEffect() {
 		numbers = append(numbers, strconv.Itoa(int(hold)))
 	}
 
@@ -33,12 +34,12 @@ type Verdict struct {
 	// HasHoldState is true if any of the following fields is stored.
 	HasHoldState bool
 	// Hold is the reason why the last call was held.
-	Hold event.Hold
+	Hold wire.Hold
 	// Released contains the holds that an operator has released for all commands. Applied is cause.Cause.Applied.
-	Released event.Replay
+	Released wire.Replay
 	Applied  []string
 	// Dismissed is the hold for which an operator has dropped the event in advance.
-	Dismissed event.Hold
+	Dismissed wire.Hold
 }
 
 // Verdict returns the state of the replayed event at an offset.
@@ -92,7 +93,7 @@ const (
 // Apply releases a hold of the selected dead letters, and marks their streams for a retry. If the selection has a
 // stream, only the held command is released. Otherwise, the release applies to all commands of these events, and of the
 // events behind them. Apply returns the number of held dead letters.
-func (s *Store) Apply(ctx context.Context, selection Selection, hold event.Hold) (count int, err error) {
+func (s *Store) Apply(ctx context.Context, selection Selection, hold wire.Hold) (count int, err error) {
 	args := append(selection.args(), int(hold))
 	var statements pgx.Batch
 	statements.Queue(s.SQL(`SELECT count(*) FROM (`+heldLetters+`) h`), args...).
@@ -104,7 +105,7 @@ func (s *Store) Apply(ctx context.Context, selection Selection, hold event.Hold)
 		statements.Queue(s.SQL(`INSERT INTO {meta}.holds AS old (`+eventColumns+`, released)
 			SELECT `+eventColumns+`, $6 FROM {meta}.dead_letters WHERE`+inHeldStreams+`
 			ON CONFLICT (`+eventColumns+`) DO UPDATE SET released = old.released | excluded.released, dismissed = 0`),
-			append(slices.Clone(args), int(event.Replayed.Release(hold)))...)
+			append(slices.Clone(args), int(wire.Replayed.Release(hold)))...)
 	}
 
 	statements.Queue(s.SQL(markHeldStreams), args...)
@@ -119,7 +120,7 @@ func (s *Store) Apply(ctx context.Context, selection Selection, hold event.Hold)
 
 // DropHeld drops the dead letters of a subscriber that have a hold, and returns their number. The events behind them
 // are retried, and are dropped, too, if they are held for the same reason.
-func (s *Store) DropHeld(ctx context.Context, consumer string, hold event.Hold) (int, error) {
+func (s *Store) DropHeld(ctx context.Context, consumer string, hold wire.Hold) (int, error) {
 	args := append(Selection{Consumer: consumer}.args(), int(hold))
 	return s.dropInTransaction(ctx, func(tx pgx.Tx) (int, error) {
 		var statements pgx.Batch

@@ -13,14 +13,14 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // sharedModels are read models in one store. All use the same statement on a table with the same name, and the table
@@ -37,15 +37,15 @@ func newSharedModels(t *testing.T, n int) *sharedModels {
 	var models []pgmodel.ReadModel
 	for i := range n {
 		name := fmt.Sprint("m", i)
-		models = append(models, pgmodel.FromSpec(postgres.Spec{
-			Name: name, SchemaVersion: 1, Views: map[string]string{name: "seen"},
+		models = append(models, pgmodel.FromSpec(projection.Spec{
+			Name: name, SchemaVersion: 1, SQLViews: map[string]string{name: "seen"},
 			Migrations: fstest.MapFS{
 				"00001_seen.sql": {
 					Data: []byte("-- +goose Up\nCREATE TABLE seen (id text PRIMARY KEY, txn xid8, note text, parent " +
 						"text REFERENCES seen);"),
 				},
 			},
-			On: []postgres.Handler{postgres.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {
+			On: []projection.Handler{projection.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {
 				s := q.Queue(
 					`INSERT INTO seen VALUES ($1, pg_current_xact_id(), (`+placed.GetNotes()+
 						`)::text, nullif($2, ''))`, string(e.Stream), placed.GetCustomer())
@@ -152,7 +152,7 @@ func TestFailureInASharedTransactionAffectsOneModel(t *testing.T) {
 			"no_such_column",
 			func(err error) bool { return err != nil && !errors.As(err, new(*runner.RejectionError)) },
 		},
-		"fenced": {"1", func(err error) bool { return errors.Is(err, event.ErrFenced) }},
+		"fenced": {"1", func(err error) bool { return errors.Is(err, wire.ErrFenced) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSharedModels(t, 2)

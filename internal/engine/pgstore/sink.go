@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -208,7 +209,7 @@ func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, merged *runn
 // isHandledByRunner reports whether the runner has specific handling for an error, which must then be returned
 // unchanged.
 func isHandledByRunner(err error) bool {
-	return errors.As(err, new(*runner.RejectionError)) || errors.Is(err, event.ErrFenced) ||
+	return errors.As(err, new(*runner.RejectionError)) || errors.Is(err, wire.ErrFenced) ||
 		errors.Is(err, event.ErrCorrupt) ||
 		errors.Is(err, runner.ErrHeld)
 }
@@ -304,7 +305,7 @@ func (s *Sink) queueAdvance(statements *pgx.Batch, steps []runner.Step) {
 }
 
 // advance updates the checkpoints and the dead letters, and sets the search path for the read model. It returns
-// event.ErrFenced if another process has changed them, and runner.ErrHeld if the version is locked.
+// wire.ErrFenced if another process has changed them, and runner.ErrHeld if the version is locked.
 func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) error {
 	var statements pgx.Batch
 	statements.Queue(setTransactionOptions, s.store.synchronousCommit(s.needsDurableCommit(steps)))
@@ -343,14 +344,14 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 	case codeHeld:
 		return runner.ErrHeld
 	case codeFenced:
-		return fmt.Errorf("%w: %w", event.ErrFenced, err)
+		return fmt.Errorf("%w: %w", wire.ErrFenced, err)
 	default:
 		return err
 	}
 }
 
 // queueRemoveDeadLetters queues the statement that deletes the dead letters which a batch has resolved. The statement
-// fails with event.ErrFenced if one of them no longer exists. key is the primary key of the partition's checkpoint.
+// fails with wire.ErrFenced if one of them no longer exists. key is the primary key of the partition's checkpoint.
 func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *runner.Batch) {
 	statement := s.store.SQL(`WITH p AS (DELETE FROM {meta}.dead_letters
 			WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
@@ -364,7 +365,7 @@ func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *r
 	statements.Queue(statement, append(key, batch.RemoveDeadLetters)...).Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() != int64(len(batch.RemoveDeadLetters)) {
 			return fmt.Errorf("%w: of %d dead letters of %s in %s, %d are left",
-				event.ErrFenced, len(batch.RemoveDeadLetters), batch.Partition, s.model.Name(), tag.RowsAffected())
+				wire.ErrFenced, len(batch.RemoveDeadLetters), batch.Partition, s.model.Name(), tag.RowsAffected())
 		}
 
 		return nil
@@ -382,8 +383,8 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []ru
 	times := make([]time.Time, n)
 	for i, letter := range letters {
 		offsets[i] = letter.Offset
-		streams[i] = postgres.Text(string(letter.Stream))
-		reasons[i] = postgres.Text(letter.Reason)
+		streams[i] = projection.Text(string(letter.Stream))
+		reasons[i] = projection.Text(letter.Reason)
 		attempts[i] = int32(letter.Attempts)
 		retries[i] = letter.Retry
 		times[i] = letter.DeadLetteredAt

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestChangesAndCheckpointCommitTogether(t *testing.T) {
@@ -113,7 +114,7 @@ func TestBatchOfAFencedSessionChangesNothing(t *testing.T) {
 
 		before := count(t, store, "SELECT count(*) FROM cqrsflow_views.words")
 		err := zombie.Apply(t.Context(), batch(at, at+2, wordEvent("b", 1, "one")))
-		if !errors.Is(err, event.ErrFenced) {
+		if !errors.Is(err, wire.ErrFenced) {
 			t.Errorf("first batch %v: %v, want fenced", first, err)
 		}
 
@@ -144,7 +145,7 @@ func TestRetryOfAFencedSessionChangesNothing(t *testing.T) {
 
 	again := batch(5, 5, wordEvent("a", 2, "one"))
 	again.RemoveDeadLetters = []int64{3}
-	if err := zombie.Apply(t.Context(), again); !errors.Is(err, event.ErrFenced) {
+	if err := zombie.Apply(t.Context(), again); !errors.Is(err, wire.ErrFenced) {
 		t.Errorf("%v, want fenced", err)
 	}
 

@@ -11,18 +11,17 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
 // waiting is a read model that is specified by statements.
-var waiting = postgres.Spec{
+var waiting = projection.Spec{
 	Name: "waiting", SchemaVersion: 1,
 	Migrations: fstest.MapFS{
 		"00001_waiting.sql": {
@@ -30,8 +29,8 @@ var waiting = postgres.Spec{
 				"'bad'), events int DEFAULT 1, units int);"),
 		},
 	},
-	On: []postgres.Handler{
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {
+	On: []projection.Handler{
+		projection.On(func(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderPlaced) {
 			if placed.GetCustomer() == "panic" {
 				panic("an event that nobody thought of")
 			}
@@ -39,7 +38,7 @@ var waiting = postgres.Spec{
 			q.Queue(`INSERT INTO waiting (id, customer, units) VALUES ($1, $2, $3)`,
 				string(e.Stream), placed.GetCustomer(), placed.GetPlacedAt().GetSeconds())
 		}),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
 			q.Queue(`UPDATE waiting SET events = events + 1 WHERE id = $1`, string(e.Stream))
 		}),
 	},
@@ -152,7 +151,7 @@ func TestJSON(t *testing.T) {
 		`"\\\u0000\n\u0000"`: `"\\\ufffd\n\ufffd"`,
 		`"\u0001\\"`:         `"\u0001\\"`,
 	} {
-		if got := string(postgres.JSON([]byte(text))); got != want {
+		if got := string(projection.JSON([]byte(text))); got != want {
 			t.Errorf("%s becomes %s, want %s", text, got, want)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func versions(t *testing.T, store *pgstore.Store, m words) *pgstore.Versions {
@@ -134,7 +135,7 @@ func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
 		t.Errorf("got the versions %s, want 1 retired, 2 active", got)
 	}
 
-	if err := old.Apply(t.Context(), batch(2000, 2001, wordEvent("c", 1, "late"))); !errors.Is(err, event.ErrFenced) {
+	if err := old.Apply(t.Context(), batch(2000, 2001, wordEvent("c", 1, "late"))); !errors.Is(err, wire.ErrFenced) {
 		t.Errorf("writing the retired version returned %v, want ErrFenced", err)
 	}
 
@@ -245,7 +246,7 @@ func TestOldVersionWaitsWhileItIsCompared(t *testing.T) {
 		t.Fatalf("switched %v: %v", ok, err)
 	}
 
-	if err := <-done; !errors.Is(err, event.ErrFenced) {
+	if err := <-done; !errors.Is(err, wire.ErrFenced) {
 		t.Errorf("writing the old version during the comparison returned %v, want ErrFenced", err)
 	}
 }
@@ -433,7 +434,7 @@ func TestCancelAndDrop(t *testing.T) {
 		t.Fatalf("cancelled %d: %v", got, err)
 	}
 
-	if err := s.Apply(t.Context(), batch(5, 6)); !errors.Is(err, event.ErrFenced) {
+	if err := s.Apply(t.Context(), batch(5, 6)); !errors.Is(err, wire.ErrFenced) {
 		t.Errorf("writing a canceled version returned %v, want ErrFenced", err)
 	}
 

@@ -8,9 +8,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // This file stores the waiting events of subscribers with RetryFor (docs/adr/0065). Every transaction that changes the
@@ -58,7 +59,7 @@ const (
 		FROM moved ON CONFLICT DO NOTHING`
 )
 
-// queueWaiting queues the statements that store the waiting events of a batch. They fail with event.ErrFenced if one of
+// queueWaiting queues the statements that store the waiting events of a batch. They fail with wire.ErrFenced if one of
 // the streams has been dead-lettered since the runner read the dead letters.
 func (s *session) queueWaiting(statements *pgx.Batch, events []runner.WaitingEvent) {
 	var (
@@ -70,7 +71,7 @@ func (s *session) queueWaiting(statements *pgx.Batch, events []runner.WaitingEve
 	for _, e := range events {
 		offsets = append(offsets, e.Offset)
 		streams = append(streams, string(e.Stream))
-		keys = append(keys, postgres.Text(e.Key))
+		keys = append(keys, projection.Text(e.Key))
 		records = append(records, e.Record)
 		since = append(since, e.Since)
 	}
@@ -84,7 +85,7 @@ func (s *session) queueWaiting(statements *pgx.Batch, events []runner.WaitingEve
 		offsets, streams, keys, records, since)
 	insert.Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() != int64(len(events)) {
-			return fmt.Errorf("%w: a stream of %s has been dead-lettered meanwhile", event.ErrFenced, s.partition)
+			return fmt.Errorf("%w: a stream of %s has been dead-lettered meanwhile", wire.ErrFenced, s.partition)
 		}
 
 		return nil
@@ -101,7 +102,7 @@ func (s *session) queue(statements *pgx.Batch, sql string, args ...any) *pgx.Que
 type Queue struct {
 	session *session
 	// seek is the number of the last seek when the queue was opened. After another seek, changes fail with
-	// event.ErrFenced.
+	// wire.ErrFenced.
 	seek int64
 }
 
@@ -121,7 +122,7 @@ func (q Queue) change(ctx context.Context, operation string, fill func(*pgx.Batc
 		`SELECT FROM {meta}.checkpoints WHERE`+inPartition+`AND seek[1] = $6 FOR UPDATE`, q.seek)
 	lock.Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() == 0 {
-			return fmt.Errorf("%w: the checkpoint of %s has been moved", event.ErrFenced, q.session.partition)
+			return fmt.Errorf("%w: the checkpoint of %s has been moved", wire.ErrFenced, q.session.partition)
 		}
 
 		return nil
@@ -144,7 +145,7 @@ func (q Queue) Dissolve(ctx context.Context) error {
 	})
 }
 
-// CheckProgress returns an error that wraps event.ErrFenced if the stored checkpoint is before an offset.
+// CheckProgress returns an error that wraps wire.ErrFenced if the stored checkpoint is before an offset.
 func (q Queue) CheckProgress(ctx context.Context, next int64) error {
 	const read = `SELECT coalesce(max(next_offset), 0) FROM {meta}.checkpoints WHERE` + inPartition
 	var stored int64
@@ -152,7 +153,7 @@ func (q Queue) CheckProgress(ctx context.Context, next int64) error {
 		return q.session.sink.wrapError(ctx, "read the checkpoint", err)
 	}
 	if stored < next {
-		return fmt.Errorf("%w: PostgreSQL has lost progress of %s", event.ErrFenced, q.session.partition)
+		return fmt.Errorf("%w: PostgreSQL has lost progress of %s", wire.ErrFenced, q.session.partition)
 	}
 
 	return nil
@@ -271,7 +272,7 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 
 		q.session.queue(statements, `UPDATE {meta}.waiting SET attempts = $7, reason = $8, due_at = $9
 			WHERE`+inPartition+`AND "offset" = $6 AND due_at IS NOT NULL`,
-			attempt.Offset, attempt.Attempts+1, postgres.Text(attempt.Reason), attempt.RetryAt)
+			attempt.Offset, attempt.Attempts+1, projection.Text(attempt.Reason), attempt.RetryAt)
 		if attempt.RetryAt.IsZero() {
 			deadStreams = append(deadStreams, string(attempt.Stream))
 			releasedKeys = append(releasedKeys, attempt.Key)

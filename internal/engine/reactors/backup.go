@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -37,7 +38,7 @@ func (e RestoredEvent) PendingRecord(commands []runner.PendingCommand, isReplay 
 		},
 	}
 	if isReplay {
-		ptr.replay = event.Replayed
+		ptr.replay = wire.Replayed
 	}
 
 	for _, command := range commands {
@@ -58,7 +59,7 @@ func (e RestoredEvent) DeadCommandRecord(command runner.DeadCommand, to event.Ad
 		Aggregate: e.Restored.Address().Log(), Partition: e.Restored.Partition, Offset: e.Restored.Offset,
 	}
 	letter := record.DeadLetter{
-		Cause:          event.Cause{Reactor: e.Reactor, Event: source, Failures: 1, Count: command.Count},
+		Cause:          wire.Cause{Reactor: e.Reactor, Event: source, Failures: 1, Count: command.Count},
 		CommandID:      e.commandID(command.ID),
 		Aggregate:      to.Log(),
 		Partition:      partition,
@@ -80,7 +81,7 @@ func (e RestoredEvent) DeadCommandRecord(command runner.DeadCommand, to event.Ad
 	}
 
 	if command.Replay != 0 || command.Unverified {
-		letter.Replay = event.Replayed
+		letter.Replay = wire.Replayed
 	}
 
 	return letter.Record(topology.TopicsOf(e.Prefix, to.Log()).DeadLetters)

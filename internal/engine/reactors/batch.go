@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // transaction is the state of one Kafka transaction: the records that it has sent, and the changes to the dead letters
@@ -112,7 +113,7 @@ func (t *transactor) readWanted(ctx context.Context, fetches kgo.Fetches) ([]pol
 		rec := it.Next()
 		assigned := t.assignments.get(topicPartition{rec.Topic, rec.Partition})
 		if assigned == nil {
-			return nil, fmt.Errorf("%w: a partition was revoked", event.ErrFenced)
+			return nil, fmt.Errorf("%w: a partition was revoked", wire.ErrFenced)
 		}
 
 		wanted, err := t.parseIfWanted(assigned, rec, recorded)
@@ -307,7 +308,7 @@ func (t *transactor) end(ctx context.Context, tx *transaction, failure error) er
 		if err := tx.kafka.Abort(ctx); err != nil {
 			return err
 		}
-		if rejected || errors.Is(failure, event.ErrFenced) {
+		if rejected || errors.Is(failure, wire.ErrFenced) {
 			return nil // the events of the remaining partitions are polled again
 		}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -111,7 +112,7 @@ func (r *Reactor) sign(command *outgoing) error {
 
 // outgoing is a command with its body.
 type outgoing struct {
-	event.Command
+	wire.Command
 	body Command
 }
 
@@ -158,7 +159,7 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 			return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
 		}
 
-		envelope := event.Command{
+		envelope := wire.Command{
 			ID:            cause.IndexedID(firstID, earlier[command.To]),
 			Type:          command.Type,
 			Time:          recorded.Time,
@@ -171,7 +172,7 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 			TraceParent:   recorded.TraceParent,
 			Origin:        recorded.ChainOrigin(),
 			Metadata:      recorded.Metadata,
-			Cause: event.Cause{
+			Cause: wire.Cause{
 				Reactor: r.cfg.Name,
 				Event: event.Position{
 					Aggregate: recorded.Address().Log(),

@@ -19,12 +19,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // ServiceName is the name of the service that signs the commands of reactors. Their principal is "service:react".
-const ServiceName = event.ReactorService
+const ServiceName = wire.ReactorService
 
 // Command is a command that an event causes.
 type Command struct {
@@ -71,13 +72,13 @@ type Config struct {
 	Outbound *Outbound
 	// SchemaRegistry is passed to Outbound.LookUpSchemas.
 	SchemaRegistry *serde.Client
-	// First is where to begin in a topic that the reactor has never read. It is ignored if the log was ever recovered
+	// BeginAt is where to begin in a topic that the reactor has never read. It is ignored if the log was ever recovered
 	// after a loss. If it is empty or does not apply, a reactor without offsets waits for Reactor.Seek.
-	First consumers.From
+	BeginAt consumers.InitialPosition
 	// CheckPause returns an error unless it has just confirmed that no operator has paused the reactor. By default,
 	// there are no pauses.
 	CheckPause func(context.Context) error
-	// NewLogs are the logs in which First counts as Start instead of End, because all their events are new. During a
+	// NewLogs are the logs in which BeginAt counts as Start instead of End, because all their events are new. During a
 	// rolling update, another process can append events to such a log before this reactor has started.
 	NewLogs []string
 	// MaxReactions (default 1,000) limits a chain of reactions, in which an event causes a command whose event causes
@@ -108,9 +109,9 @@ type Config struct {
 	Cipher personal.Cipher
 	// AcceptErased is reactor.Spec.AcceptErased.
 	AcceptErased bool
-	// Sign, if set, signs each command by setting its Auth, as principal.Signer does for ServiceName. If it fails,
+	// Sign, if set, signs each command by setting its Auth, as signature.Signer does for ServiceName. If it fails,
 	// the event is dead-lettered. Without it, commands are unsigned.
-	Sign func(c *event.Command, contentType string, body []byte) error
+	Sign func(c *wire.Command, contentType string, body []byte) error
 	// OnCommit, if set, is called after each transaction, with the numbers of the events that have caused records, of
 	// these records, and of the dead-lettered events.
 	OnCommit func(events, records, deadLetters int)
@@ -178,8 +179,8 @@ func (c Config) validate() error {
 		return invalid("Wants", "empty", "the event types to react to")
 	case c.Outbound == nil && len(c.Targets) == 0:
 		return invalid("Targets", "empty", "the aggregate types that commands are sent to")
-	case c.First != "" && c.First != consumers.Start && c.First != consumers.End:
-		return invalid("First", strconv.Quote(string(c.First)), "start or end")
+	case c.BeginAt != "" && c.BeginAt != consumers.Start && c.BeginAt != consumers.End:
+		return invalid("BeginAt", strconv.Quote(string(c.BeginAt)), "start or end")
 	case c.MaxReactions < 1:
 		return invalid("MaxReactions", c.MaxReactions, "1 or more")
 	case c.BatchRecords < 1:
@@ -237,16 +238,16 @@ func ReactionOf(spec reactor.Spec, targets map[string]*aggregates.Type) Reaction
 	return func(e *event.Recorded) ([]Command, error) {
 		var out []Command
 		for _, command := range spec.React(e) {
-			data, err := schemas.Marshal(command.Body)
+			data, err := codec.Marshal(command.Body)
 			if err != nil {
 				return nil, err
 			}
 
-			name := schemas.Name(command.Body)
+			name := codec.Name(command.Body)
 			out = append(out, Command{
 				To:          targets[name].At(e.Tenant, command.Stream),
 				Type:        name,
-				ContentType: schemas.ContentTypeProtobuf,
+				ContentType: codec.ContentTypeProtobuf,
 				Data:        data,
 			})
 		}

@@ -19,9 +19,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -161,7 +160,7 @@ func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 				logtest.One(bad, &orderv1.OrderPlaced{Customer: "x"}), paid(good, "c-5"))
 			var reported atomic.Int32
 			cfg := rejecting(config(t, log), c.reject)
-			cfg.First = consumers.Start
+			cfg.BeginAt = consumers.Start
 			cfg.OnCommit = func(_, _, deadLetters int) { reported.Add(int32(deadLetters)) }
 			r, stop := start(t, cfg)
 			logtest.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
@@ -205,7 +204,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	events := log.Append(t, "order", paid(stream, "c-1"), paid(stream, "c-1"), paid(stream, "c-1"))
 	r, stop := start(t, cfg)
 	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
@@ -280,7 +279,7 @@ func TestDropSkipsOneEvent(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
@@ -326,7 +325,7 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	log.Append(t, "order", paid(stream, "c-bad"))
 	r, stop := start(t, cfg)
 	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
@@ -412,7 +411,7 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
 	status := r.Status()
@@ -469,7 +468,7 @@ func TestUnknownOutcomeOfADeadLetteringTransaction(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "dead-lettered", func() bool {
 		return len(listDeadLetters(t, r)) == 2 && r.Status().DeadLettered == 1
@@ -499,7 +498,7 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	var want []string
 	for p := range int32(partitions) {
 		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("bad-%d", p)))
@@ -558,7 +557,7 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 
 		return nil
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, _ := start(t, cfg)
 	logtest.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == n })
 	broken.Store(false)
@@ -632,7 +631,7 @@ func TestPointersOfALostLog(t *testing.T) {
 	log.Append(t, "order", paid("o-1", "c-1"), logtest.Raw("o-2", "order.v1.OrderPaid", []byte("\xff")),
 		logtest.One("o-3", &orderv1.OrderPlaced{Customer: "x"}))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the reactor has handled all events", func() bool {
 		return r.Status().Commands == 1 && r.Status().DeadLetteredEvents == 1
@@ -661,7 +660,7 @@ func TestDeadLetterOfALaterFormatStopsTheReactor(t *testing.T) {
 	log.Append(t, "order", paid("o-1", "c-1"))
 	writeCommitted(t, log, "purchases@0", `{"format":2,"stream":"o-1"}`)
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the status names the format", func() bool {
 		return strings.Contains(r.Status().Reason, "it has format 2")
@@ -680,7 +679,7 @@ func TestEachDeadLetterIsOneRecord(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"), paid("o-2", "c-2"))
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 2 })
 	for range 3 {

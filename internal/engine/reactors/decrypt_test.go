@@ -28,7 +28,7 @@ func TestReactorWaitsForKeys(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 
 	// A process of the release before personal data leaves the event to its successor.
 	old, stop := start(t, cfg)
@@ -59,7 +59,7 @@ func TestAlteredEventIsDeadLettered(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", ciphertest.Altered("o-1", &orderv1.OrderPaid{}), paidEncrypted(t, "o-2", "ada"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.Cipher = &ciphertest.Cipher{}
 
 	r, _ := start(t, cfg)
@@ -81,7 +81,7 @@ func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
 
 		return errors.New("a bug")
 	})
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cipher := &ciphertest.Cipher{}
 	cfg.Cipher = cipher
 	r, _ := start(t, cfg)

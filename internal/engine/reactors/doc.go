@@ -41,7 +41,7 @@
 // # Where a reactor starts
 //
 // Reading old events again must not cause commands or public records by accident. So a reactor records that it has
-// run, and never uses Config.First a second time (state.go). If it loses its offsets, it waits until an operator sets
+// run, and never uses Config.BeginAt a second time (state.go). If it loses its offsets, it waits until an operator sets
 // new ones (seek.go), without stopping the process. A seek records the events that are read again. Their commands are
-// marked as a replay (event.Replay), and what an operator has dropped is left out (dropped.go).
+// marked as a replay (wire.Replay), and what an operator has dropped is left out (dropped.go).
 package reactors

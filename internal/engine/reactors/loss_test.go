@@ -56,11 +56,11 @@ func TestRecreatedTopicStopsTheReactor(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 10)...)
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	_, stop := start(t, cfg)
 	logtest.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
 	stop()
-	cfg.First = ""
+	cfg.BeginAt = ""
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
 	adm := kadm.NewClient(newClient(t, log))
@@ -92,7 +92,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidOrders(0, 10)...)
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	_, stop := start(t, cfg)
 	logtest.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
 	stop()
@@ -122,7 +122,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 
 	// Offsets committed since then are valid, so nothing is sent again.
 	n := len(commands(t, log))
-	cfg.First = ""
+	cfg.BeginAt = ""
 	r, _ = start(t, cfg)
 	log.Append(t, "order", paid("o-new", "c-1"))
 	logtest.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })

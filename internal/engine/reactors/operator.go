@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -30,7 +31,7 @@ type DeadLetter struct {
 	// processed the mark yet.
 	runner.DeadLetter
 	// Hold and Unverified are those of a command (see record.DeadLetter).
-	Hold       event.Hold
+	Hold       wire.Hold
 	Unverified bool
 }
 
@@ -208,7 +209,7 @@ func (r *Reactor) dropCommands(ctx context.Context, commands []record.DeadLetter
 // heldCommands returns the commands with a hold. If a stream is given, it returns only the first such command to that
 // stream.
 func (r *Reactor) heldCommands(
-	ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold,
+	ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold,
 ) ([]record.DeadLetter, error) {
 	commands, err := r.commandsTo(ctx, aggregate, stream)
 	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return c.Hold != hold })
@@ -221,7 +222,7 @@ func (r *Reactor) heldCommands(
 
 // DropHeld drops the commands that Apply would send, and returns their number.
 func (r *Reactor) DropHeld(
-	ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold,
+	ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold,
 ) (int, error) {
 	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
 	if err != nil {
@@ -233,7 +234,7 @@ func (r *Reactor) DropHeld(
 
 // Apply releases a hold of the commands that have it, and sends them again. If a stream is given, that concerns only
 // the first such command to the stream. It returns the number of commands.
-func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold event.Hold) (int, error) {
+func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold) (int, error) {
 	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
 	if err != nil {
 		return 0, err

@@ -63,7 +63,7 @@ func newOutboundFixture(t *testing.T, alter func(*event.Recorded, *kgo.Record) e
 	f.admin = kadm.NewClient(client)
 	f.cfg = config(t, f.Log)
 	f.cfg.Name = "billing"
-	f.cfg.First = consumers.Start
+	f.cfg.BeginAt = consumers.Start
 	f.cfg.Targets = nil
 	f.cfg.React = nil
 	f.cfg.SessionTimeout = 3 * time.Second
@@ -393,7 +393,7 @@ func (f *outboundFixture) awaitRecovered(r *reactors.Reactor) {
 func TestOutboundWaitsForItsTopic(t *testing.T) {
 	t.Parallel()
 	f := newOutboundFixture(t, nil)
-	f.cfg.First = consumers.End
+	f.cfg.BeginAt = consumers.End
 	f.pay(3, 1)
 	r, stop := start(t, f.cfg)
 	f.awaitBlocked(r, "public.orders does not exist")

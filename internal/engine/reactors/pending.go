@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -232,7 +233,7 @@ func (r *Reactor) readUndecided(
 // has no keys to verify signatures, so it uses the processor's result.
 func (r *Reactor) findUnverified(ctx context.Context, partition event.Position, commands []record.DeadLetter) error {
 	topic := topology.TopicsOf(r.cfg.Prefix, partition.Aggregate).Outcomes
-	since := commands[0].DeadLetteredAt.Add(-event.MaxClockSkew).UnixMilli()
+	since := commands[0].DeadLetteredAt.Add(-wire.MaxClockSkew).UnixMilli()
 	firsts, err := partitionlog.Since(ctx, r.admin, partition.Partition, since, topic)
 	if err != nil {
 		return err
@@ -272,7 +273,7 @@ func deadCommandOf(c record.DeadLetter) runner.DeadCommand {
 	}
 }
 
-func pendingFormOf(c *event.Command) runner.PendingCommand {
+func pendingFormOf(c *wire.Command) runner.PendingCommand {
 	return runner.PendingCommand{ID: c.ID, Type: c.Type, Stream: c.Stream, Count: c.Cause.Count}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // pointer is a dead letter of a reactor. It does not contain the event, but points to it: it contains the event's
@@ -26,7 +27,7 @@ type pointer struct {
 	// which the event's other commands had been decided. nil means all commands.
 	commands []runner.PendingCommand
 	// replay is the mark for the event's commands.
-	replay event.Replay
+	replay wire.Replay
 }
 
 // action is what an operator requests for a dead-lettered stream.
@@ -61,7 +62,7 @@ type pointerValue struct {
 	Retry          bool                    `json:"retry,omitempty"`
 	DeadLetteredAt time.Time               `json:"deadLetteredAt"`
 	Commands       []runner.PendingCommand `json:"commands,omitempty"`
-	Replay         event.Replay            `json:"replay,omitempty"`
+	Replay         wire.Replay             `json:"replay,omitempty"`
 }
 
 // markValue is the JSON value of a mark's record.

@@ -355,7 +355,7 @@ func (r *Reactor) chooseStartOffsets(
 
 // startingPoint returns where to start in the partitions of a topic that have no committed offset. It returns ""
 // if an operator has to decide.
-func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, topic string) consumers.From {
+func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, topic string) consumers.InitialPosition {
 	// After a recovery, or if the offsets have expired, missing offsets do not mean that the reactor is new.
 	_, hasRun := state.started[topic]
 	if state.recovered || hasRun {
@@ -363,17 +363,17 @@ func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, 
 	}
 
 	isInTopic := func(o kadm.OffsetResponse) bool { return o.Topic == topic && o.At >= 0 }
-	// If other partitions of the topic have offsets, the reactor is not new to the topic, and Config.First does not
+	// If other partitions of the topic have offsets, the reactor is not new to the topic, and Config.BeginAt does not
 	// apply.
 	if slices.ContainsFunc(committed.Sorted(), isInTopic) {
 		return ""
 	}
 
-	if r.cfg.First == consumers.End && slices.Contains(r.cfg.NewLogs, r.topics[topic]) {
+	if r.cfg.BeginAt == consumers.End && slices.Contains(r.cfg.NewLogs, r.topics[topic]) {
 		return consumers.Start
 	}
 
-	return r.cfg.First
+	return r.cfg.BeginAt
 }
 
 // Status returns the reactor's status. It is safe for concurrent use.

@@ -25,20 +25,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
-
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -196,7 +195,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	events := log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
 	log.AppendExternal(t, "order", "o-1")
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "the command is sent", func() bool { return r.Status().Commands == 1 })
 	logtest.Until(t, "the foreign record was seen", func() bool { return r.Status().Foreign == 1 })
@@ -215,7 +214,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	want := event.Command{
+	want := wire.Command{
 		ID:          reactors.CommandID("purchases", &events[1], 0),
 		Type:        "customer.v1.RecordPurchase",
 		Aggregate:   "customer",
@@ -225,7 +224,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		Reactions:   1,
 		Origin:      "order/o-1/2",
 		After:       events[1].RecordedTime,
-		Cause: event.Cause{
+		Cause: wire.Cause{
 			Count:   1,
 			Reactor: "purchases",
 			Event:   event.Position{Aggregate: "order", Partition: events[1].Partition, Offset: events[1].Offset},
@@ -257,8 +256,8 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 		t.Error("the command was not produced in a transaction")
 	}
 
-	// After a restart, nothing is repeated, and First is no longer needed.
-	cfg.First = ""
+	// After a restart, nothing is repeated, and BeginAt is no longer needed.
+	cfg.BeginAt = ""
 	r, stop = start(t, cfg)
 	second := paid("o-2", "c-9")
 	second.Outcome = "pay-o-2"
@@ -282,14 +281,14 @@ func TestReactionsAreSigned(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c-9"}), paid("o-1", "c-9"))
-	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
+	keys, err := signature.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	cfg := config(t, log)
-	cfg.First = consumers.Start
-	cfg.Sign = (&principal.Signer{
+	cfg.BeginAt = consumers.Start
+	cfg.Sign = (&signature.Signer{
 		Keys: keys,
 		As:   principal.Principal{Kind: principal.Service, ID: reactors.ServiceName},
 	}).Sign
@@ -306,7 +305,7 @@ func TestReactionsAreSigned(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m := principal.MessageOf(&c, content, recs[0].Value)
+	m := signature.MessageOf(&c, content, recs[0].Value)
 	if who, err := keys.Verify([]byte(c.Auth), &m, recs[0].Timestamp); err != nil || who.String() != "service:react" {
 		t.Errorf("Verify returned %s, %v, want service:react", who, err)
 	}
@@ -368,7 +367,7 @@ func TestTwoMembersSendEachCommandOnce(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 8, "order", "customer")
 	cfg := config(t, log)
-	cfg.First, cfg.BatchRecords = consumers.Start, 5
+	cfg.BeginAt, cfg.BatchRecords = consumers.Start, 5
 	first, _ := start(t, cfg)
 	written := make(chan struct{})
 	go func() {
@@ -429,7 +428,7 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 	})
 	log.Append(t, "order", paidOrders(0, 30)...)
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "all is done", func() bool { return r.Status().Commands >= 30 })
 	stop()
@@ -466,7 +465,7 @@ func TestUnknownTransactionOutcomeStartsANewSession(t *testing.T) {
 	})
 	log.Append(t, "order", paidOrders(0, 30)...)
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	logtest.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 30 })
 	logtest.Until(t, "it has recovered", func() bool { ok, _ := r.Ready(); return ok && r.Status().Failing.IsZero() })
@@ -491,7 +490,7 @@ func TestLoopsEnd(t *testing.T) {
 	last.Reactions, over.Reactions = 2, 3
 	log.Append(t, "order", last, over)
 	cfg := config(t, log)
-	cfg.First, cfg.MaxReactions = consumers.Start, 3
+	cfg.BeginAt, cfg.MaxReactions = consumers.Start, 3
 	r, _ := start(t, cfg)
 	logtest.Until(t, "one has reacted and one is dead-lettered", func() bool {
 		s := r.Status()
@@ -514,7 +513,7 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, _ := start(t, cfg)
 	var last event.Envelope
 	for i := range 20 {

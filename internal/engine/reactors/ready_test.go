@@ -26,7 +26,7 @@ func TestReadyAfterARecovery(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	fault := log.Cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.InvalidRequest, Count: 1})
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.UnreadyAfter = 300 * time.Millisecond
 	r, _ := start(t, cfg)
 	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
@@ -54,7 +54,7 @@ func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
 	t.Parallel()
 	log := logtest.New(t, 1, "order", "customer")
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, _ := start(t, cfg)
 	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
 	if r.Degraded() {
@@ -71,7 +71,7 @@ func TestFailureOutlastsProgressInOtherPartitions(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.Aggregates = logtest.Types(t, "order", "customer")
 	cfg.Wants["customer"] = []string{"customer.v1.PurchaseRecorded"}
 	cfg.React = func(*event.Recorded) ([]reactors.Command, error) { return nil, nil }
@@ -102,7 +102,7 @@ func TestFailureEndsWhenAnotherMemberHasPassedTheEvent(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
 	next := config(t, log)
-	next.First = consumers.Start
+	next.BeginAt = consumers.Start
 	next.Cipher = &ciphertest.Cipher{}
 
 	// The old release has no cipher. It is suspended in the log call between its failure and its next session.
@@ -143,7 +143,7 @@ func TestLag(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.LagInterval = 20 * time.Millisecond
 	r, _ := start(t, cfg)
 	logtest.Until(t, "the reactor has no lag", func() bool {

@@ -21,7 +21,7 @@ func TestDeadLettersQuoteNoPersonalData(t *testing.T) {
 			log := logtest.New(t, 1, "order", "customer")
 			log.Append(t, "order", paid("o-1", "c-1"))
 			cfg := rejecting(config(t, log), fail)
-			cfg.First = consumers.Start
+			cfg.BeginAt = consumers.Start
 			personalOrders := *cfg.Aggregates["order"]
 			personalOrders.Personal = true
 			cfg.Aggregates["order"] = &personalOrders

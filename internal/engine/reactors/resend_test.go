@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -41,7 +41,7 @@ func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 	log := logtest.New(t, 2, "order", "customer")
 	log.Append(t, "order", paid("o-1", "ada"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.ResendAfter = 5 * time.Millisecond
 	r, _ := start(t, cfg)
 	await := func(n int) []*kgo.Record {
@@ -80,7 +80,7 @@ func paying(commandType string, customers ...event.StreamID) reactors.Reaction {
 		for _, customer := range customers {
 			to := event.Address{Aggregate: "customer", Stream: customer}
 			commands = append(commands,
-				reactors.Command{To: to, Type: commandType, ContentType: schemas.ContentTypeProtobuf, Data: []byte{}})
+				reactors.Command{To: to, Type: commandType, ContentType: codec.ContentTypeProtobuf, Data: []byte{}})
 		}
 
 		return commands, nil
@@ -93,7 +93,7 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.Cipher = &ciphertest.Cipher{}
 	cfg.React = paying(pay, "a", "b", "c")
 	_, stop := start(t, cfg)
@@ -148,7 +148,7 @@ func TestOnlyAnOperatorRedirectsACommand(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "ada"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	cfg.React = paying(pay, "wrong")
 	_, stop := start(t, cfg)
 	awaitCommand(t, log)

@@ -12,12 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
@@ -79,15 +77,15 @@ func TestSpec(t *testing.T) {
 	}
 }
 
-// A reactor that is new to a running system starts at First. A reactor that has run before ignores First, even if
+// A reactor that is new to a running system starts at BeginAt. A reactor that has run before ignores BeginAt, even if
 // offsets are missing.
 func TestFirst(t *testing.T) {
 	t.Parallel()
-	for first, want := range map[consumers.From]int{consumers.Start: 2, consumers.End: 1} {
+	for first, want := range map[consumers.InitialPosition]int{consumers.Start: 2, consumers.End: 1} {
 		log := logtest.New(t, 1, "order", "customer")
 		log.Append(t, "order", paid("o-1", "c-1"))
 		cfg := config(t, log)
-		cfg.First = first
+		cfg.BeginAt = first
 		r, stop := start(t, cfg)
 		logtest.Until(t, "it has joined", func() bool { return r.Status().Joined })
 		log.Append(t, "order", paid("o-2", "c-2"))
@@ -101,7 +99,7 @@ func TestFirst(t *testing.T) {
 	requireIgnoresFirst := func(log *logtest.Log) {
 		t.Helper()
 		cfg := config(t, log)
-		cfg.First = consumers.End
+		cfg.BeginAt = consumers.End
 		requireWaitsForASeek(t, cfg)
 	}
 	log := logtest.New(t, 2, "order", "customer")
@@ -129,7 +127,7 @@ func TestAnotherAggregate(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	before := config(t, log)
-	before.First = consumers.Start
+	before.BeginAt = consumers.Start
 	r, _ := start(t, before)
 	logtest.Until(t, "the old version has reacted", func() bool {
 		return len(commands(t, log)) == 1 && r.Status().Joined
@@ -137,7 +135,7 @@ func TestAnotherAggregate(t *testing.T) {
 
 	log.Append(t, "customer", logtest.One("c-1", &customerv1.PurchaseRecorded{Order: "o-1"}))
 	next := before
-	next.Instance, next.First = "b", consumers.End
+	next.Instance, next.BeginAt = "b", consumers.End
 	next.Aggregates = logtest.Types(t, "order", "customer")
 	next.Wants = map[string][]string{"order": before.Wants["order"], "customer": {"customer.v1.PurchaseRecorded"}}
 	received := make(chan event.StreamID, 10)
@@ -159,7 +157,7 @@ func TestUnknownTypeIsNotSkipped(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", []byte("x")), paid("o-2", "c-2"))
 	cfg := config(t, log)
-	cfg.First = consumers.Start
+	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	awaitReason(t, r, "order.v9.Unheard")
 	stop()
@@ -170,7 +168,7 @@ func TestUnknownTypeIsNotSkipped(t *testing.T) {
 	order := *cfg.Aggregates["order"]
 	order.Events = append(slices.Clone(order.Events), "order.v9.Unheard")
 	cfg.Aggregates = map[string]*aggregates.Type{"order": &order}
-	cfg.First = ""
+	cfg.BeginAt = ""
 	start(t, cfg)
 	logtest.Until(t, "the next version continues there", func() bool { return len(commands(t, log)) == 1 })
 }
@@ -181,7 +179,7 @@ func TestNewLogIsReadFromItsStart(t *testing.T) {
 	log := logtest.New(t, 1, "order", "customer")
 	log.Append(t, "order", paid("o-1", "c-1"))
 	cfg := config(t, log)
-	cfg.First = consumers.End
+	cfg.BeginAt = consumers.End
 	cfg.NewLogs = []string{"order"}
 	start(t, cfg)
 	awaitCommand(t, log)

@@ -34,7 +34,7 @@ const (
 	stateSuffix = "=state"
 )
 
-// StateRecord returns a record which shows that a reactor has read a log, so that Config.First no longer applies.
+// StateRecord returns a record which shows that a reactor has read a log, so that Config.BeginAt no longer applies.
 // outboundTopic is empty for a reactor that sends commands.
 func StateRecord(prefix, name, outboundTopic, log string) *kgo.Record {
 	value, _ := json.Marshal(reactorState{Format: format, Topic: outboundTopic}) // a number and a string cannot fail
@@ -42,7 +42,7 @@ func StateRecord(prefix, name, outboundTopic, log string) *kgo.Record {
 	return partition.record([]byte(name+stateSuffix), value)
 }
 
-// writeStates writes the state records that are missing or outdated, except for logs that still depend on Config.First.
+// writeStates writes the state records that are missing or outdated, except for logs that still depend on Config.BeginAt.
 // stored contains the current records, by events topic.
 func (r *Reactor) writeStates(ctx context.Context, stored map[string]reactorState) error {
 	var records []*kgo.Record

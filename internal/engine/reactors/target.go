@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // A target turns events into records for its topics. It describes these topics as they were at the start of a session,
@@ -35,7 +36,7 @@ type selection struct {
 	// only contains the commands to send. nil means all commands.
 	only []runner.PendingCommand
 	// replay is the mark of the commands.
-	replay event.Replay
+	replay wire.Replay
 	// dropped contains the commands that an operator has dropped.
 	dropped droppedSet
 }

@@ -18,8 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
+	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -27,15 +29,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
-	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
-
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -578,7 +575,7 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 	f.sell(3)
 	numbers := pgmodel.Projection{
 		Aggregates: []string{"order"},
-		Model: pgmodel.FromSpec(postgres.Spec{
+		Model: pgmodel.FromSpec(projection.Spec{
 			Name: "numbers", SchemaVersion: 1,
 			Migrations: fstest.MapFS{
 				"00001_numbers.sql": {
@@ -586,7 +583,7 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 						"float8, state jsonb);"),
 				},
 			},
-			On: []postgres.Handler{postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
+			On: []projection.Handler{projection.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPaid) {
 				q.Queue(`INSERT INTO numbers VALUES ($1, 9223372036854775807, '-0', '[9223372036854775807, -0.0]')`,
 					string(e.Stream))
 			})},

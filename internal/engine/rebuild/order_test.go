@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -19,9 +19,9 @@ import (
 )
 
 // customProjection returns a custom projection with one view, and creates its tables.
-func (f *fixture) customProjection(name, tables string, on ...postgres.Handler) pgmodel.Projection {
+func (f *fixture) customProjection(name, tables string, on ...projection.Handler) pgmodel.Projection {
 	f.t.Helper()
-	m := pgmodel.FromSpec(postgres.Spec{
+	m := pgmodel.FromSpec(projection.Spec{
 		Name:          name,
 		SchemaVersion: 1,
 		On:            on,
@@ -50,10 +50,10 @@ func TestMembersFindTheirTeams(t *testing.T) {
 	p := f.customProjection("members",
 		"CREATE TABLE team (name text PRIMARY KEY); CREATE TABLE members (id text, team text); CREATE TABLE tries "+
 			"(id text);",
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPlaced) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, _ *orderv1.OrderPlaced) {
 			q.Queue(`INSERT INTO team VALUES ($1)`, string(e.Stream))
 		}),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, joined *customerv1.PurchaseRecorded) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, joined *customerv1.PurchaseRecorded) {
 			q.Queue(`INSERT INTO members SELECT $1, name FROM team WHERE name = $2`,
 				string(e.Stream), joined.GetOrder())
 			q.Queue(`INSERT INTO tries VALUES ($1)`, string(e.Stream))
@@ -118,7 +118,7 @@ func TestMembersFindTheirTeams(t *testing.T) {
 func TestCountersDoNotDeadlock(t *testing.T) {
 	f := newFixture(t)
 	p := f.customProjection("counters", "CREATE TABLE counters (name text PRIMARY KEY, n int);",
-		postgres.On(func(q *pgx.Batch, _ *event.Recorded, placed *orderv1.OrderPlaced) {
+		projection.On(func(q *pgx.Batch, _ *event.Recorded, placed *orderv1.OrderPlaced) {
 			q.Queue(`INSERT INTO counters AS c VALUES ($1, 1) ON CONFLICT (name) DO UPDATE SET n = c.n + 1`,
 				placed.GetCustomer())
 		}))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // draft is the batch that a worker will pass to the sink next. It also contains the information that the worker needs
@@ -115,7 +116,7 @@ func (w *worker) handleResult(err error, began time.Time) {
 	case err == nil:
 		w.addSpans(&w.batch, began)
 		w.finishBatch(&w.batch, time.Since(began))
-	case errors.Is(err, event.ErrFenced), errors.Is(err, event.ErrCorrupt):
+	case errors.Is(err, wire.ErrFenced), errors.Is(err, event.ErrCorrupt):
 		w.becomeFailed(err)
 	case errors.Is(err, errThrottled):
 		w.throttle()

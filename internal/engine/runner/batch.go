@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -287,7 +288,7 @@ func (w *worker) deadLetter(rejections []*RejectionError) {
 func (w *worker) deadLetterOutcome(b *Batch, rejection *RejectionError) {
 	stream := rejection.Stream
 	offset := rejection.Offset
-	b.Outcomes = slices.DeleteFunc(b.Outcomes, func(o event.Outcome) bool { return o.Offset == offset })
+	b.Outcomes = slices.DeleteFunc(b.Outcomes, func(o wire.Outcome) bool { return o.Offset == offset })
 	w.removals[stream] = slices.DeleteFunc(w.removals[stream], func(o int64) bool { return o == offset })
 
 	previous, _ := w.deadLetters.find(stream, offset)

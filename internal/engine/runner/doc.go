@@ -78,7 +78,7 @@
 // stores something.
 //
 // A batch with an unknown result is retried. If the batch had been applied after all, the sink's compare-and-set fails
-// with event.ErrFenced, and the partition is reopened at the stored checkpoint.
+// with wire.ErrFenced, and the partition is reopened at the stored checkpoint.
 //
 // Records are shared by all runners of a feed, and must not be modified.
 //

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // lane applies the batches of a set of partitions. Each iteration takes the records that these partitions have queued.
@@ -310,7 +310,7 @@ func (l *lane) windows(workers []*worker) []window {
 //
 // A checkpoint write is needed after outcomes were skipped, because skipping does not store the checkpoint. A
 // confirmation is a batch that only compares the checkpoint and waits for the disk. If the store has crashed and undone
-// transactions, the confirmation fails with event.ErrFenced, and the partition is opened again. Without confirmations,
+// transactions, the confirmation fails with wire.ErrFenced, and the partition is opened again. Without confirmations,
 // only the next event would reveal the crash, and there may be no next event. A failover to a standby can also
 // undo a checkpoint that was on disk, so confirmations are repeated.
 //
@@ -420,7 +420,7 @@ func (l *lane) applyInOrder(drafted, all []*worker) {
 		if firstMoved >= 0 {
 			drafted[firstMoved].becomeWitness()
 		}
-	case errors.Is(err, event.ErrFenced): // any checkpoint may have been undone
+	case errors.Is(err, wire.ErrFenced): // any checkpoint may have been undone
 		for _, w := range all {
 			w.becomeFailed(err)
 		}

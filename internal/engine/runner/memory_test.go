@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // memorySink is an in-memory sink that fulfills the Sink contract: it compares and sets checkpoints, and stores dead
@@ -109,12 +110,12 @@ func (s *memorySession) store(b *runner.Batch) error {
 
 	st := s.m.at(s.p)
 	if st.found && (st.checkpoint.Next != b.From.Next || st.checkpoint.CommandOffset != b.From.CommandOffset) {
-		return fmt.Errorf("%w: checkpoint is %d, not %d", event.ErrFenced, st.checkpoint.Next, b.From.Next)
+		return fmt.Errorf("%w: checkpoint is %d, not %d", wire.ErrFenced, st.checkpoint.Next, b.From.Next)
 	}
 
 	for _, o := range b.RemoveDeadLetters {
 		if _, ok := st.deadLetters[o]; !ok {
-			return fmt.Errorf("%w: pointer %d is gone", event.ErrFenced, o)
+			return fmt.Errorf("%w: pointer %d is gone", wire.ErrFenced, o)
 		}
 	}
 

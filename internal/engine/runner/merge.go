@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // watermark lets an ordered lane decide whether a record that has not arrived yet may precede a queued event.
@@ -166,7 +167,7 @@ func later(a, b time.Time) time.Time {
 // broker's timestamp is used. Otherwise, in every rebuild, such an event would block its partition until all other
 // partitions have been applied.
 func mergeTime(recorded time.Time, rec *kgo.Record) time.Time {
-	if recorded.Sub(rec.Timestamp) > event.MaxClockSkew {
+	if recorded.Sub(rec.Timestamp) > wire.MaxClockSkew {
 		return rec.Timestamp
 	}
 

@@ -17,6 +17,7 @@ import (
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -62,7 +63,7 @@ func (j *jointSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 			fenced = st.found && st.checkpoint != s.Batch.From
 		})
 		if fenced {
-			return event.ErrFenced
+			return wire.ErrFenced
 		}
 	}
 

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -49,9 +50,9 @@ type DeadCommand struct {
 	Tenant    string `json:"tenant,omitempty"`
 	Aggregate string `json:"aggregate"`
 
-	Replay     event.Replay `json:"replay,omitempty"`
-	Hold       event.Hold   `json:"hold,omitempty"`
-	Unverified bool         `json:"unverified,omitempty"`
+	Replay     wire.Replay `json:"replay,omitempty"`
+	Hold       wire.Hold   `json:"hold,omitempty"`
+	Unverified bool        `json:"unverified,omitempty"`
 	// Dropped is true if an operator has dropped the command.
 	Dropped bool `json:"dropped,omitempty"`
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // verdict determines what a batch does with a record.
@@ -157,14 +158,14 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 }
 
 // parseOutcome parses the record of an outcome, and returns the verdict for it.
-func (r *reader) parseOutcome(rec *kgo.Record) (event.Outcome, verdict, error) {
+func (r *reader) parseOutcome(rec *kgo.Record) (wire.Outcome, verdict, error) {
 	outcome, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
 	switch {
 	case err == nil && len(outcome.Events) > 0 && !outcome.Replayed:
 		return outcome, verdictSkip, nil // the outcome can be derived from its events
 	case err == nil:
 		return outcome, verdictApply, nil
-	case errors.Is(err, event.ErrForeign):
+	case errors.Is(err, wire.ErrForeign):
 		return outcome, verdictForeign, err
 	}
 

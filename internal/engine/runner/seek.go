@@ -30,7 +30,7 @@ type seeker struct {
 //
 // The seek takes effect when the offsets of the consumer group are committed, which Kafka accepts only while the group
 // has no members. The checkpoints are stored afterwards. They contain the number of the seek, so a batch that a frozen
-// former owner has begun fails with event.ErrFenced, even if the seek has returned to that batch's offset.
+// former owner has begun fails with wire.ErrFenced, even if the seek has returned to that batch's offset.
 func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Request) (seek.Plan, error) {
 	r, err := New(cfg)
 	if err != nil {

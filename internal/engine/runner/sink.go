@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -75,11 +76,11 @@ type Batch struct {
 	// transaction over several streams are in one batch, unless some of them are dead-lettered.
 	Events []event.Recorded
 	// Outcomes are in offset order.
-	Outcomes []event.Outcome
+	Outcomes []wire.Outcome
 	// AddDeadLetters are the dead letters to add. Each replaces an existing dead letter with the same offset.
 	AddDeadLetters []DeadLetter
 	// RemoveDeadLetters are the offsets of the dead letters to remove. If one of them no longer exists, another process
-	// has applied or dropped the event, and the whole batch fails with event.ErrFenced.
+	// has applied or dropped the event, and the whole batch fails with wire.ErrFenced.
 	RemoveDeadLetters []int64
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
@@ -226,7 +227,7 @@ type Session interface {
 	//
 	//   - A *RejectionError. The runner dead-letters that stream and retries the rest of the batch. Several rejections
 	//     should be combined with errors.Join, which saves an attempt for each.
-	//   - event.ErrFenced. Another process owns the partition, so the runner opens it again.
+	//   - wire.ErrFenced. Another process owns the partition, so the runner opens it again.
 	//   - ErrHeld or event.ErrUnavailable. The runner retries the batch, and never skips it.
 	Apply(ctx context.Context, b *Batch) error
 	// Close gives up the partition. No batch is applied after it.

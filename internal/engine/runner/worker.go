@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // worker owns one partition, from its assignment to its revocation. Its goroutine opens the partition, and then lends
@@ -129,7 +130,7 @@ func (w *worker) run() {
 			return
 		}
 
-		canReopen := errors.Is(err, event.ErrFenced) || errors.Is(err, errReopen)
+		canReopen := errors.Is(err, wire.ErrFenced) || errors.Is(err, errReopen)
 		if !canReopen {
 			w.log.Error("partition stopped", "error", err)
 			w.becomeStopped(err)

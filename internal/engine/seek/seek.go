@@ -16,7 +16,7 @@ import (
 type Request struct {
 	To  Target
 	All bool
-	// SendMissing releases event.HoldMissing for the commands of the repeated events or records.
+	// SendMissing releases wire.HoldMissing for the commands of the repeated events or records.
 	SendMissing bool
 	// KnownSince is the time before which the processors may not know the commands of an event or record any more. It
 	// is zero for a consumer that sends no commands.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // errFound ends a read at its first event.
@@ -62,7 +62,7 @@ func FirstEvent(ctx context.Context, client *kgo.Client, span partitionlog.Span)
 		}
 
 		first = Event{Offset: rec.Offset, Recorded: recorded}
-		if recorded.Sub(rec.Timestamp) > event.MaxClockSkew {
+		if recorded.Sub(rec.Timestamp) > wire.MaxClockSkew {
 			first.Recorded = rec.Timestamp
 		}
 

@@ -13,14 +13,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -95,7 +96,7 @@ func startDispatcher(
 		done:       make(chan struct{}),
 		running:    map[int64]runner.WaitingEvent{},
 	}
-	if s.Key != nil {
+	if s.RetryKey != nil {
 		d.maxCalls = maxKeyedCalls
 	}
 
@@ -136,7 +137,7 @@ func (d *dispatcher) run(ctx context.Context) {
 
 	for ctx.Err() == nil {
 		due, isEmpty, err := d.exchange(ctx, d.demand())
-		if errors.Is(err, event.ErrFenced) { // The runner notices that, too, and opens the partition again.
+		if errors.Is(err, wire.ErrFenced) { // The runner notices that, too, and opens the partition again.
 			cancelCalls()
 			break
 		}
@@ -332,7 +333,7 @@ func (d *dispatcher) decodeAndHandle(ctx context.Context, waiting runner.Waiting
 
 	// Another release may have stored the event.
 	body, _ := recorded.Body.(proto.Message)
-	isHandler := func(h subscribe.Handler) bool { return h.Event == schemas.Name(body) }
+	isHandler := func(h subscriber.Handler) bool { return h.Event == codec.Name(body) }
 	if body != nil && !slices.ContainsFunc(d.subscriber.On, isHandler) {
 		return consumers.DeadLetter(runner.ErrNoHandler)
 	}

@@ -1,4 +1,4 @@
-// Package subscribers is the sink with which package runner calls subscribers. Applications use package subscribe.
+// Package subscribers is the sink with which package runner calls subscribers. Applications use package subscriber.
 //
 // Without RetryFor, a session calls the handlers for a batch, and then stores the checkpoint (direct.go). A failing
 // event holds up its partition.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -30,7 +30,7 @@ const defaultTimeout = 30 * time.Second
 
 // Subscriber is a subscriber with what it needs from its process. All fields except Cipher are required.
 type Subscriber struct {
-	subscribe.Spec
+	subscriber.Spec
 	// HandlerContext derives the context for each call of a handler.
 	HandlerContext func(context.Context) context.Context
 	// Aggregates and Cipher decode the waiting events. They are those of runner.Config.
@@ -72,7 +72,7 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, caused 
 
 	callHandlers := func(ctx context.Context) (struct{}, error) {
 		for _, handler := range s.On {
-			if handler.Event != schemas.Name(body) {
+			if handler.Event != codec.Name(body) {
 				continue
 			}
 

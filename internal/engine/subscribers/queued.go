@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// defaultMaxWaiting is the default of subscribe.Spec.MaxWaiting.
+	// defaultMaxWaiting is the default of subscriber.Spec.MaxWaiting.
 	defaultMaxWaiting = 100_000
 	// maxKeyBytes is how much of a key is stored as text. digestMark separates that text from the digest of the key.
 	maxKeyBytes = 200
@@ -182,12 +182,12 @@ func (s *queuedSession) keyOf(ctx context.Context, e event.Recorded) (string, er
 	if e.Erased && !s.subscriber.AcceptErased {
 		return "", errErased
 	}
-	if s.subscriber.Key == nil {
+	if s.subscriber.RetryKey == nil {
 		return string(e.Key()), nil
 	}
 
 	key, err := usercode.Call(ctx, cmp.Or(s.subscriber.Timeout, defaultTimeout), func(context.Context) (string, error) {
-		return s.subscriber.Key(&e), nil
+		return s.subscriber.RetryKey(&e), nil
 	})
 	switch {
 	case err != nil:

@@ -9,10 +9,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // replay is handle for an event that an operator has made the subscriber read again. mark is the mark of the seek.
-func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.Recorded, mark event.Replay) error {
+func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.Recorded, mark wire.Replay) error {
 	verdict, err := queue.Verdict(ctx, e.Offset)
 	if err != nil {
 		return unavailable(err)
@@ -45,7 +46,7 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 }
 
 // dismiss drops a held event in the same way as pgstore.Store.DropHeld, which has requested that in advance.
-func dismiss(ctx context.Context, queue pgstore.Queue, e *event.Recorded, hold event.Hold) error {
+func dismiss(ctx context.Context, queue pgstore.Queue, e *event.Recorded, hold wire.Hold) error {
 	if hold.MayHaveHadEffect() && e.Type != personal.ForgottenType {
 		return queue.ClearVerdict(ctx, e.Offset)
 	}

@@ -18,14 +18,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -42,7 +41,7 @@ type recorder struct {
 	// hangs is called first, if it is set.
 	hangs   func(ctx context.Context, id string) error
 	timeout time.Duration
-	// retryFor and maxWaiting are those of subscribe.Spec.
+	// retryFor and maxWaiting are those of subscriber.Spec.
 	retryFor   time.Duration
 	maxWaiting int
 	// unreadyAfter is that of runner.Config.
@@ -94,7 +93,7 @@ var migrated pgtest.Template
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	url := migrated.URL(t, func(url string) error {
-		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, subscribers.Model(subscribe.Spec{Name: "mails"}))
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, subscribers.Model(subscriber.Spec{Name: "mails"}))
 	})
 	f := &fixture{t: t, log: logtest.New(t, 2, "order"), url: url}
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: f.url, Logger: slog.New(slog.DiscardHandler)})
@@ -117,7 +116,7 @@ func (f *fixture) ship(ids ...string) {
 }
 
 // run runs a subscriber until stop is called, and returns when it is ready.
-func (f *fixture) run(w *recorder, first consumers.From) (stop func()) {
+func (f *fixture) run(w *recorder, first consumers.InitialPosition) (stop func()) {
 	f.t.Helper()
 	driver, stop := f.start(w, first)
 	logtest.Until(f.t, "the subscriber is ready", func() bool { ok, _ := driver.Ready(); return ok })
@@ -125,15 +124,15 @@ func (f *fixture) run(w *recorder, first consumers.From) (stop func()) {
 }
 
 // subscriber returns the store and the configuration with which a handler runs.
-func (f *fixture) subscriber(w *recorder, first consumers.From) (subscribers.Versions, runner.Config) {
+func (f *fixture) subscriber(w *recorder, first consumers.InitialPosition) (subscribers.Versions, runner.Config) {
 	f.t.Helper()
-	spec := subscribe.Spec{
+	spec := subscriber.Spec{
 		Name:       "mails",
-		First:      first,
+		BeginAt:    first,
 		Timeout:    w.timeout,
 		RetryFor:   w.retryFor,
 		MaxWaiting: w.maxWaiting,
-		On:         []subscribe.Handler{subscribe.On(w.handle)},
+		On:         []subscriber.Handler{subscriber.On(w.handle)},
 	}
 	stored, err := f.store.Versions(subscribers.Model(spec))
 	require.NoError(f.t, err)
@@ -168,7 +167,7 @@ func (f *fixture) subscriber(w *recorder, first consumers.From) (subscribers.Ver
 }
 
 // start runs a subscriber until stop is called.
-func (f *fixture) start(w *recorder, first consumers.From) (_ *rebuild.Driver, stop func()) {
+func (f *fixture) start(w *recorder, first consumers.InitialPosition) (_ *rebuild.Driver, stop func()) {
 	f.t.Helper()
 	client, err := kgo.NewClient(f.log.Client()...)
 	if err != nil {

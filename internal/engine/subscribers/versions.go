@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -23,7 +23,7 @@ const BatchRecords = 100
 var migrations embed.FS
 
 // Model returns a read model without tables. The subscriber's progress is stored under its name.
-func Model(s subscribe.Spec) pgmodel.ReadModel { return progress{s.Name} }
+func Model(s subscriber.Spec) pgmodel.ReadModel { return progress{s.Name} }
 
 // progress is the read model of a subscriber. It stores no rows, so only its checkpoints and dead letters exist.
 type progress struct{ name string }

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -27,7 +27,7 @@ func migrationFile(statements string) *fstest.MapFile {
 }
 
 func migrate(t *testing.T, url string, schemaVersion int, files fstest.MapFS) error {
-	spec := postgres.Spec{Name: "note", SchemaVersion: schemaVersion, Migrations: files}
+	spec := projection.Spec{Name: "note", SchemaVersion: schemaVersion, Migrations: files}
 	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, tenancy.Model(pgmodel.FromSpec(spec)))
 }
 

@@ -7,15 +7,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
 )
 
 func TestModelKeepsOptionalInterfaces(t *testing.T) {
 	t.Parallel()
-	apply := func(context.Context, pgx.Tx, *postgres.Batch) error { return nil }
-	for _, spec := range []postgres.Spec{
+	apply := func(context.Context, pgx.Tx, *projection.Batch) error { return nil }
+	for _, spec := range []projection.Spec{
 		{Name: "on"},
 		{Name: "on_parallel", Parallel: true},
 		{Name: "on_durable", Durable: true},

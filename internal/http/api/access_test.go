@@ -12,11 +12,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // byName authenticates by a bearer token of the form "user/role".
@@ -168,7 +168,7 @@ func TestQueriesShowWhatTheCallerMaySee(t *testing.T) {
 			f.customers.one["ada"] = readstore.State{ID: "ada", Version: 1, JSON: []byte("{}")}
 			f.customers.owner = "ada"
 			f.history.snapshot = aggregates.Snapshot{Version: 1, State: &orderv1.OrderState{Customer: "ada"}}
-			f.history.outcome = event.Outcome{
+			f.history.outcome = wire.Outcome{
 				Aggregate: "order",
 				Stream:    "o1",
 				CommandID: "c-1",
@@ -211,7 +211,7 @@ func TestAskingForSomebodyElsesFindsNothing(t *testing.T) {
 	}
 
 	// Users see the outcomes of their own commands, even if the stream does not belong to them.
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate: "order",
 		Stream:    "o1",
 		CommandID: "c-1",
@@ -250,7 +250,7 @@ func TestStateIsForWhoMayRead(t *testing.T) {
 		}
 	}
 
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate: "order",
 		Stream:    "o1",
 		CommandID: "c-1",
@@ -268,8 +268,8 @@ func TestStateIsForWhoMayRead(t *testing.T) {
 // A command whose signature had expired before it reached the log may be sent again.
 func TestExpiredSignatureIsUnavailable(t *testing.T) {
 	f := newFixture(t)
-	f.processor.override = func(c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
-		return event.Outcome{Kind: event.Denied, Code: "principal_expired", CommandID: c.ID, Message: "not now"}, nil
+	f.processor.override = func(c wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
+		return wire.Outcome{Kind: event.Denied, Code: "principal_expired", CommandID: c.ID, Message: "not now"}, nil
 	}
 	if r := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(503); r.problem().Code != "unavailable" ||
 		r.header.Get("Retry-After") == "" {
@@ -280,8 +280,8 @@ func TestExpiredSignatureIsUnavailable(t *testing.T) {
 // Over HTTP, a command lacks its preparation only during a rolling update, so it may be sent again.
 func TestAnotherReleaseOfPrepareIsUnavailable(t *testing.T) {
 	f := newFixture(t)
-	f.processor.override = func(c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
-		return event.Outcome{Kind: event.Invalid, Code: "not_prepared", CommandID: c.ID}, nil
+	f.processor.override = func(c wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
+		return wire.Outcome{Kind: event.Invalid, Code: "not_prepared", CommandID: c.ID}, nil
 	}
 
 	response := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}").want(503)

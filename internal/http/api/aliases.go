@@ -1,13 +1,13 @@
 package api
 
 import (
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The types that a Config refers to. The aliases let other packages configure the API with a single import. Each
@@ -66,6 +66,6 @@ const (
 const TenantHeader = apicore.TenantHeader
 
 // UnsuccessfulCommandOf summarizes the outcome of a command that was not accepted.
-func UnsuccessfulCommandOf(o *event.Outcome) UnsuccessfulCommand {
+func UnsuccessfulCommandOf(o *wire.Outcome) UnsuccessfulCommand {
 	return apicore.UnsuccessfulCommandOf(o)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // rejectAll is an Authenticate that knows no valid token.
@@ -80,7 +81,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 			c.Authenticate = rejectAll
 			c.Access = policies(t, read)
 		})
-		f.history.outcome = event.Outcome{Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Rejected}
+		f.history.outcome = wire.Outcome{Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Rejected}
 		if r := f.do(http.MethodGet, "/v1/orders/o1/commands/k", ""); r.status != http.StatusNotFound {
 			t.Errorf("%d, want 404: %s", r.status, r.body)
 		}

@@ -8,10 +8,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // purchase is the outcome of a reactor's command to a customer, with a state.
-func purchase(t *testing.T, f *fixture, customer string) event.Outcome {
+func purchase(t *testing.T, f *fixture, customer string) wire.Outcome {
 	t.Helper()
 	state, err := f.processor.types["customer"].Codec.EncodeState(nil, &customerv1.CustomerState{
 		OrderIds: []string{"o1"},
@@ -21,8 +22,8 @@ func purchase(t *testing.T, f *fixture, customer string) event.Outcome {
 		t.Fatal(err)
 	}
 
-	return event.Outcome{
-		Bodies:    []event.Body{{ContentType: "application/json", Data: []byte(`{"order":"o1"}`)}},
+	return wire.Outcome{
+		Bodies:    []wire.Body{{ContentType: "application/json", Data: []byte(`{"order":"o1"}`)}},
 		Aggregate: "customer",
 		Stream:    event.StreamID(customer),
 		CommandID: "reaction",
@@ -38,7 +39,7 @@ const awaited = "customer.v1.PurchaseRecorded"
 
 func TestAwait(t *testing.T) {
 	f := newFixture(t)
-	f.processor.follow = []event.Outcome{purchase(t, f, "c1")}
+	f.processor.follow = []wire.Outcome{purchase(t, f, "c1")}
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Cqrs-Wait-For", "sql").
 		want(200)
 	for _, want := range []string{
@@ -55,7 +56,7 @@ func TestAwait(t *testing.T) {
 		t.Errorf("Cqrs-Position is %q", got)
 	}
 
-	if got := event.FormatPositions(f.models["customers"].requested); got != "order/3@1, customer/2@9" {
+	if got := wire.FormatPositions(f.models["customers"].requested); got != "order/3@1, customer/2@9" {
 		t.Errorf("the read models were awaited at %q", got)
 	}
 
@@ -85,7 +86,7 @@ func TestAwaitRejection(t *testing.T) {
 	rejected.Code = "amount_too_large"
 	rejected.Message = "the customer has spent too much"
 	rejected.Events = nil
-	f.processor.follow = []event.Outcome{rejected}
+	f.processor.follow = []wire.Outcome{rejected}
 	for who, detailed := range map[string]bool{"root/admin": true, "c1/customer": false} {
 		id := who[:2]
 		p := f.do(http.MethodPost, "/v1/orders/"+id+"/place",
@@ -107,7 +108,7 @@ func TestAwaitRejection(t *testing.T) {
 // exist.
 func TestAwaitSeesOnlyWhatTheCallerMayRead(t *testing.T) {
 	f := guarded(t)
-	f.processor.follow = []event.Outcome{purchase(t, f, "c2"), purchase(t, f, "c1")}
+	f.processor.follow = []wire.Outcome{purchase(t, f, "c2"), purchase(t, f, "c1")}
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Await", awaited, "Authorization",
 		"Bearer c1/customer").want(200)
 	if !strings.Contains(r.body, `"stream":"c1"`) || strings.Contains(r.body, `"c2"`) {
@@ -128,8 +129,8 @@ func TestAwaitSeesOnlyWhatTheCallerMayRead(t *testing.T) {
 func TestLargeState(t *testing.T) {
 	f := newFixture(t)
 	f.history.snapshot = aggregates.Snapshot{State: f.processor.types["order"].Initial(), Version: 7}
-	f.processor.override = func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
-		return event.Outcome{
+	f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
+		return wire.Outcome{
 			Aggregate: aggregate,
 			Stream:    c.Stream,
 			CommandID: c.ID,
@@ -140,7 +141,7 @@ func TestLargeState(t *testing.T) {
 	}
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200)
 	if !strings.Contains(r.body, `"state":{"id":"o1","version":7`) || f.history.at.Version != 7 ||
-		event.FormatPositions(f.models["history"].requested) != "order/0@5" {
+		wire.FormatPositions(f.models["history"].requested) != "order/0@5" {
 		t.Errorf("%s, read at %+v after %v", r.body, f.history.at, f.models["history"].requested)
 	}
 

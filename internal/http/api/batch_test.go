@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -120,12 +121,12 @@ func TestBatchWaitsAndFails(t *testing.T) {
 		t.Errorf("%d of 2 lines are behind: %s", n, r.body)
 	}
 
-	f.processor.override = func(c event.Command, _, _ string, _ []byte) (event.Outcome, error) {
+	f.processor.override = func(c wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
 		if c.Stream == "o1" {
-			return event.Outcome{}, event.ErrUnavailable
+			return wire.Outcome{}, event.ErrUnavailable
 		}
 
-		return event.Outcome{}, event.ErrOutcomeUnknown
+		return wire.Outcome{}, event.ErrOutcomeUnknown
 	}
 	r = f.do(http.MethodPost, "/v1/commands", fmt.Sprintf(line+line, 1, 2), "Content-Type", ndjson).want(200)
 	responses := strings.Split(r.body, "\n")

@@ -11,7 +11,6 @@ import (
 	oteltrace "go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
@@ -23,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // The defaults of Config.MaxBody and Config.MaxBatchBody.
@@ -90,7 +90,7 @@ type Config struct {
 	WaitFor map[string][]string
 	// Signer signs commands on behalf of the request's principal (principal.FromContext). If nil, no command is signed.
 	// The commands of anonymous callers are signed only if they are prepared.
-	Signer *principal.Signer
+	Signer *signature.Signer
 	// Preparer fills in the prepared fields of commands. It may be nil if no command has such fields.
 	Preparer commandapi.Preparer
 	// Comments contains the comments of the application's schemas, by the full name of the message or field. The

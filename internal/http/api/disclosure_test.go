@@ -14,8 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const moreRights = `
@@ -35,10 +36,10 @@ func ownedByAda(t *testing.T) *fixture {
 // logAnnotation puts a command with the text "confidential" into the log.
 func (f *fixture) logAnnotation(stream event.StreamID) {
 	f.processor.sent = &struct {
-		producer.Sent
+		publish.Sent
 		at int64
-	}{Sent: producer.Sent{
-		Command:     event.Command{Type: "order.v1.AnnotateOrder", Aggregate: "order", Stream: stream},
+	}{Sent: publish.Sent{
+		Command:     wire.Command{Type: "order.v1.AnnotateOrder", Aggregate: "order", Stream: stream},
 		ContentType: "application/json",
 		Data:        []byte(`{"text":"confidential"}`),
 	}}
@@ -49,7 +50,7 @@ func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 	f.logAnnotation("o1")
 	for _, kind := range commandapi.OutcomeKinds {
 		t.Run(kind.String(), func(t *testing.T) {
-			f.history.outcome = event.Outcome{
+			f.history.outcome = wire.Outcome{
 				Aggregate: "order", Stream: "o1", CommandID: "key-of-bea", Kind: kind, Principal: "user:bea",
 			}
 
@@ -73,8 +74,8 @@ func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 
 func TestUnsuccessfulOutcomesHideTheVersionOfUnreadableStreams(t *testing.T) {
 	f := ownedByAda(t)
-	f.processor.override = func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
-		o := event.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Rejected, Version: 77}
+	f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
+		o := wire.Outcome{Aggregate: aggregate, Stream: c.Stream, CommandID: c.ID, Kind: event.Rejected, Version: 77}
 		if c.ExpectedVersion != nil {
 			o.Kind = event.Conflict
 			o.Message = "expected version 1 of o1, but it is 77"
@@ -98,7 +99,7 @@ func TestUnsuccessfulOutcomesHideTheVersionOfUnreadableStreams(t *testing.T) {
 
 func TestTransactionsHideUnreadableStreams(t *testing.T) {
 	f := ownedByAda(t)
-	transaction := event.Outcome{
+	transaction := wire.Outcome{
 		Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 1, Principal: "user:ada",
 		Events: []event.Ref{
 			{Type: "order.v1.OrderPaid", Version: 1, Aggregate: "order", Stream: "o1"},
@@ -108,7 +109,7 @@ func TestTransactionsHideUnreadableStreams(t *testing.T) {
 		},
 	}
 	f.history.outcome = transaction
-	f.processor.override = func(event.Command, string, string, []byte) (event.Outcome, error) {
+	f.processor.override = func(wire.Command, string, string, []byte) (wire.Outcome, error) {
 		return transaction, nil
 	}
 
@@ -153,7 +154,7 @@ func TestTransactionsOfOthers(t *testing.T) {
 
 	t.Run("body", func(t *testing.T) {
 		f.logAnnotation("order-of-bea")
-		f.history.outcome = event.Outcome{
+		f.history.outcome = wire.Outcome{
 			Boundary: "shop", Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 1,
 			Command: "order.v1.AnnotateOrder", Principal: "user:bea", Events: []event.Ref{{Version: 1}},
 		}
@@ -183,7 +184,7 @@ func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
 	const path = "/v1/orders/o1/commands/k"
 
 	t.Run("an earlier state needs the history", func(t *testing.T) {
-		f.history.outcome = event.Outcome{
+		f.history.outcome = wire.Outcome{
 			Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 1, Principal: "user:bea",
 			Events: []event.Ref{{Version: 1}},
 		}
@@ -200,7 +201,7 @@ func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
 	})
 
 	t.Run("a transaction does not show its sender the other streams that it has changed", func(t *testing.T) {
-		f.history.outcome = event.Outcome{
+		f.history.outcome = wire.Outcome{
 			Boundary: "shop", Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 9,
 			Principal: "user:bea",
 			Events: []event.Ref{
@@ -214,7 +215,7 @@ func TestRecordedOutcomesNeedThePermissionsOfTheirContent(t *testing.T) {
 	})
 
 	t.Run("nor if the history has derived the outcome from the events of one stream", func(t *testing.T) {
-		f.history.outcome = event.Outcome{
+		f.history.outcome = wire.Outcome{
 			Boundary: "shop", Aggregate: "order", Stream: "o1", CommandID: "k", Kind: event.Accepted, Version: 9,
 			Principal: "user:bea", Command: "customer.v1.Refund", Events: []event.Ref{{Version: 9}},
 		}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // The examples of commands can be parsed, and keep the rules of their schemas.
@@ -17,7 +17,7 @@ func TestExamplesOfCommandsAreValid(t *testing.T) {
 			}
 
 			found++
-			body, err := typ.Codec.DecodeCommand(c.Type, schemas.ContentTypeJSON, []byte(c.Example))
+			body, err := typ.Codec.DecodeCommand(c.Type, codec.ContentTypeJSON, []byte(c.Example))
 			if err != nil {
 				t.Errorf("%s: %v", c.Type, err)
 				continue

@@ -24,12 +24,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -60,21 +61,21 @@ func types(t testing.TB) []*aggregates.Type {
 type processor struct {
 	types map[string]*aggregates.Type
 	// override, if set, provides the outcome instead.
-	override func(c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	override func(c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
 	// sent is the only command in the log, at an offset.
 	sent *struct {
-		producer.Sent
+		publish.Sent
 		at int64
 	}
 	// follow are the outcomes that follow from each accepted command.
-	follow []event.Outcome
+	follow []wire.Outcome
 
 	mu struct {
 		sync.Mutex
 		offset    int64
 		streams   map[string]aggregates.Snapshot
-		known     map[string]event.Outcome
-		published []event.Command
+		known     map[string]wire.Outcome
+		published []wire.Command
 	}
 }
 
@@ -85,33 +86,33 @@ func newProcessor(all []*aggregates.Type) *processor {
 	}
 
 	p.mu.streams = map[string]aggregates.Snapshot{}
-	p.mu.known = map[string]event.Outcome{}
+	p.mu.known = map[string]wire.Outcome{}
 	return p
 }
 
 func (p *processor) Publish(
 	ctx context.Context,
-	c event.Command,
+	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (producer.Receipt, error) {
+) (publish.Receipt, error) {
 	_, err := p.Do(ctx, c, aggregate, contentType, body)
-	return producer.Receipt{CommandID: c.ID}, err
+	return publish.Receipt{CommandID: c.ID}, err
 }
 
 func (p *processor) Enqueue(
 	ctx context.Context,
-	c event.Command,
+	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	done func(event.Outcome, error),
+	done func(wire.Outcome, error),
 ) error {
 	o, err := p.Do(ctx, c, aggregate, contentType, body)
 	go done(o, err)
 	return nil
 }
 
-func (p *processor) Sent(_ context.Context, o event.Outcome) (*producer.Sent, error) {
+func (p *processor) Sent(_ context.Context, o wire.Outcome) (*publish.Sent, error) {
 	if p.sent == nil || o.CommandOffset != p.sent.at {
 		return nil, event.ErrNotFound
 	}
@@ -121,10 +122,10 @@ func (p *processor) Sent(_ context.Context, o event.Outcome) (*producer.Sent, er
 
 func (p *processor) Do(
 	_ context.Context,
-	c event.Command,
+	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (event.Outcome, error) {
+) (wire.Outcome, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.published = append(p.mu.published, c)
@@ -134,7 +135,7 @@ func (p *processor) Do(
 
 	t := p.types[aggregate]
 	p.mu.offset++
-	o := event.Outcome{
+	o := wire.Outcome{
 		Aggregate:     aggregate,
 		Stream:        c.Stream,
 		CommandID:     c.ID,
@@ -186,11 +187,11 @@ func (p *processor) Do(
 // Await returns the outcomes in follow, like a publisher that finds them.
 func (p *processor) Await(
 	ctx context.Context,
-	c event.Command,
+	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	u producer.Until,
-) (first, last event.Outcome, err error) {
+	u publish.Until,
+) (first, last wire.Outcome, err error) {
 	if first, err = p.Do(ctx, c, aggregate, contentType, body); err != nil || first.Kind != event.Accepted {
 		return first, last, err
 	}
@@ -206,10 +207,10 @@ func (p *processor) Await(
 
 func (p *processor) decide(
 	t *aggregates.Type,
-	c event.Command,
+	c wire.Command,
 	body any,
 	s aggregates.Snapshot,
-	o *event.Outcome,
+	o *wire.Outcome,
 ) (aggregates.Snapshot, error) {
 	c.Time, c.RecordedTime = start, start
 	events, err := t.Decide(c, body, s.State)
@@ -345,7 +346,7 @@ type history struct {
 	more     bool
 	after    event.Version
 	related  []string // the latest request: correlation ID, cursor, aggregate types
-	outcome  event.Outcome
+	outcome  wire.Outcome
 	snapshot aggregates.Snapshot
 	at       readstore.At
 	err      error
@@ -378,7 +379,7 @@ func (h *history) Outcomes(
 	before int64,
 	limit int,
 	sender string,
-) (out []event.Outcome, more bool, err error) {
+) (out []wire.Outcome, more bool, err error) {
 	o := h.outcome
 	if sender != "" && o.Principal != sender && len(o.Events) == 0 {
 		return nil, false, h.err
@@ -387,19 +388,19 @@ func (h *history) Outcomes(
 		return nil, false, h.err
 	}
 
-	return []event.Outcome{o}, limit == 1, nil
+	return []wire.Outcome{o}, limit == 1, nil
 }
 
-func (h *history) Outcome(context.Context, string, event.StreamID, string, string) (event.Outcome, error) {
+func (h *history) Outcome(context.Context, string, event.StreamID, string, string) (wire.Outcome, error) {
 	return h.outcome, h.err
 }
 
-func (h *history) UnsuccessfulCommands(_ context.Context, id string, _ []string) ([]event.Outcome, error) {
+func (h *history) UnsuccessfulCommands(_ context.Context, id string, _ []string) ([]wire.Outcome, error) {
 	if h.outcome.CommandID != id || h.outcome.Kind == event.Accepted {
 		return nil, nil
 	}
 
-	return []event.Outcome{h.outcome}, nil
+	return []wire.Outcome{h.outcome}, nil
 }
 
 func (h *history) Related(
@@ -419,7 +420,7 @@ func (h *history) NewestRelated(
 	return h.Related(ctx, correlation, aggregates, cursor, limit)
 }
 
-func (h *history) Followed(context.Context, event.Outcome, []string) ([]event.Outcome, error) {
+func (h *history) Followed(context.Context, wire.Outcome, []string) ([]wire.Outcome, error) {
 	return nil, h.err
 }
 

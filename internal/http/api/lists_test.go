@@ -17,10 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
 // trial is an aggregate type of another program. The owner of a trial is in it.

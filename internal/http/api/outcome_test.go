@@ -13,28 +13,29 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // TestResponses has every kind of response to a command. The bodies are in testdata/responses.
 func TestResponses(t *testing.T) {
-	outcome := func(o event.Outcome) func(event.Command, string, string, []byte) (event.Outcome, error) {
-		return func(c event.Command, aggregate, _ string, _ []byte) (event.Outcome, error) {
+	outcome := func(o wire.Outcome) func(wire.Command, string, string, []byte) (wire.Outcome, error) {
+		return func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
 			o.Aggregate = aggregate
 			o.Stream = c.Stream
 			o.CommandID = c.ID
 			return o, nil
 		}
 	}
-	fails := func(err error) func(event.Command, string, string, []byte) (event.Outcome, error) {
-		return func(event.Command, string, string, []byte) (event.Outcome, error) { return event.Outcome{}, err }
+	fails := func(err error) func(wire.Command, string, string, []byte) (wire.Outcome, error) {
+		return func(wire.Command, string, string, []byte) (wire.Outcome, error) { return wire.Outcome{}, err }
 	}
 	secret := errors.New("dial tcp 10.1.2.3:9092: connect: connection refused")
 	for _, tc := range []struct {
 		name     string
 		before   []string // paths and bodies of commands that come first
-		override func(event.Command, string, string, []byte) (event.Outcome, error)
+		override func(wire.Command, string, string, []byte) (wire.Outcome, error)
 		path     string
 		body     string
 		headers  []string
@@ -95,7 +96,7 @@ func TestResponses(t *testing.T) {
 			path:     "/v1/orders/o1/place",
 			body:     placeBody,
 			headers:  []string{"Prefer", "respond-async, wait=5"},
-			override: fails(producer.ErrPending),
+			override: fails(publish.ErrPending),
 			status:   202,
 			want:     map[string]string{"Location": "/v1/orders/o1/commands/key"},
 		},
@@ -140,7 +141,7 @@ func TestResponses(t *testing.T) {
 		},
 		{
 			name: "reused",
-			override: outcome(event.Outcome{
+			override: outcome(wire.Outcome{
 				Kind:    event.Invalid,
 				Code:    "command_id_reused",
 				Message: "the command ID key was used for another command of o1",
@@ -150,7 +151,7 @@ func TestResponses(t *testing.T) {
 		},
 		{
 			name: "wrong_partition",
-			override: outcome(event.Outcome{
+			override: outcome(wire.Outcome{
 				Kind:    event.Invalid,
 				Code:    "wrong_partition",
 				Message: "the key o1 belongs on partition 1",
@@ -160,7 +161,7 @@ func TestResponses(t *testing.T) {
 		},
 		{
 			name: "failed",
-			override: outcome(event.Outcome{
+			override: outcome(wire.Outcome{
 				Kind:    event.Rejected,
 				Version: 1,
 				Code:    "internal",
@@ -171,7 +172,7 @@ func TestResponses(t *testing.T) {
 		},
 		{
 			name:     "denied",
-			override: outcome(event.Outcome{Kind: event.Denied, Code: "permission_denied", Message: "not yours"}),
+			override: outcome(wire.Outcome{Kind: event.Denied, Code: "permission_denied", Message: "not yours"}),
 			path:     "/v1/orders/o1/pay",
 			status:   403,
 		},
@@ -197,13 +198,13 @@ func TestResponses(t *testing.T) {
 		{name: "broken", override: fails(secret), path: "/v1/orders/o1/pay", status: 500},
 		{
 			name:     "bad_state",
-			override: outcome(event.Outcome{Kind: event.Accepted, Version: 1, State: []byte{0xff}}),
+			override: outcome(wire.Outcome{Kind: event.Accepted, Version: 1, State: []byte{0xff}}),
 			path:     "/v1/orders/o1/pay",
 			status:   200,
 		},
 		{
 			name:     "large_state",
-			override: outcome(event.Outcome{Kind: event.Accepted, Version: 3}),
+			override: outcome(wire.Outcome{Kind: event.Accepted, Version: 3}),
 			path:     "/v1/orders/o1/pay",
 			status:   200,
 		},

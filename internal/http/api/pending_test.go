@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -34,7 +34,7 @@ func TestAcceptedOnceKafkaHasIt(t *testing.T) {
 }
 
 // publisher runs a Publisher whose commands are never decided. While the partition has no leader, Kafka accepts none.
-func publisher(t *testing.T, leaderless *atomic.Bool) *producer.Publisher {
+func publisher(t *testing.T, leaderless *atomic.Bool) *publish.Publisher {
 	t.Helper()
 	names := topology.TopicsOf(topology.DefaultPrefix, "order")
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, names.Commands, names.Outcomes))
@@ -50,7 +50,7 @@ func publisher(t *testing.T, leaderless *atomic.Bool) *producer.Publisher {
 
 		return leaderGone(r.(*kmsg.ProduceRequest)), nil, true
 	})
-	p, err := producer.NewPublisher(t.Context(), producer.PublisherConfig{
+	p, err := publish.New(t.Context(), publish.Config{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)},
 		Aggregates: []string{"order"},
 		Logger:     slog.New(slog.DiscardHandler),

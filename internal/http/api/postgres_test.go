@@ -27,6 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -106,7 +107,7 @@ func (l *live) get(path string, headers ...string) reply {
 }
 
 // sameShape compares a state in the response to a command with that in the row and in the history.
-func (l *live) sameShape(path string, o event.Outcome) {
+func (l *live) sameShape(path string, o wire.Outcome) {
 	l.t.Helper()
 	typ, _ := shoptest.Lookup(o.Aggregate)
 	text := commandapi.New(commandapi.Config{}, queryservice.New(queryservice.Config{})).StateOf(l.t.Context(), typ, o)
@@ -263,7 +264,7 @@ func TestRestartFailsQueriesWithPositions(t *testing.T) {
 func TestReading(t *testing.T) {
 	l := newLive(t)
 	at := time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
-	var last event.Outcome
+	var last wire.Outcome
 	for i := range 5 {
 		id := fmt.Sprint("o", i)
 		l.side.Command("order", id, &orderv1.PlaceOrder{

@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Each command is decided on the current state, and nothing is published.
@@ -89,7 +90,7 @@ func TestTheCommandItself(t *testing.T) {
 		State:   &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_PLACED, Customer: "ada"},
 		Version: 1,
 	}
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate:     "order",
 		Stream:        "o1",
 		CommandID:     "c",
@@ -100,11 +101,11 @@ func TestTheCommandItself(t *testing.T) {
 		Principal:     "user:ada",
 	}
 	f.processor.sent = &struct {
-		producer.Sent
+		publish.Sent
 		at int64
 	}{
-		producer.Sent{
-			Command:     event.Command{Type: "order.v1.AnnotateOrder"},
+		publish.Sent{
+			Command:     wire.Command{Type: "order.v1.AnnotateOrder"},
 			ContentType: "application/json",
 			Data:        []byte(`{"text":"ring twice"}`),
 			At:          start,

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -272,7 +273,7 @@ func TestState(t *testing.T) {
 // The list includes commands that were not accepted.
 func TestCommandsOfAStream(t *testing.T) {
 	f := newFixture(t)
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate:     "order",
 		Stream:        "o1",
 		CommandID:     "x",
@@ -319,7 +320,7 @@ func TestOutcome(t *testing.T) {
 		State:   &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "c1"},
 		Version: 4,
 	}
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate: "order",
 		Stream:    "o1",
 		CommandID: "a/b",
@@ -345,7 +346,7 @@ func TestOutcome(t *testing.T) {
 	r = f.do(http.MethodGet, "/v1/orders/o1/commands/a%2Fb", "").want(200)
 	golden(t, "outcome_rejected.json", r.masked())
 
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate: "order",
 		Stream:    "o1",
 		CommandID: "x",

@@ -11,6 +11,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Related events name their streams, and the event that a reactor sent their command for.
@@ -39,7 +40,7 @@ func TestRelated(t *testing.T) {
 		t.Errorf("requested %q, want %q", f.history.related, want)
 	}
 
-	f.history.outcome = event.Outcome{
+	f.history.outcome = wire.Outcome{
 		Aggregate: "order",
 		Stream:    "o1",
 		CommandID: "c",

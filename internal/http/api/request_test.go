@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -731,7 +732,7 @@ func TestReadFailures(t *testing.T) {
 
 func TestPanic(t *testing.T) {
 	f := newFixture(t)
-	f.processor.override = func(event.Command, string, string, []byte) (event.Outcome, error) { panic("secret cause") }
+	f.processor.override = func(wire.Command, string, string, []byte) (wire.Outcome, error) { panic("secret cause") }
 	r := f.do(http.MethodPost, "/v1/orders/o1/pay", "").want(500)
 	if p := r.problem(); p.Code != "internal" || strings.Contains(r.body, "secret") ||
 		strings.Contains(r.body, "goroutine") {

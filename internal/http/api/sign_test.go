@@ -11,26 +11,28 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Commands are signed for their sender, exactly as they are published. Those of anonymous callers are not signed.
 func TestCommandsAreSigned(t *testing.T) {
-	keys, err := principal.ParseKeyring(secret.GenerateText("k"))
+	keys, err := signature.ParseKeyring(secret.GenerateText("k"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	f := newFixture(t, func(c *Config) { c.Signer = &principal.Signer{Keys: keys} })
+	f := newFixture(t, func(c *Config) { c.Signer = &signature.Signer{Keys: keys} })
 	var signed []string
-	f.processor.override = func(c event.Command, _, contentType string, body []byte) (event.Outcome, error) {
-		m := principal.MessageOf(&c, contentType, body)
+	f.processor.override = func(c wire.Command, _, contentType string, body []byte) (wire.Outcome, error) {
+		m := signature.MessageOf(&c, contentType, body)
 		p, err := keys.Verify([]byte(c.Auth), &m, time.Now())
 		if err != nil {
 			t.Errorf("%s: %v", c.Type, err)
 		}
 
 		signed = append(signed, p.String()+" "+strings.Join(p.Roles, ",")+" "+p.Session)
-		return event.Outcome{Kind: event.Rejected, Code: "no", Stream: c.Stream, CommandID: c.ID}, nil
+		return wire.Outcome{Kind: event.Rejected, Code: "no", Stream: c.Stream, CommandID: c.ID}, nil
 	}
 	send := func(as principal.Principal, path, contentType, body string) {
 		r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))

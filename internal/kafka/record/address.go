@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 // addSubject adds the header ce_subject of a stream in a boundary: "student/s-1".
@@ -25,7 +26,7 @@ func (e *Encoder) addJoined(key string, parts ...string) {
 	}
 
 	// Also reserve room for the headers that follow, which are appended without reserving.
-	e.bytes.reserve(size+4*maxNumber+2*maxTime+event.MaxStreamID, maxByteSlab)
+	e.bytes.reserve(size+4*maxNumber+2*maxTime+maxsize.StreamID, maxByteSlab)
 	from := len(e.bytes.cur)
 	for _, p := range parts {
 		e.bytes.cur = append(e.bytes.cur, p...)
@@ -57,7 +58,7 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 		}
 
 		tenant = key
-		hasTenant = unsafeString(key) != event.NoTenantKey
+		hasTenant = unsafeString(key) != noTenantKey
 	} else if slash := bytes.IndexByte(key, '/'); slash >= 0 {
 		tenant = key[:slash]
 		streamID = key[slash+1:]
@@ -65,14 +66,14 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 	}
 
 	if hasTenant {
-		address.Tenant = printable(tenant, event.MaxTenant)
+		address.Tenant = printable(tenant, maxsize.Tenant)
 		if err == nil {
 			err = event.CheckTenant(unsafeString(tenant))
 		}
 	}
 
 	if idErr := event.CheckStreamID(streamID); idErr != nil {
-		address.Stream = event.StreamID(printable(streamID, event.MaxStreamID))
+		address.Stream = event.StreamID(printable(streamID, maxsize.StreamID))
 		if err == nil {
 			err = idErr
 		}
@@ -144,3 +145,6 @@ func parseTransaction(text []byte, names *Names) (event.Transaction, bool) {
 	valid := len(typeName) > 0 && event.CheckStreamID(id) == nil
 	return transaction, valid
 }
+
+// noTenantKey is the record key in a boundary without tenants.
+var noTenantKey = event.Address{Boundary: "any"}.RecordKey()

@@ -9,11 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Command returns the record of a command for the given topic and partition. data must not change afterwards.
 func (e *Encoder) Command(
-	command *event.Command,
+	command *wire.Command,
 	topic string,
 	partition int32,
 	mediaType string,
@@ -79,7 +80,7 @@ func ParseCommand(
 	logName string,
 	isBoundary bool,
 	names *Names,
-) (command event.Command, mediaType string, err error) {
+) (command wire.Command, mediaType string, err error) {
 	// Only the first problem is reported, but parsing continues.
 	malformed := func(header string, value []byte, want string) {
 		if err == nil {
@@ -92,7 +93,7 @@ func ParseCommand(
 		hdr := &rec.Headers[i]
 		switch hdr.Key {
 		case hID:
-			if event.CheckCommandID(unsafeString(hdr.Value)) != nil {
+			if wire.CheckCommandID(unsafeString(hdr.Value)) != nil {
 				malformed(hID, hdr.Value, "1 to 64 printable ASCII characters")
 				continue
 			}
@@ -161,7 +162,7 @@ func ParseCommand(
 			}
 		case hMetadata:
 			var metadataErr error
-			command.Metadata, metadataErr = event.ParseMetadata(string(hdr.Value))
+			command.Metadata, metadataErr = wire.ParseMetadata(string(hdr.Value))
 			if metadataErr != nil {
 				reason := strings.TrimPrefix(metadataErr.Error(), event.ErrInvalid.Error()+": ")
 				malformed(hMetadata, hdr.Value, "valid, but "+reason)
@@ -191,7 +192,7 @@ func ParseCommand(
 		case hVariant:
 			// An experiment must never make a command fail, so an invalid value is not an error, and later counts as an
 			// unknown variant. An overlong value is cut to one byte more than the limit, so that it stays invalid.
-			command.Variant = string(hdr.Value[:min(len(hdr.Value), event.MaxAssignment+1)])
+			command.Variant = string(hdr.Value[:min(len(hdr.Value), wire.MaxAssignment+1)])
 		case hReactions:
 			n, ok := parseDigits(hdr.Value)
 			if !ok {

@@ -11,26 +11,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// causePattern matches the result of event.Cause.String.
+// causePattern matches the result of wire.Cause.String.
 var causePattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,40});([^;]{1,100});([0-9]{1,9});([0-9]{1,9})$`)
 
-// parseCause parses the result of event.Cause.String, and reports whether the text is valid.
-func parseCause(text []byte) (event.Cause, bool) {
+// parseCause parses the result of wire.Cause.String, and reports whether the text is valid.
+func parseCause(text []byte) (wire.Cause, bool) {
 	parts := causePattern.FindSubmatch(text)
 	if parts == nil {
-		return event.Cause{}, false
+		return wire.Cause{}, false
 	}
 
 	at, err := event.ParsePosition(string(parts[2]))
 	if err != nil {
-		return event.Cause{}, false
+		return wire.Cause{}, false
 	}
 
 	failures, _ := parseDigits(parts[3])
 	count, _ := parseDigits(parts[4])
-	return event.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures), Count: int(count)}, true
+	return wire.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures), Count: int(count)}, true
 }
 
 // DeadLetter is a reactor's command in the dead-letter queue. The queue is the ".dead-letters" topic of the command's
@@ -38,10 +39,10 @@ func parseCause(text []byte) (event.Cause, bool) {
 type DeadLetter struct {
 	// Cause and CommandID are stored in the record's key, except for the numbers in Cause. Aggregate and Partition
 	// follow from the record's topic and partition.
-	Cause     event.Cause `json:"-"`
-	CommandID string      `json:"-"`
-	Aggregate string      `json:"-"`
-	Partition int32       `json:"-"`
+	Cause     wire.Cause `json:"-"`
+	CommandID string     `json:"-"`
+	Aggregate string     `json:"-"`
+	Partition int32      `json:"-"`
 
 	Stream event.StreamKey `json:"stream"`
 	// Command is the command's type. Offset is the offset of its last attempt in the commands topic.
@@ -51,8 +52,8 @@ type DeadLetter struct {
 	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
 	// Replay is the mark with which the command is sent again. Hold is set if the processor has held the command.
-	Replay event.Replay `json:"replay,omitempty"`
-	Hold   event.Hold   `json:"hold,omitempty"`
+	Replay wire.Replay `json:"replay,omitempty"`
+	Hold   wire.Hold   `json:"hold,omitempty"`
 	// Unverified is true if the command had no valid signature, so that anybody may have named its cause. It is stored
 	// in the key, together with Offset, so that such a dead letter replaces no other.
 	Unverified bool `json:"-"`

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 // Event returns the record of an event for the given topic. env.Data must not change afterwards.
@@ -17,7 +19,7 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 	e.add(hSpecVersion, specVersion)
 	e.addEventSource(env, topic)
 	idStart := len(e.bytes.cur)
-	e.bytes.cur = event.AppendEventID(e.bytes.cur, env.Stream, env.Version)
+	e.bytes.cur = wire.AppendEventID(e.bytes.cur, env.Stream, env.Version)
 	e.addAppended(hID, idStart)
 	e.addText(hType, env.Type)
 	e.addTime(hTime, env.Time)
@@ -70,11 +72,11 @@ func PeekEvent(r *kgo.Record, names *Names) (typ string, recorded time.Time, ok 
 // ParseEvent reads a record from the events topic of a log into env, which it overwrites. env.Data aliases the record's
 // value, which means that it is not a copy. The body is not examined.
 //
-// The error wraps event.ErrForeign if the record is not transactional or lacks headers, which means that the processor
+// The error wraps wire.ErrForeign if the record is not transactional or lacks headers, which means that the processor
 // did not write it. Readers skip and count such records.
 func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelope) error {
 	foreignError := func(reason string) error {
-		return fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
+		return fmt.Errorf("%w: %s/%d@%d: %s", wire.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
 	}
 	if !rec.Attrs.IsTransactional() {
 		return foreignError("it is not transactional")
@@ -117,7 +119,7 @@ func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelo
 			env.TraceParent = string(hdr.Value)
 		case hMetadata:
 			var err error
-			env.Metadata, err = event.ParseMetadata(string(hdr.Value))
+			env.Metadata, err = wire.ParseMetadata(string(hdr.Value))
 			ok = err == nil
 		case hAuth:
 			env.Principal = string(hdr.Value)
@@ -154,8 +156,8 @@ func ParseEvent(rec *kgo.Record, logName string, names *Names, env *event.Envelo
 	env.Aggregate = address.Aggregate
 	env.Stream = address.Stream
 	env.Data = rec.Value
-	var buf [event.MaxStreamID + maxNumber + 1]byte
-	if want := event.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != unsafeString(eventID) {
+	var buf [maxsize.StreamID + maxNumber + 1]byte
+	if want := wire.AppendEventID(buf[:0], env.Stream, env.Version); string(want) != unsafeString(eventID) {
 		return foreignError(fmt.Sprintf("header ce_id is %q", clip(eventID)))
 	}
 	if env.Time.IsZero() {

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Equal events of two systems have different sources, which together with the ID must be unique in CloudEvents.
@@ -73,7 +74,7 @@ func TestSchemaIDs(t *testing.T) {
 			}
 		}
 
-		o, err := ParseOutcome(transactional(t, enc.Outcome(&event.Outcome{
+		o, err := ParseOutcome(transactional(t, enc.Outcome(&wire.Outcome{
 			Aggregate:    "order",
 			Stream:       "o-1",
 			CommandID:    "id",
@@ -115,7 +116,7 @@ func TestCommandWithASchemaID(t *testing.T) {
 		"endless path":   {[]byte{0, 0, 0, 0, 9, 254, 255, 255, 255, 15, 1}, nil},
 	} {
 		var enc Encoder
-		r := enc.Command(&event.Command{
+		r := enc.Command(&wire.Command{
 			ID:     "id-1",
 			Type:   "order.v1.PayOrder",
 			Stream: "o-1",

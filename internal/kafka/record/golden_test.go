@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 var update = flag.Bool("update", false, "write golden files")
@@ -32,7 +33,7 @@ func TestGoldenRecords(t *testing.T) {
 			name = ", variant " + variant
 		}
 
-		show("command"+name, enc.Command(&event.Command{
+		show("command"+name, enc.Command(&wire.Command{
 			ID:              "id-1",
 			Type:            "order.v1.PayOrder",
 			Stream:          "o-1",
@@ -62,7 +63,7 @@ func TestGoldenRecords(t *testing.T) {
 			ContentType:   Protobuf,
 			Data:          []byte{1, 2},
 		}, "cqrsflow.order.events"))
-		show("outcome"+name, enc.Outcome(&event.Outcome{
+		show("outcome"+name, enc.Outcome(&wire.Outcome{
 			Aggregate:     "order",
 			Stream:        "o-1",
 			CommandID:     "id-1",
@@ -81,14 +82,14 @@ func TestGoldenRecords(t *testing.T) {
 	}
 
 	const proof = "v1;key=a;user=u-1;roles=clerk;session=s-1;expires=1777636860;mac=2NWHVxkFvHTH1IWdov-nG-0fWgxMQuHodGXGcxJW1nA"
-	show("command, signed", enc.Command(&event.Command{
+	show("command, signed", enc.Command(&wire.Command{
 		ID:     "id-1",
 		Type:   "order.v1.PayOrder",
 		Stream: "o-1",
 		Auth:   proof,
 	},
 		"cqrsflow.order.commands", 3, JSON, []byte("{}")))
-	show("outcome, denied", enc.Outcome(&event.Outcome{
+	show("outcome, denied", enc.Outcome(&wire.Outcome{
 		Aggregate:     "order",
 		Stream:        "o-1",
 		CommandID:     "id-1",
@@ -100,7 +101,7 @@ func TestGoldenRecords(t *testing.T) {
 		Partition:     3,
 		CommandOffset: 99,
 	}, "cqrsflow.order.outcomes"))
-	show("command, prepared, with metadata", enc.Command(&event.Command{
+	show("command, prepared, with metadata", enc.Command(&wire.Command{
 		ID:       "id-1",
 		Type:     "order.v1.PayOrder",
 		Stream:   "o-1",
@@ -136,30 +137,30 @@ func TestInvalidVariantIsNotMalformed(t *testing.T) {
 			},
 		}
 		c, _, err := ParseCommand(r, "order", false, &Names{})
-		if err != nil || !strings.HasPrefix(v, c.Variant) || len(c.Variant) > event.MaxAssignment+1 {
+		if err != nil || !strings.HasPrefix(v, c.Variant) || len(c.Variant) > wire.MaxAssignment+1 {
 			t.Errorf("%.20q: %q, %v", v, c.Variant, err)
 		}
 
-		if _, ok := event.ParseAssignment(c.Variant); ok {
+		if _, ok := wire.ParseAssignment(c.Variant); ok {
 			t.Errorf("%.20q is an assignment", v)
 		}
 	}
 
-	for text, want := range map[string]event.Assignment{
+	for text, want := range map[string]wire.Assignment{
 		"checkout=v2":     {Experiment: "checkout", Variant: "v2"},
 		"checkout=v2@ada": {Experiment: "checkout", Variant: "v2", Unit: "ada"},
 	} {
-		if a, ok := event.ParseAssignment(text); !ok || a != want || a.String() != text {
+		if a, ok := wire.ParseAssignment(text); !ok || a != want || a.String() != text {
 			t.Error(a, ok)
 		}
 	}
 
-	longest := event.Assignment{
+	longest := wire.Assignment{
 		Experiment: strings.Repeat("e", 128) + "/2147483647",
 		Variant:    strings.Repeat("v", 41),
 		Unit:       strings.Repeat("u", 128),
 	}
-	if a, ok := event.ParseAssignment(longest.String()); !ok || a != longest {
+	if a, ok := wire.ParseAssignment(longest.String()); !ok || a != longest {
 		t.Errorf("%d bytes are too long", len(longest.String()))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The protobuf field numbers of cqrsflow.v1.Outcome and of its nested messages.
@@ -53,7 +54,7 @@ const (
 )
 
 // Outcome returns the record of an outcome for the given topic.
-func (e *Encoder) Outcome(outcome *event.Outcome, topic string) *kgo.Record {
+func (e *Encoder) Outcome(outcome *wire.Outcome, topic string) *kgo.Record {
 	const maxHeaders = 17
 	e.reserve(maxHeaders, 4*maxNumber+maxTime)
 	firstHeader := len(e.headers.cur)
@@ -84,7 +85,7 @@ func (e *Encoder) Outcome(outcome *event.Outcome, topic string) *kgo.Record {
 
 // estimateOutcomeSize returns the approximate size of an encoded outcome in bytes. The constants allow for tags,
 // lengths and numbers.
-func estimateOutcomeSize(outcome *event.Outcome) int {
+func estimateOutcomeSize(outcome *wire.Outcome) int {
 	size := 64 + len(outcome.Code) + len(outcome.Message) + len(outcome.State) + len(outcome.Digest) +
 		len(outcome.Command) + len(outcome.Signature)
 	for _, f := range outcome.Fields {
@@ -108,7 +109,7 @@ func estimateOutcomeSize(outcome *event.Outcome) int {
 
 // appendOutcome appends the protobuf encoding of cqrsflow.v1.Outcome. The encoder is written by hand for speed, because
 // every command has an outcome. A test compares it with the generated code.
-func appendOutcome(buf []byte, outcome *event.Outcome) []byte {
+func appendOutcome(buf []byte, outcome *wire.Outcome) []byte {
 	buf = appendNumber(buf, outcomeKindNum, int64(outcome.Kind))
 	buf = appendString(buf, outcomeCodeNum, outcome.Code)
 	buf = appendString(buf, outcomeMessageNum, outcome.Message)
@@ -215,13 +216,13 @@ func appendOptionalBytes(b []byte, field protowire.Number, value []byte) []byte 
 	return protowire.AppendBytes(b, value)
 }
 
-// ParseOutcome reads a record from the outcomes topic of a log. The error is event.ErrForeign if the processor did not
+// ParseOutcome reads a record from the outcomes topic of a log. The error is wire.ErrForeign if the processor did not
 // write the record, and event.ErrUndecodable if its body cannot be read.
-func ParseOutcome(rec *kgo.Record, logName string, names *Names) (event.Outcome, error) {
+func ParseOutcome(rec *kgo.Record, logName string, names *Names) (wire.Outcome, error) {
 	subject := header(rec, hSubject)
 	// A command with an invalid address also has an outcome, so the error is ignored.
 	address, _ := addressOf(logName, subject != nil, rec.Key, subject, names)
-	outcome := event.Outcome{
+	outcome := wire.Outcome{
 		Tenant:        address.Tenant,
 		Boundary:      address.Boundary,
 		Aggregate:     address.Aggregate,
@@ -230,8 +231,8 @@ func ParseOutcome(rec *kgo.Record, logName string, names *Names) (event.Outcome,
 		CommandOffset: -1,
 		Offset:        rec.Offset,
 	}
-	foreignError := func(reason string) (event.Outcome, error) {
-		return outcome, fmt.Errorf("%w: %s/%d@%d: %s", event.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
+	foreignError := func(reason string) (wire.Outcome, error) {
+		return outcome, fmt.Errorf("%w: %s/%d@%d: %s", wire.ErrForeign, rec.Topic, rec.Partition, rec.Offset, reason)
 	}
 	if !rec.Attrs.IsTransactional() {
 		return foreignError("it is not transactional")
@@ -287,7 +288,7 @@ func ParseOutcome(rec *kgo.Record, logName string, names *Names) (event.Outcome,
 }
 
 // parseOutcome is the counterpart of appendOutcome. A test compares it with the generated code, too.
-func parseOutcome(data []byte, names *Names, outcome *event.Outcome) error {
+func parseOutcome(data []byte, names *Names, outcome *wire.Outcome) error {
 	return forEachField(data, func(field protowire.Number, number uint64, value []byte) (err error) {
 		switch field {
 		case outcomeKindNum:
@@ -317,7 +318,7 @@ func parseOutcome(data []byte, names *Names, outcome *event.Outcome) error {
 		case outcomeCommandNum:
 			outcome.Command = names.intern(value)
 		case outcomeBodiesNum:
-			var body event.Body
+			var body wire.Body
 			body, err = parseBody(value, names)
 			outcome.Bodies = append(outcome.Bodies, body)
 		case outcomeSignatureNum:
@@ -325,14 +326,14 @@ func parseOutcome(data []byte, names *Names, outcome *event.Outcome) error {
 		case outcomeDeadLetteredNum:
 			outcome.DeadLettered = number != 0
 		case outcomeStreamsNum:
-			var stream event.StreamState
+			var stream wire.StreamState
 			stream, err = parseStreamState(value, names)
 			outcome.Streams = append(outcome.Streams, stream)
 		case outcomeUnverifiedNum:
 			outcome.Unverified = number != 0
 		case outcomeHoldNum:
 			if outcome.Hold.UnmarshalText(value) != nil { // a later release wrote the reason
-				outcome.Hold = event.HoldUnknown
+				outcome.Hold = wire.HoldUnknown
 			}
 		case outcomeCorrectionNum:
 			outcome.Correction = number != 0
@@ -381,7 +382,7 @@ func parseEventRef(data []byte, names *Names) (ref event.Ref, err error) {
 }
 
 // parseBody decodes one element of an outcome's Bodies.
-func parseBody(data []byte, names *Names) (body event.Body, err error) {
+func parseBody(data []byte, names *Names) (body wire.Body, err error) {
 	err = forEachField(data, func(field protowire.Number, _ uint64, value []byte) error {
 		switch field {
 		case bodyContentTypeNum:
@@ -396,7 +397,7 @@ func parseBody(data []byte, names *Names) (body event.Body, err error) {
 }
 
 // parseStreamState decodes one element of an outcome's Streams.
-func parseStreamState(data []byte, names *Names) (stream event.StreamState, err error) {
+func parseStreamState(data []byte, names *Names) (stream wire.StreamState, err error) {
 	err = forEachField(data, func(field protowire.Number, number uint64, value []byte) error {
 		switch field {
 		case streamStateAggregateNum:

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -18,7 +19,7 @@ func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 		data := rapid.SliceOf(rapid.Byte())
 		some := rapid.StringN(1, -1, -1) // empty elements are never written
 		number := rapid.Int64Min(0)
-		o := event.Outcome{
+		o := wire.Outcome{
 			Kind:     event.Kind(rapid.IntRange(0, 5).Draw(t, "kind")),
 			Code:     text.Draw(t, "code"),
 			Message:  text.Draw(t, "message"),
@@ -50,7 +51,7 @@ func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 		}
 
 		written := appendOutcome(nil, &o)
-		var direct event.Outcome
+		var direct wire.Outcome
 		if err := parseOutcome(written, nil, &direct); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +70,7 @@ func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		var back event.Outcome
+		var back wire.Outcome
 		if err := parseOutcome(again, nil, &back); err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +86,7 @@ func TestOutcomeEncodingMatchesGeneratedCode(t *testing.T) {
 
 // Truncated input is an error, never a panic or half an outcome.
 func TestOutcomesCutShort(t *testing.T) {
-	b := appendOutcome(nil, &event.Outcome{
+	b := appendOutcome(nil, &wire.Outcome{
 		Kind:    event.Rejected,
 		Code:    "c",
 		Message: "m",
@@ -94,7 +95,7 @@ func TestOutcomesCutShort(t *testing.T) {
 	})
 	whole := 0
 	for n := range b {
-		var o event.Outcome
+		var o wire.Outcome
 		if parseOutcome(b[:n], nil, &o) == nil {
 			whole++
 		}

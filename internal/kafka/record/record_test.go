@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -28,7 +30,7 @@ func transactional(t testing.TB, r *kgo.Record) *kgo.Record {
 
 func TestCommandRoundTrip(t *testing.T) {
 	var enc Encoder
-	for name, want := range map[string]event.Command{
+	for name, want := range map[string]wire.Command{
 		"all": {
 			ID:              "id-1",
 			Type:            "order.v1.PlaceOrder",
@@ -96,7 +98,7 @@ func TestBadAddresses(t *testing.T) {
 			},
 		}
 		got, _, err := ParseCommand(r, "school", c.boundary, nil)
-		if key := string(got.Address().Key()); err == nil || len(key) > event.MaxStreamKey ||
+		if key := string(got.Address().Key()); err == nil || len(key) > maxsize.StreamKey ||
 			strings.Contains(key, "\x00") || !utf8.ValidString(key) {
 			t.Errorf("%.20q, %.20q: %q, %v", c.key, c.subject, key, err)
 		}
@@ -116,7 +118,7 @@ func TestCommandByHand(t *testing.T) {
 		},
 	}
 	got, content, err := ParseCommand(r, "order", false, nil)
-	want := event.Command{ID: "3-17", Aggregate: "order", Type: "order.v1.PayOrder", Stream: "o-1"}
+	want := wire.Command{ID: "3-17", Aggregate: "order", Type: "order.v1.PayOrder", Stream: "o-1"}
 	if diff := cmp.Diff(want, got); diff != "" || err != nil || content != JSON {
 		t.Fatal(diff, err, content)
 	}
@@ -187,7 +189,7 @@ func TestEventRoundTrip(t *testing.T) {
 		r := transactional(t, enc.Event(&want, "topic"))
 		r.Headers = append([]kgo.RecordHeader(nil), r.Headers...)
 		spoil(r)
-		if err := ParseEvent(r, "order", nil, &got); !errors.Is(err, event.ErrForeign) {
+		if err := ParseEvent(r, "order", nil, &got); !errors.Is(err, wire.ErrForeign) {
 			t.Errorf("%s: got %v, want ErrForeign", name, err)
 		}
 	}
@@ -213,7 +215,7 @@ func set(r *kgo.Record, key, value string) {
 
 func TestOutcomeRoundTrip(t *testing.T) {
 	var enc Encoder
-	want := event.Outcome{
+	want := wire.Outcome{
 		Aggregate:     "order",
 		Stream:        "o-1",
 		CommandID:     "id-1",
@@ -287,7 +289,7 @@ func TestRecordsOfABatchDoNotOverlap(t *testing.T) {
 
 			env.Data = data
 			events = append(events, transactional(t, enc.Event(&env, "topic")))
-			outcomes = append(outcomes, transactional(t, enc.Outcome(&event.Outcome{
+			outcomes = append(outcomes, transactional(t, enc.Outcome(&wire.Outcome{
 				Aggregate:     "order",
 				Stream:        env.Stream,
 				CommandID:     "id",
@@ -330,7 +332,7 @@ func FuzzParse(f *testing.F) {
 			Headers: []kgo.RecordHeader{{Key: k1, Value: v1}, {Key: k2, Value: v2}},
 		})
 		c, _, err := ParseCommand(r, "order", false, &Names{})
-		if event.CheckCommandID(c.ID) != nil {
+		if wire.CheckCommandID(c.ID) != nil {
 			t.Errorf("got the invalid command ID %q", c.ID)
 		}
 		if err == nil && (event.CheckStreamID(c.Stream) != nil || c.Type == "") {

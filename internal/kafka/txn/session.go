@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -237,18 +238,18 @@ func (s *Session) onLost(ctx context.Context, consumer *kgo.Client, partitions m
 	s.onRevoked(ctx, consumer, partitions)
 }
 
-// offsetsToCommit returns the offsets after the polled records. It fails with event.ErrFenced if the session may no
+// offsetsToCommit returns the offsets after the polled records. It fails with wire.ErrFenced if the session may no
 // longer own all partitions that it had at the time of the last poll.
 func (s *Session) offsetsToCommit() (offsets, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.revoked {
-		return nil, fmt.Errorf("%w: a partition was revoked", event.ErrFenced)
+		return nil, fmt.Errorf("%w: a partition was revoked", wire.ErrFenced)
 	}
 
 	// Kafka would accept a commit without a member ID, and skip its own check.
 	if s.polledAs == (membership{}) {
-		return nil, fmt.Errorf("%w: not a member of the group %s", event.ErrFenced, s.cfg.Group)
+		return nil, fmt.Errorf("%w: not a member of the group %s", wire.ErrFenced, s.cfg.Group)
 	}
 
 	return s.mu.uncommitted.ends(), nil

@@ -22,6 +22,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // fixture is a cluster with the topics "in", "out" and "copy", which have one partition each. Its sessions copy each
@@ -203,7 +204,7 @@ func (f *fixture) expect(want ...string) {
 // expectFenced checks that the transaction cannot be committed, and aborts it.
 func (f *fixture) expectFenced(tx *Transaction) {
 	f.t.Helper()
-	if err := tx.Commit(f.ctx); !errors.Is(err, event.ErrFenced) {
+	if err := tx.Commit(f.ctx); !errors.Is(err, wire.ErrFenced) {
 		f.t.Fatalf("Commit returned %v, want ErrFenced", err)
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Unwritten is the offset of a record that was passed to [Transaction.Produce], but has not been written.
@@ -77,7 +78,7 @@ func (t *Transaction) Produce(record *kgo.Record) {
 
 // Flush writes the records and sets their offsets. It must be called once. When it returns, even with an error, the
 // Kafka client no longer uses the records, and those that were not acknowledged have the offset [Unwritten]. Errors
-// wrap event.ErrUnavailable or event.ErrFenced.
+// wrap event.ErrUnavailable or wire.ErrFenced.
 func (t *Transaction) Flush(ctx context.Context) error {
 	s := t.session
 	defer s.dropRecords()
@@ -164,7 +165,7 @@ func (t *Transaction) Recommit(ctx context.Context, topic string, partition int3
 // Commit commits the records and the offsets. Without records, it commits the offsets outside a transaction.
 //
 // If the error wraps event.ErrOutcomeUnknown, the transaction may have been committed. After any other error, it was
-// not. Such an error wraps event.ErrFenced if the group has rebalanced, and otherwise event.ErrUnavailable.
+// not. Such an error wraps wire.ErrFenced if the group has rebalanced, and otherwise event.ErrUnavailable.
 func (t *Transaction) Commit(ctx context.Context) error {
 	s := t.session
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
@@ -278,7 +279,7 @@ func categorize(doing string, err error) error {
 	rebalanced := errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
 		errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.GroupIDNotFound)
 	if rebalanced {
-		category = event.ErrFenced
+		category = wire.ErrFenced
 	}
 
 	return fmt.Errorf("%w: %s: %w", category, doing, err)

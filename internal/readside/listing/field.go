@@ -9,7 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Kind determines how the values of a field are compared.
@@ -109,7 +109,7 @@ func (f Field) SQL() (expression, cast string) {
 		cases := ""
 		for i := range enum.Values().Len() {
 			number := enum.Values().Get(i).Number()
-			cases += fmt.Sprintf("WHEN '%s' THEN %d ", schemas.WordOf(enum, number), number)
+			cases += fmt.Sprintf("WHEN '%s' THEN %d ", codec.WordOf(enum, number), number)
 		}
 
 		// JSON contains a number instead of a word if the schema does not define the value.
@@ -143,7 +143,7 @@ func (f Field) Element(text string) string {
 	kind := f.Schema.Kind()
 	is64Bit := kind == protoreflect.Int64Kind || kind == protoreflect.Sint64Kind || kind == protoreflect.Sfixed64Kind ||
 		kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind
-	if f.Kind == Integer && (!is64Bit || schemas.IsNumber(f.Schema)) {
+	if f.Kind == Integer && (!is64Bit || codec.IsNumber(f.Schema)) {
 		return text
 	}
 
@@ -197,7 +197,7 @@ const Unspecified = "unspecified"
 // Number returns the number of an enum value. text is the JSON form of the value: a word, a number that the schema does
 // not define, or empty if the field is unset.
 func (f Field) Number(text string) int32 {
-	if v := schemas.ValueOf(f.Schema.Enum(), text); v != nil {
+	if v := codec.ValueOf(f.Schema.Enum(), text); v != nil {
 		return int32(v.Number())
 	}
 
@@ -207,7 +207,7 @@ func (f Field) Number(text string) int32 {
 
 // Word returns the word (the name in JSON) for the number of an enum value. It returns "" for Unspecified.
 func (f Field) Word(number string) string {
-	if word := schemas.WordOf(f.Schema.Enum(), protoreflect.EnumNumber(f.Number(number))); word != Unspecified {
+	if word := codec.WordOf(f.Schema.Enum(), protoreflect.EnumNumber(f.Number(number))); word != Unspecified {
 		return word
 	}
 

@@ -8,13 +8,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Conditions validates filters and converts them to conditions. Its errors are of the type *ArgumentError.
-func (l List) Conditions(filters []query.Filter) ([]readstore.Condition, error) {
+func (l List) Conditions(filters []readoptions.Filter) ([]readstore.Condition, error) {
 	var conditions []readstore.Condition
 	totalValues := 0
 	for _, filter := range filters {
@@ -41,7 +41,7 @@ func (l List) Conditions(filters []query.Filter) ([]readstore.Condition, error) 
 
 // NewCondition validates a filter on a field and converts it to a condition. The text of an error is written for the
 // caller, and does not name the field.
-func NewCondition(field listing.Field, filter query.Filter) (readstore.Condition, error) {
+func NewCondition(field listing.Field, filter readoptions.Filter) (readstore.Condition, error) {
 	compare, err := comparison(field, filter.Operator)
 	if err != nil {
 		return readstore.Condition{}, err
@@ -60,7 +60,7 @@ func NewCondition(field listing.Field, filter query.Filter) (readstore.Condition
 	condition := readstore.Condition{
 		Field:   field,
 		Compare: compare,
-		All:     filter.Operator == query.OpAllOf,
+		All:     filter.Operator == readoptions.OpAllOf,
 		Negated: filter.Negated,
 	}
 
@@ -78,31 +78,31 @@ func NewCondition(field listing.Field, filter query.Filter) (readstore.Condition
 }
 
 // comparison returns the value of readstore.Condition.Compare for an operator, if the field supports the operator.
-func comparison(field listing.Field, operator query.Operator) (string, error) {
+func comparison(field listing.Field, operator readoptions.Operator) (string, error) {
 	isTime := field.Kind == listing.Time
 	isNumber := field.Kind == listing.Integer || field.Kind == listing.Float || field.Kind == listing.Money
 	isOrdered := (isTime || isNumber) && !field.Repeated
 
 	switch operator {
-	case query.OpIn:
+	case readoptions.OpIn:
 		if isTime {
 			return "", errors.New("times cannot be compared for equality; use query.AtLeast and query.AtMost")
 		}
 
 		return "=", nil
-	case query.OpAllOf:
+	case readoptions.OpAllOf:
 		if !field.Repeated {
 			return "", errors.New("query.AllOf needs a repeated field")
 		}
 
 		return "=", nil
-	case query.OpAtLeast:
+	case readoptions.OpAtLeast:
 		if !isOrdered {
 			return "", errors.New("query.AtLeast needs a number, an amount or a time that is not repeated")
 		}
 
 		return ">=", nil
-	case query.OpAtMost:
+	case readoptions.OpAtMost:
 		if !isOrdered {
 			return "", errors.New("query.AtMost needs a number, an amount or a time that is not repeated")
 		}
@@ -111,9 +111,9 @@ func comparison(field listing.Field, operator query.Operator) (string, error) {
 		}
 
 		return "<=", nil
-	case query.OpBefore:
+	case readoptions.OpEarlierThan:
 		if !isTime {
-			return "", errors.New("query.Before needs a time")
+			return "", errors.New("query.EarlierThan needs a time")
 		}
 
 		return "<", nil
@@ -123,7 +123,7 @@ func comparison(field listing.Field, operator query.Operator) (string, error) {
 }
 
 // parseOperand converts a value of a filter to the type that readstore.Condition needs for the field.
-func parseOperand(field listing.Field, operator query.Operator, text string) (any, error) {
+func parseOperand(field listing.Field, operator readoptions.Operator, text string) (any, error) {
 	// An empty value is usually a mistake, such as an unset variable.
 	if text == "" {
 		return nil, errEmpty
@@ -142,7 +142,7 @@ func parseOperand(field listing.Field, operator query.Operator, text string) (an
 		return parseAmount(text)
 	case listing.Time:
 		start, end, err := parseTimeSpan(text)
-		if operator == query.OpAtMost {
+		if operator == readoptions.OpAtMost {
 			return end, err
 		}
 
@@ -156,7 +156,7 @@ func parseOperand(field listing.Field, operator query.Operator, text string) (an
 func EnumWords(enum protoreflect.EnumDescriptor) []string {
 	var words []string
 	for i := range enum.Values().Len() {
-		word := schemas.WordOf(enum, enum.Values().Get(i).Number())
+		word := codec.WordOf(enum, enum.Values().Get(i).Number())
 		if word != listing.Unspecified {
 			words = append(words, word)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -34,7 +35,7 @@ type History interface {
 		aggregate string,
 		stream event.StreamID,
 		commandID, caller string,
-	) (event.Outcome, error)
+	) (wire.Outcome, error)
 	NewestRelated(
 		ctx context.Context,
 		correlation string,
@@ -50,7 +51,7 @@ type History interface {
 		before int64,
 		limit int,
 		sender string,
-	) ([]event.Outcome, bool, error)
+	) ([]wire.Outcome, bool, error)
 	Related(
 		ctx context.Context,
 		correlation string,
@@ -59,8 +60,8 @@ type History interface {
 		limit int,
 	) (readstore.Page[readstore.Event], error)
 	IsDeleted(ctx context.Context, aggregate string, stream event.StreamID) (bool, error)
-	UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error)
-	Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error)
+	UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error)
+	Followed(ctx context.Context, cause wire.Outcome, eventTypes []string) ([]wire.Outcome, error)
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
 }
 
@@ -242,7 +243,7 @@ type RelatedQuery struct {
 type RelatedPage struct {
 	readstore.Page[readstore.Event]
 	// Unsuccessful contains the outcomes of the commands that were not accepted. It is set only on the first page.
-	Unsuccessful []event.Outcome
+	Unsuccessful []wire.Outcome
 }
 
 // RelatedEvents returns a page of the events with a correlation ID. It covers only the aggregate types whose whole
@@ -336,5 +337,5 @@ func (s *Service) ReportMissing(
 
 // isNotFound reports whether err means that something does not exist at all.
 func isNotFound(err error) bool {
-	return errors.Is(event.OneCategory(err), event.ErrNotFound) && !errors.Is(err, query.ErrNotYet)
+	return errors.Is(wire.OneCategory(err), event.ErrNotFound) && !errors.Is(err, query.ErrNotYet)
 }

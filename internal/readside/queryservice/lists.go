@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/query"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // States reads the read model of a list. *readstore.States implements it.
@@ -275,7 +275,7 @@ func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (
 
 	// A row from another schema version can be used as it is if the current schema can decode it.
 	empty := list.Type.Viewed().ProtoReflect().New().Interface()
-	if schemas.Unmarshal(schemas.ContentTypeJSON, row.JSON, empty) == nil {
+	if codec.Unmarshal(codec.ContentTypeJSON, row.JSON, empty) == nil {
 		return true, nil
 	}
 

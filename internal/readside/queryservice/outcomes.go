@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // This file decides which outcomes a caller sees. The permission to read a stream is not enough, because any caller can
@@ -43,7 +44,7 @@ func (s *Service) ReadOutcomes(
 	ctx context.Context,
 	req Request,
 	q OutcomesQuery,
-	callback func(ctx context.Context, outcomes []event.Outcome, more bool) error,
+	callback func(ctx context.Context, outcomes []wire.Outcome, more bool) error,
 ) (err error) {
 	ctx, read, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
 	if err != nil {
@@ -75,7 +76,7 @@ func (s *Service) ReadOutcomes(
 }
 
 // latestVersion returns the highest version of a stream that its outcomes report, or 0 if there are no outcomes.
-func latestVersion(outcomes []event.Outcome) (version event.Version) {
+func latestVersion(outcomes []wire.Outcome) (version event.Version) {
 	for _, outcome := range outcomes {
 		version = max(version, outcome.Version)
 	}
@@ -90,7 +91,7 @@ func (s *Service) ReadOutcome(
 	req Request,
 	stream Stream,
 	commandID string,
-	callback func(ctx context.Context, outcome event.Outcome) error,
+	callback func(ctx context.Context, outcome wire.Outcome) error,
 ) (err error) {
 	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
 	if err != nil {
@@ -145,7 +146,7 @@ func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string
 // canSeeOutcome reports whether the caller may know of a command to a stream. The scope is that of the permission
 // Read.
 func (s *Service) canSeeOutcome(
-	ctx context.Context, stream Stream, outcome event.Outcome, scope policy.Scope,
+	ctx context.Context, stream Stream, outcome wire.Outcome, scope policy.Scope,
 ) (bool, error) {
 	isDeleted, err := s.isDeleted(ctx, stream)
 	if err != nil {
@@ -172,7 +173,7 @@ func (s *Service) canSeeOutcome(
 // hasTransactionEvents reports whether an outcome from the history belongs to a transaction that appended events. Such
 // a transaction has an outcome for each stream. In the outcome of its subject (the stream that it was sent to), the
 // events name their streams. The outcomes of the other streams can be recognized only by the field Command.
-func hasTransactionEvents(outcome event.Outcome) bool {
+func hasTransactionEvents(outcome wire.Outcome) bool {
 	if len(outcome.Events) == 0 {
 		return false
 	}
@@ -183,7 +184,7 @@ func hasTransactionEvents(outcome event.Outcome) bool {
 // CanSeeStreamOf reports whether the caller has a permission for the stream of an outcome. The state that has just
 // arrived with the outcome decides. Without such a state, the current state in the history decides. An error counts as
 // a denial.
-func (s *Service) CanSeeStreamOf(ctx context.Context, outcome event.Outcome, permission Permission) bool {
+func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission Permission) bool {
 	stream := Stream{Type: s.Aggregate(outcome.Aggregate), ID: outcome.Stream}
 	if stream.Type == nil {
 		return false
@@ -215,7 +216,7 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome event.Outcome, per
 }
 
 // hasState reports whether a command was decided on the state of an existing stream, or has created the stream.
-func hasState(outcome event.Outcome) bool {
+func hasState(outcome wire.Outcome) bool {
 	isDecided := outcome.Kind != event.Invalid && outcome.Kind != event.Denied
 	return outcome.Version > 0 && isDecided && !outcome.Restricted
 }
@@ -223,7 +224,7 @@ func hasState(outcome event.Outcome) bool {
 // StateOfOutcome returns the state that arrived with an outcome. If the state was too large for that, it is read from
 // the history. The result is nil if there is no state, if the history does not contain the state within LookupTimeout,
 // or if the caller may not read the stream in that state.
-func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome event.Outcome) (any, error) {
+func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome wire.Outcome) (any, error) {
 	state, err := s.loadState(ctx, typ, outcome)
 	if err != nil || state == nil {
 		return nil, err
@@ -238,7 +239,7 @@ func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outc
 }
 
 // loadState implements StateOfOutcome, but checks no permissions.
-func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome event.Outcome) (any, error) {
+func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome wire.Outcome) (any, error) {
 	if !hasState(outcome) {
 		return nil, nil
 	}
@@ -268,7 +269,7 @@ func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome e
 
 // lookUpState reads the state at the outcome's version from the history, within LookupTimeout.
 func (s *Service) lookUpState(
-	ctx context.Context, typ *aggregates.Type, outcome event.Outcome,
+	ctx context.Context, typ *aggregates.Type, outcome wire.Outcome,
 ) (aggregates.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
@@ -282,7 +283,7 @@ func (s *Service) lookUpState(
 // RecordedState returns the state after a recorded command, or the state in which the command was not accepted. That is
 // an earlier state of the stream, so callers other than the sender need the permission ReadHistory. The result is nil
 // without that permission, if the caller may not read the stream now, and if the state is unknown.
-func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream, outcome event.Outcome) (any, error) {
+func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream, outcome wire.Outcome) (any, error) {
 	if outcome.Principal != s.senderFilter(ctx, stream.Type) {
 		isPermitted, err := s.CanSeeHistory(ctx, stream)
 		if err != nil || !isPermitted {

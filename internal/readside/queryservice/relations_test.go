@@ -20,11 +20,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -38,7 +39,7 @@ type history struct {
 	beforeEvents func()
 	// afterState is called once, after the next read of a state. It may be nil.
 	afterState func()
-	outcomes   []event.Outcome
+	outcomes   []wire.Outcome
 }
 
 func (h *history) State(_ context.Context, _ string, id event.StreamID, _ readstore.At) (aggregates.Snapshot, error) {
@@ -65,7 +66,7 @@ func (h *history) Events(context.Context, string, event.StreamID, event.Version,
 
 func (h *history) Outcomes(
 	context.Context, string, event.StreamID, []event.Kind, int64, int, string,
-) ([]event.Outcome, bool, error) {
+) ([]wire.Outcome, bool, error) {
 	return h.outcomes, false, nil
 }
 
@@ -224,7 +225,7 @@ func TestAForbiddenRelationHidesStreams(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, allButTestersRead)
 	readOutcome := func(id event.StreamID) error {
-		outcome := event.Outcome{Aggregate: "lab-test", Stream: id, Kind: event.Accepted, Version: 1}
+		outcome := wire.Outcome{Aggregate: "lab-test", Stream: id, Kind: event.Accepted, Version: 1}
 		if !f.CanSeeStreamOf(f.ada, outcome, queryservice.Read) {
 			return event.ErrNotFound
 		}
@@ -409,11 +410,11 @@ func TestOutcomesAfterLeavingAreNotShown(t *testing.T) {
 	f := newFixture(t, ownersSeeHistory)
 
 	// The history has the outcome of the command with which ada left, but gets its event only later.
-	f.history.outcomes = []event.Outcome{{Kind: event.Accepted, Version: 2}}
+	f.history.outcomes = []wire.Outcome{{Kind: event.Accepted, Version: 2}}
 	f.history.afterState = func() { f.record("a", searchtest.Trial(1, "bea")) }
 
 	q := queryservice.OutcomesQuery{Stream: f.stream("a"), Limit: 1}
-	err := f.ReadOutcomes(f.ada, queryservice.Request{}, q, func(context.Context, []event.Outcome, bool) error {
+	err := f.ReadOutcomes(f.ada, queryservice.Request{}, q, func(context.Context, []wire.Outcome, bool) error {
 		return nil
 	})
 	if !errors.Is(err, event.ErrNotFound) {
@@ -448,7 +449,7 @@ func TestStatesBeforeJoiningNeedTheHistory(t *testing.T) {
 			joinAfterRead(f)
 
 			sender := principal.FromContext(f.ada).String()
-			outcome := event.Outcome{Stream: "d", Principal: sender, Kind: event.Rejected, Version: 1}
+			outcome := wire.Outcome{Stream: "d", Principal: sender, Kind: event.Rejected, Version: 1}
 			state, err := f.RecordedState(f.ada, queryservice.Request{}, f.stream("d"), outcome)
 			if err != nil || (state != nil) != c.wantState {
 				t.Errorf("got %v, %v; want a state: %t", state, err, c.wantState)

@@ -20,7 +20,7 @@ type At struct {
 	// EffectiveAt selects the state as it was at that time, according to what is known now. It folds all events that
 	// happened by then, in the order of their versions. A backdated event is included even if an event that it depends
 	// on is not, so an order can appear shipped but not yet paid. Before the time of its first event, a stream has no
-	// state, except for aggregates with decider.AnyFirst.
+	// state, except for aggregates with decider.NoCreationEvent.
 	EffectiveAt time.Time
 }
 
@@ -132,7 +132,7 @@ func (h *History) State(
 		lastVersion = envelope.Version
 		if !at.includes(&envelope) {
 			// Without the first event, later events would produce an impossible state
-			if lastVersion == 1 && !typ.AnyFirst {
+			if lastVersion == 1 && !typ.NoCreationEvent {
 				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
 			}
 

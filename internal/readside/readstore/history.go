@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // HistoryModel is the read model of History. It reads every aggregate type.
@@ -251,28 +252,28 @@ func (h *History) Outcome(
 	aggregate string,
 	stream event.StreamID,
 	commandID, caller string,
-) (event.Outcome, error) {
+) (wire.Outcome, error) {
 	action := fmt.Sprintf("outcome of command %q of %s/%s", commandID, aggregate, stream)
 	_, address, err := h.resolveStream(ctx, aggregate, stream)
 	if err != nil {
-		return event.Outcome{}, err
+		return wire.Outcome{}, err
 	}
 
 	rows, _ := h.pool.Query(ctx, outcomeSQL, aggregate, string(stream), address.Tenant, int16(event.Accepted), caller,
 		commandID)
 	outcomes, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
-		return event.Outcome{}, StoreError(ctx, action, err)
+		return wire.Outcome{}, StoreError(ctx, action, err)
 	}
 	if len(outcomes) == 0 {
-		return event.Outcome{}, fmt.Errorf("%s: %w", action, event.ErrNotFound)
+		return wire.Outcome{}, fmt.Errorf("%s: %w", action, event.ErrNotFound)
 	}
 
 	return outcomes[0], nil
 }
 
 // scanOutcome reads a row of outcomeSelect.
-func scanOutcome(row pgx.CollectableRow) (outcome event.Outcome, err error) {
+func scanOutcome(row pgx.CollectableRow) (outcome wire.Outcome, err error) {
 	var kind int16
 	var position string
 	var fields, events []byte

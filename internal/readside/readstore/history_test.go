@@ -16,10 +16,10 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -248,7 +248,7 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	// Attempts with the same ID: invalid, rejected, accepted, replayed, and used for another command.
-	attempt := func(offset int64, change func(*event.Outcome)) {
+	attempt := func(offset int64, change func(*wire.Outcome)) {
 		o := want
 		o.CommandID = "k"
 		o.Offset = offset
@@ -258,7 +258,7 @@ func TestOutcomes(t *testing.T) {
 		change(&o)
 		s.ApplyOutcome(o)
 	}
-	attempt(100, func(o *event.Outcome) {
+	attempt(100, func(o *wire.Outcome) {
 		o.Kind = event.Invalid
 		o.Code = "invalid_command"
 		o.Fields = []event.FieldError{{Field: "lines[0].sku", Message: "must not be empty"}}
@@ -268,7 +268,7 @@ func TestOutcomes(t *testing.T) {
 		t.Errorf("invalid: %+v, %v", got, err)
 	}
 
-	attempt(101, func(o *event.Outcome) { o.Kind, o.Code = event.Rejected, "order_not_paid" })
+	attempt(101, func(o *wire.Outcome) { o.Kind, o.Code = event.Rejected, "order_not_paid" })
 	if got, err := h.Outcome(t.Context(), "order", "o1", "k", ""); err != nil || got.Kind != event.Rejected ||
 		got.Code != "order_not_paid" {
 		t.Errorf("rejected: %+v, %v", got, err)
@@ -277,8 +277,8 @@ func TestOutcomes(t *testing.T) {
 	events, _ := s.Decide("order", "o1", &orderv1.AnnotateOrder{Text: "k"}, day(1), day(1))
 	events[0].CausationID, events[0].CommandOffset = "k", 102
 	s.Apply("history", events...)
-	attempt(103, func(o *event.Outcome) { o.Replayed = true; o.Events = want.Events })
-	attempt(104, func(o *event.Outcome) {
+	attempt(103, func(o *wire.Outcome) { o.Replayed = true; o.Events = want.Events })
+	attempt(104, func(o *wire.Outcome) {
 		o.Kind = event.Invalid
 		o.Code = "command_id_reused"
 	})
@@ -316,17 +316,17 @@ func TestOutcomes(t *testing.T) {
 	}
 
 	// Another user uses the same ID and is denied. Each sees their own outcome.
-	attempt(105, func(o *event.Outcome) {
+	attempt(105, func(o *wire.Outcome) {
 		o.Kind = event.Rejected
 		o.Code = "order_not_paid"
 		o.Principal = "user:ada"
 	})
-	attempt(106, func(o *event.Outcome) {
+	attempt(106, func(o *wire.Outcome) {
 		o.Kind = event.Denied
 		o.Code = "permission_denied"
 		o.Principal = "user:eve"
 	})
-	attempt(107, func(o *event.Outcome) {
+	attempt(107, func(o *wire.Outcome) {
 		o.Principal = "user:eve"
 		o.CommandID = "nothing to do"
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // outcomeSelect selects the columns that scanOutcome reads. The name of a view must follow.
@@ -41,7 +42,7 @@ func (h *History) Outcomes(
 	beforeOffset int64,
 	limit int,
 	sender string,
-) (outcomes []event.Outcome, more bool, err error) {
+) (outcomes []wire.Outcome, more bool, err error) {
 	_, address, err := h.resolveStream(ctx, aggregate, stream)
 	if err != nil {
 		return nil, false, err
@@ -64,7 +65,7 @@ func (h *History) Outcomes(
 }
 
 // outcomeBytes estimates the size that an outcome adds to a page (see PageBytes).
-func outcomeBytes(outcome *event.Outcome) int {
+func outcomeBytes(outcome *wire.Outcome) int {
 	size := len(outcome.Message)
 	for _, field := range outcome.Fields {
 		size += len(field.Field) + len(field.Message)

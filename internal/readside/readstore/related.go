@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // relatedSQL selects the events with the correlation ID or command ID $1 that follow the cursor ($3 to $6).
@@ -118,14 +119,14 @@ ORDER BY recorded_time LIMIT $3`
 // UnsuccessfulCommands returns the outcomes of commands that were not accepted and that have id as their command ID or
 // correlation ID. It covers the streams of the given aggregate types, and returns at most 100 outcomes, in the order of
 // recording and without State.
-func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]event.Outcome, error) {
+func (h *History) UnsuccessfulCommands(ctx context.Context, id string, aggregates []string) ([]wire.Outcome, error) {
 	rows, _ := h.pool.Query(ctx, unsuccessfulCommandsSQL, id, aggregates, maxFollowed, principal.Tenant(ctx))
 	all, _, err := collect(rows, maxFollowed, scanOutcome, outcomeBytes)
 	return all, StoreError(ctx, fmt.Sprintf("unsuccessful commands with the ID %q", id), err)
 }
 
 // followedSQL selects the events of the types $2 that reactors have caused in response to the events $1, which are
-// named as in event.Outcome.Origins.
+// named as in wire.Outcome.Origins.
 const followedSQL = eventSelect + servedEvents +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
@@ -140,7 +141,7 @@ const maxFollowed = 100
 // Followed returns the outcomes of the commands that reactors have sent in response to the events of an accepted
 // command. For each resulting event of the given types, the result contains an accepted outcome with only that event.
 // It also contains the outcomes of rejected commands. The outcomes are in the order of recording and have no State.
-func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes []string) ([]event.Outcome, error) {
+func (h *History) Followed(ctx context.Context, cause wire.Outcome, eventTypes []string) ([]wire.Outcome, error) {
 	action := fmt.Sprintf("what followed from command %q", cause.CommandID)
 	rows, _ := h.pool.Query(ctx, followedSQL, cause.Origins(), eventTypes, maxFollowed)
 	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*event.Envelope, error) {
@@ -156,7 +157,7 @@ func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes 
 		return nil, err
 	}
 
-	var outcomes []event.Outcome
+	var outcomes []wire.Outcome
 	for _, envelope := range events {
 		outcomes = append(outcomes, outcomeOfEvent(envelope))
 	}
@@ -168,13 +169,13 @@ func (h *History) Followed(ctx context.Context, cause event.Outcome, eventTypes 
 	}
 
 	outcomes = append(outcomes, unsuccessful...)
-	slices.SortStableFunc(outcomes, func(a, b event.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
+	slices.SortStableFunc(outcomes, func(a, b wire.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
 	return outcomes, nil
 }
 
 // outcomeOfEvent returns an accepted outcome that contains only one event.
-func outcomeOfEvent(envelope *event.Envelope) event.Outcome {
-	return event.Outcome{
+func outcomeOfEvent(envelope *event.Envelope) wire.Outcome {
+	return wire.Outcome{
 		Tenant:        envelope.Tenant,
 		Boundary:      envelope.Boundary,
 		Aggregate:     envelope.Aggregate,
@@ -183,7 +184,7 @@ func outcomeOfEvent(envelope *event.Envelope) event.Outcome {
 		Kind:          event.Accepted,
 		Version:       envelope.Version,
 		Events:        []event.Ref{{Type: envelope.Type, Version: envelope.Version}},
-		Bodies:        []event.Body{{ContentType: envelope.ContentType, Data: envelope.Data}},
+		Bodies:        []wire.Body{{ContentType: envelope.ContentType, Data: envelope.Data}},
 		Origin:        envelope.Origin,
 		Position:      envelope.Position(),
 		CorrelationID: envelope.CorrelationID,

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Events are related by their correlation ID or, if they have none, by the ID of their command, across streams and
@@ -114,7 +115,7 @@ func TestFollowed(t *testing.T) {
 
 	followed := func(events ...string) (out []string) {
 		t.Helper()
-		repeat := event.Outcome{
+		repeat := wire.Outcome{
 			Aggregate:     "order",
 			Stream:        "o1",
 			CommandID:     "first",
@@ -139,7 +140,7 @@ func TestFollowed(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 
-	same := event.Outcome{
+	same := wire.Outcome{
 		Aggregate:     "order",
 		Stream:        "o2",
 		CommandID:     "first",

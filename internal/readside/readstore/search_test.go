@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"

@@ -138,9 +138,10 @@ func NewStates(pool pgschema.DB, definition *listing.List) *States {
 
 // streamKeySQL returns the event.StreamKey of a row, in SQL.
 func streamKeySQL(typ *aggregates.Type) string {
-	prefix := string(typ.At(event.NoTenantKey, "").Key()) // such as "*/student/"
+	const anyTenant = "*"
+	prefix := string(typ.At(anyTenant, "").Key()) // such as "*/student/"
 	if typ.Tenanted {
-		return "listed.tenant || '" + prefix[len(event.NoTenantKey):] + "' || listed.id"
+		return "listed.tenant || '" + prefix[len(anyTenant):] + "' || listed.id"
 	}
 
 	return "'" + prefix + "' || listed.id"

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -117,7 +118,7 @@ func (s *system) appendEventTo(boundary, eventType string) {
 
 // sendCommand publishes a command of a type.
 func (s *system) sendCommand(commandType string) {
-	command := event.Command{ID: "c", Stream: "a", Type: commandType}
+	command := wire.Command{ID: "c", Stream: "a", Type: commandType}
 	r := new(record.Encoder).Command(&command, commandsTopic, 0, record.Protobuf, nil)
 	require.NoError(s.t, s.Client.ProduceSync(s.t.Context(), r).FirstErr())
 }

@@ -36,7 +36,7 @@ func (e Erasures) Covers(key *Key, sourceTime time.Time) bool {
 
 type sourceTimeKey struct{}
 
-// WithSourceTime returns a context whose commands get the given event.Command.SourceTime.
+// WithSourceTime returns a context whose commands get the given wire.Command.SourceTime.
 func WithSourceTime(ctx context.Context, sourceTime time.Time) context.Context {
 	return context.WithValue(ctx, sourceTimeKey{}, sourceTime)
 }

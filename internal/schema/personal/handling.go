@@ -6,7 +6,7 @@ import "context"
 // it must not be emptied silently by a later erasure.
 type Handling struct {
 	Subscriber string
-	// AcceptErased is subscribe.Spec.AcceptErased.
+	// AcceptErased is subscriber.Spec.AcceptErased.
 	AcceptErased bool
 }
 

@@ -71,7 +71,7 @@ func yieldMapValues(
 }
 
 // unpack returns a copy of the content of an Any. It returns nil for other messages, and if the content cannot be
-// decoded. schemas.Check keeps such content out of the log.
+// decoded. codec.Check keeps such content out of the log.
 func unpack(message protoreflect.Message) protoreflect.Message {
 	packed, isAny := message.Interface().(*anypb.Any)
 	if !isAny {

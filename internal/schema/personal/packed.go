@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The content of a google.protobuf.Any is not part of an event's schema, so it is not encrypted by its
@@ -46,7 +47,7 @@ func CheckPacked(stream event.StreamID, message proto.Message) error {
 		return nil
 	}
 
-	return event.Reject(CodeInvalidSubject, "%s has the personal field %s inside a google.protobuf.Any, where an "+
+	return event.Reject(wire.CodeInvalidDataSubject, "%s has the personal field %s inside a google.protobuf.Any, where an "+
 		"erasure would miss it: mark the field that contains the Any, with the same subject, or use a oneof instead",
 		message.ProtoReflect().Descriptor().FullName(), slices.Min(names))
 }

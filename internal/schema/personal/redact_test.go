@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 func TestRedactErrorsOfJSON(t *testing.T) {
@@ -21,7 +21,7 @@ func TestRedactErrorsOfJSON(t *testing.T) {
 	}
 	for body, want := range wantByBody {
 		t.Run(body, func(t *testing.T) {
-			err := schemas.Unmarshal(schemas.ContentTypeJSON, []byte(body), &hotelv1.Book{})
+			err := codec.Unmarshal(codec.ContentTypeJSON, []byte(body), &hotelv1.Book{})
 			if got := personal.Redact(err.Error()); strings.Contains(got, "Quirinal") || !strings.Contains(got, want) {
 				t.Errorf("got %q, want %q and no name", got, want)
 			}

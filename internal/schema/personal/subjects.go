@@ -9,14 +9,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // MaxSubject is the maximum length of a subject's ID in bytes.
 const MaxSubject = 256
-
-// CodeInvalidSubject rejects a decision with personal data that the erasure of its subject would miss. Package producer
-// exports it.
-const CodeInvalidSubject = "invalid_data_subject"
 
 // CheckSubject returns an error that wraps event.ErrInvalid if id cannot identify a subject. The error does not quote
 // the ID, because an invalid ID is often personal data in the wrong field.
@@ -36,10 +33,10 @@ func CheckSubjects(message proto.Message) (err error) {
 		switch id := mark.SubjectIn(parent); {
 		case mark.Subject == nil:
 		case id == "":
-			err = event.Reject(CodeInvalidSubject, "the personal field %s is set, but its subject %s is empty",
+			err = event.Reject(wire.CodeInvalidDataSubject, "the personal field %s is set, but its subject %s is empty",
 				mark.Field.FullName(), mark.Subject.Name())
 		case CheckSubject(id) != nil:
-			err = event.Reject(CodeInvalidSubject, "the personal field %s is set, but its subject %s is not valid: "+
+			err = event.Reject(wire.CodeInvalidDataSubject, "the personal field %s is set, but its subject %s is not valid: "+
 				"it must be at most %d bytes of UTF-8 without U+0000",
 				mark.Field.FullName(), mark.Subject.Name(), MaxSubject)
 		}

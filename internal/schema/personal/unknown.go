@@ -27,7 +27,7 @@ func WithoutUnknown(message proto.Message) proto.Message {
 	return copied
 }
 
-// maxDepth ends the search in messages that are nested too deeply to be recorded (see schemas.MaxDepth).
+// maxDepth ends the search in messages that are nested too deeply to be recorded (see codec.MaxDepth).
 const maxDepth = 200
 
 func hasUnknown(message protoreflect.Message, depth int) bool {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // DefaultDeny is the policy ID that a denial reports if no policy permits the request. Denying by default is a rule of
@@ -134,9 +135,9 @@ func (s *Set) decide(eval *evaluation) Decision {
 // CheckRoles returns an error that wraps event.ErrConfig if a role name is not valid.
 func CheckRoles(roles []string) error {
 	for _, r := range roles {
-		if r == "" || len(r) > principal.MaxRole || strings.Trim(r, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
+		if r == "" || len(r) > signature.MaxRole || strings.Trim(r, "abcdefghijklmnopqrstuvwxyz0123456789_-") != "" {
 			return fmt.Errorf("%w: the role %q needs 1 to %d characters of a-z 0-9 _ -",
-				event.ErrConfig, r, principal.MaxRole)
+				event.ErrConfig, r, signature.MaxRole)
 		}
 	}
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
 // Folder reads keys from PEM files, whose names determine their use:
@@ -130,7 +131,7 @@ func readFolder(dir string) (*KeySet, error) {
 
 		if id == "" || event.CheckStreamID(id) != nil {
 			return nil, fmt.Errorf("%w: %s: the name before .pem is the key's ID; it must be 1 to %d of the "+
-				"characters A-Z a-z 0-9 . _ : -", event.ErrConfig, path, event.MaxStreamID)
+				"characters A-Z a-z 0-9 . _ : -", event.ErrConfig, path, maxsize.StreamID)
 		}
 
 		if _, duplicate := set.public[id]; duplicate {

@@ -18,7 +18,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Provider is an OpenID Connect provider, such as Keycloak, whose access tokens are accepted. docs/guides/oidc.md
@@ -124,8 +125,8 @@ func (p *Provider) prepare() (err error) {
 		}
 	}
 
-	if roles := unique(slices.Collect(maps.Values(p.Roles))); len(roles) > principal.MaxRoles {
-		return fmt.Errorf("roles: they are mapped to %d roles; at most %d are possible", len(roles), principal.MaxRoles)
+	if roles := unique(slices.Collect(maps.Values(p.Roles))); len(roles) > signature.MaxRoles {
+		return fmt.Errorf("roles: they are mapped to %d roles; at most %d are possible", len(roles), signature.MaxRoles)
 	}
 	if p.Console != nil && len(p.Console.Scopes) == 0 {
 		p.Console.Scopes = []string{"openid"}
@@ -160,7 +161,7 @@ func (p *Provider) complete(claims *Claims, head header, raw map[string]any) err
 		claims.Tenant = tenantIn(findClaim(raw, p.TenantClaim))
 		if event.CheckTenant(claims.Tenant) != nil {
 			return reject("its claim %s must have one tenant: 1 to %d characters of A-Z a-z 0-9 . _ : -",
-				p.TenantClaim, event.MaxTenant)
+				p.TenantClaim, maxsize.Tenant)
 		}
 	}
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -35,7 +36,7 @@ type minute struct {
 	seconds      [60]second
 	samples      []sample // a ring buffer whose oldest element is at index next
 	next         int
-	unsuccessful []event.Outcome // the latest first
+	unsuccessful []wire.Outcome // the latest first
 }
 
 // second contains the counts of the second that begins at the Unix time unix.
@@ -59,7 +60,7 @@ type Numbers struct {
 	// Unsuccessful is how many commands were not accepted during the last minute.
 	Unsuccessful int
 	// LatestUnsuccessful contains the latest unsuccessful outcomes of any age, newest first, without their states.
-	LatestUnsuccessful []event.Outcome
+	LatestUnsuccessful []wire.Outcome
 	// P50 and P99 are percentiles of the durations in the last minute. Only the latest 512 durations count. Both are 0
 	// if there were none.
 	P50, P99 time.Duration
@@ -86,7 +87,7 @@ func (m *Meter) minuteLocked(name string) *minute {
 }
 
 // Decided counts an outcome for its aggregate type.
-func (m *Meter) Decided(outcome event.Outcome) {
+func (m *Meter) Decided(outcome wire.Outcome) {
 	unix := m.now().Unix()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -107,7 +108,7 @@ func (m *Meter) Decided(outcome event.Outcome) {
 		outcome.State = nil
 		outcome.Digest = nil
 		older := stats.unsuccessful[:min(len(stats.unsuccessful), maxUnsuccessful-1)]
-		stats.unsuccessful = append([]event.Outcome{outcome}, older...)
+		stats.unsuccessful = append([]wire.Outcome{outcome}, older...)
 	}
 }
 

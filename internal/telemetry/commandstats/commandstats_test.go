@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMeterReportsTheLastMinute(t *testing.T) {
@@ -17,7 +18,7 @@ func TestMeterReportsTheLastMinute(t *testing.T) {
 
 	for i := range 100 { // 100 commands in ten seconds, of which every tenth is rejected
 		now = time.Unix(1_800_000_000+int64(i/10), 0)
-		o := event.Outcome{
+		o := wire.Outcome{
 			Aggregate: "order",
 			CommandID: fmt.Sprint(i),
 			Kind:      event.Accepted,

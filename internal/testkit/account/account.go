@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	benchv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1"
+	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
 )
 
 // Name is the aggregate type.
@@ -25,7 +25,7 @@ var Aggregate = decider.New[*benchv1.AccountState](Name, decider.Handle(Deposit,
 	decider.Apply(deposited))
 
 // Deposit accepts every deposit that does not overflow the balance.
-func Deposit(c decider.Command, s *benchv1.AccountState, cmd *benchv1.Deposit) (decider.Events, error) {
+func Deposit(c decider.CommandInfo, s *benchv1.AccountState, cmd *benchv1.Deposit) (decider.Events, error) {
 	switch {
 	case cmd.Amount < 0:
 		return nil, fmt.Errorf("%w: the amount %d is negative", event.ErrInvalid, cmd.Amount)

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 )
 
 // Server is a fake Elasticsearch. It is safe for concurrent use.

@@ -15,10 +15,10 @@ const Fee = 25
 
 var parcels = decider.New[*freightv1.Parcel]("parcel", decider.Boundary("depot"),
 	decider.Handle(book, decider.Example(`{"zone": "a"}`)),
-	decider.Handle(func(_ decider.Command, _ *freightv1.Parcel, cmd *freightv1.Charge) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *freightv1.Parcel, cmd *freightv1.Charge) (decider.Events, error) {
 		return decider.Events{&freightv1.Charged{FeeCents: cmd.FeeCents}}, nil
 	}, decider.Internal),
-	decider.Handle(func(_ decider.Command, _ *freightv1.Parcel, cmd *freightv1.Note) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *freightv1.Parcel, cmd *freightv1.Note) (decider.Events, error) {
 		return decider.Events{&freightv1.Noted{Text: cmd.Text}}, nil
 	}),
 	decider.Apply(func(s *freightv1.Parcel, e *freightv1.Booked) {
@@ -35,7 +35,7 @@ var parcels = decider.New[*freightv1.Parcel]("parcel", decider.Boundary("depot")
 // Aggregate has a command, a transaction and a deadline's command with prepared fields, and the variant "v2".
 var Aggregate = parcels.With(decider.Transaction(rebook), decider.Variant("v2", decider.Handle(book)))
 
-func book(_ decider.Command, _ *freightv1.Parcel, cmd *freightv1.Book) (decider.Events, error) {
+func book(_ decider.CommandInfo, _ *freightv1.Parcel, cmd *freightv1.Book) (decider.Events, error) {
 	booked := &freightv1.Booked{PriceCents: cmd.PriceCents, QuotedFor: cmd.GetQuotedFor(), Due: cmd.Due}
 	return decider.Events{booked}, nil
 }

@@ -10,10 +10,10 @@ import (
 
 // Guests is the aggregate "guest". A repeated Register replaces the data.
 var Guests = decider.New[*hotelv1.Guest]("guest", decider.Boundary("reception"), decider.Unique("email"),
-	decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Register) (decider.Events, error) {
 		return decider.Events{&hotelv1.Registered{Name: cmd.Name, Email: cmd.Email, Country: cmd.Country}}, nil
 	}),
-	decider.Handle(func(_ decider.Command, _ *hotelv1.Guest, cmd *hotelv1.Note) (decider.Events, error) {
+	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Note) (decider.Events, error) {
 		return decider.Events{&hotelv1.Noted{Text: cmd.Text}}, nil
 	}),
 	decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) {
@@ -30,7 +30,7 @@ var Guests = decider.New[*hotelv1.Guest]("guest", decider.Boundary("reception"),
 // Bookings is the aggregate "booking". A repeated Book replaces the data.
 var Bookings = decider.New[*hotelv1.Booking]("booking",
 	decider.Handle(book),
-	decider.Handle(func(decider.Command, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
+	decider.Handle(func(decider.CommandInfo, *hotelv1.Booking, *hotelv1.Anonymize) (decider.Events, error) {
 		return decider.Events{&hotelv1.Anonymized{}, decider.ForgetAll()}, nil
 	}, decider.Internal),
 	decider.Apply(func(s *hotelv1.Booking, e *hotelv1.Booked) {
@@ -43,7 +43,7 @@ var Bookings = decider.New[*hotelv1.Booking]("booking",
 	}),
 	decider.Apply(func(s *hotelv1.Booking, _ *hotelv1.Anonymized) { s.AnonymizeAt = nil }))
 
-func book(_ decider.Command, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
+func book(_ decider.CommandInfo, _ *hotelv1.Booking, cmd *hotelv1.Book) (decider.Events, error) {
 	return decider.Events{&hotelv1.Booked{
 		GuestId:     cmd.GuestId,
 		Contact:     cmd.Contact,

@@ -12,10 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -217,7 +218,7 @@ func (l *Log) write(
 // command offset advance only if the transaction will be committed. The caller holds mu.
 func (l *Log) envelopes(
 	t testing.TB, aggregate string, command Command, willCommit bool,
-) ([]event.Envelope, *event.Outcome) {
+) ([]event.Envelope, *wire.Outcome) {
 	t.Helper()
 	partition := topology.PartitionOf(command.Stream, l.Partitions)
 	stream := aggregate + "/" + command.Stream
@@ -272,9 +273,9 @@ func (l *Log) envelopes(
 		refs = append(refs, event.Ref{Type: b.typ, Version: version})
 	}
 
-	var outcome *event.Outcome
+	var outcome *wire.Outcome
 	if command.Outcome != "" {
-		outcome = &event.Outcome{
+		outcome = &wire.Outcome{
 			Aggregate:     aggregate,
 			Stream:        event.StreamID(command.Stream),
 			CommandID:     command.Outcome,

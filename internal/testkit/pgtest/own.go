@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/goleak"
 
-	"github.com/cqrsflow/cqrsflow/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 

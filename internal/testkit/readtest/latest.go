@@ -20,7 +20,7 @@ func Latest[S proto.Message](
 ) *aggregates.Type {
 	t.Helper()
 	aggregate := decider.New[S](name, decider.Plural(name+"s"), decider.Version(3),
-		decider.Handle(func(decider.Command, S, S) (decider.Events, error) {
+		decider.Handle(func(decider.CommandInfo, S, S) (decider.Events, error) {
 			return nil, nil
 		}, decider.Named("record"), decider.Internal),
 		decider.Apply(func(s, e S) { proto.Reset(s); proto.Merge(s, e) }),

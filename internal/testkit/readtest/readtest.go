@@ -12,19 +12,19 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Partition is the partition of all streams.
@@ -176,7 +176,7 @@ func (s *Side) Exec(sql string, args ...any) {
 
 // Command decides a command and applies its events and its outcome to the read models. The command happens and is
 // recorded at the given time. The returned outcome includes the state.
-func (s *Side) Command(aggregate, stream string, body proto.Message, at time.Time) event.Outcome {
+func (s *Side) Command(aggregate, stream string, body proto.Message, at time.Time) wire.Outcome {
 	s.t.Helper()
 	events, o := s.Decide(aggregate, stream, body, at, at)
 	for _, p := range Projections {
@@ -192,7 +192,7 @@ func (s *Side) Decide(
 	aggregate, stream string,
 	body proto.Message,
 	happened, recorded time.Time,
-) ([]event.Recorded, event.Outcome) {
+) ([]event.Recorded, wire.Outcome) {
 	s.t.Helper()
 	t, ok := shoptest.Lookup(aggregate)
 	if !ok {
@@ -206,7 +206,7 @@ func (s *Side) Decide(
 
 	s.commands++
 	offset := s.commands
-	command := event.Command{
+	command := wire.Command{
 		ID:           fmt.Sprintf("command-%d", offset),
 		Type:         string(proto.MessageName(body)),
 		Stream:       event.StreamID(stream),
@@ -214,7 +214,7 @@ func (s *Side) Decide(
 		RecordedTime: recorded,
 		Version:      before.Version,
 	}
-	outcome := event.Outcome{
+	outcome := wire.Outcome{
 		Aggregate:     aggregate,
 		Stream:        command.Stream,
 		CommandID:     command.ID,
@@ -304,12 +304,12 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 
 // ApplyOutcome adds an outcome to the history. Like the runner, it skips an outcome that the history can derive from
 // the events.
-func (s *Side) ApplyOutcome(o event.Outcome) {
+func (s *Side) ApplyOutcome(o wire.Outcome) {
 	s.t.Helper()
 	b := s.batch("history", o.Aggregate, runner.Outcomes, o.Offset+1)
 	o.State = nil
 	if len(o.Events) == 0 || o.Replayed {
-		b.Outcomes = []event.Outcome{o}
+		b.Outcomes = []wire.Outcome{o}
 	}
 
 	s.apply("history", b)

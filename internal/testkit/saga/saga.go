@@ -27,17 +27,17 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 // PartsNamed is like Parts, but gives the aggregate type another name.
 func PartsNamed(name string, faulty bool, options ...decider.Option) []cqrsflow.Part {
 	purses := decider.New[*schoolv1.Wallet](name, append(options,
-		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
+		decider.Handle(func(c decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
 			if c.Version > 0 {
 				return nil, nil
 			}
 
 			return decider.Events{&schoolv1.WalletOpened{Balance: cmd.Balance}}, nil
 		}),
-		decider.Handle(func(_ decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Transfer) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.Transfer) (decider.Events, error) {
 			return decider.Events{&schoolv1.Debited{Amount: cmd.Amount}, cmd}, nil
 		}),
-		decider.Handle(func(c decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
+		decider.Handle(func(c decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.Credit) (decider.Events, error) {
 			if faulty && cmd.Amount == PoisonCommandAmount {
 				panic("a fault")
 			}
@@ -53,7 +53,7 @@ func PartsNamed(name string, faulty bool, options ...decider.Option) []cqrsflow.
 		decider.Ignore[*schoolv1.Transfer]())...)
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(purses),
-		cqrsflow.Reactor(reactor.Spec{Name: "credits", First: consumers.Start, On: []reactor.Handler{
+		reactor.Part(reactor.Spec{Name: "credits", BeginAt: consumers.Start, On: []reactor.Handler{
 			reactor.On(func(_ *event.Recorded, t *schoolv1.Transfer) (event.StreamID, *schoolv1.Credit) {
 				if faulty && t.Amount == PoisonEventAmount {
 					panic("a fault")

@@ -11,28 +11,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-
 	gocmp "github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/decider"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-
-	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
-
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
-
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 

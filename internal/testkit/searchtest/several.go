@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
-	samplev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1"
 )
 
 // filterBySeveral tests filters with several values and filters on repeated fields, with and without search terms.

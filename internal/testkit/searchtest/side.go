@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
@@ -18,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"

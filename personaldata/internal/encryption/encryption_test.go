@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -36,7 +36,7 @@ func booked() *hotelv1.Booked {
 // envelopeOf returns an event of the stream "s-1", and the marks of its type.
 func envelopeOf(t testing.TB, message proto.Message) (*event.Envelope, *personal.Marks) {
 	t.Helper()
-	data, err := schemas.Marshal(message)
+	data, err := codec.Marshal(message)
 	require.NoError(t, err)
 	return &event.Envelope{Stream: "s-1", Data: data}, personal.MarksOf(message.ProtoReflect().Descriptor())
 }

@@ -24,8 +24,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -123,7 +123,7 @@ func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Bat
 // queueForgotten adds the statements that record a Forgotten event and erase its keys.
 func (m model) queueForgotten(statements *pgx.Batch, e *event.Envelope) error {
 	var forgotten cqrsflowv1.Forgotten
-	if err := schemas.Unmarshal(e.ContentType, e.Data, &forgotten); err != nil {
+	if err := codec.Unmarshal(e.ContentType, e.Data, &forgotten); err != nil {
 		return err
 	}
 

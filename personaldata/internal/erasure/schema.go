@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // eventType is an event type of an aggregate type.
@@ -170,7 +170,7 @@ func (s schema) unencryptedSubjects(e event.Envelope) (subjects []string) {
 // upcasters fail, Bodies returns the recorded message together with the error.
 func Bodies(typ *aggregates.Type, e *event.Envelope) ([]proto.Message, error) {
 	recorded := typ.Messages[e.Type].New().Interface()
-	if err := schemas.Unmarshal(e.ContentType, e.Data, recorded); err != nil {
+	if err := codec.Unmarshal(e.ContentType, e.Data, recorded); err != nil {
 		return nil, err
 	}
 

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -48,15 +48,15 @@ func hasContact(stream event.StreamID) bool {
 
 // crm and contactsTopic copy the contacts of bookings to other systems. earlierCRM is crm without erasures.
 var (
-	crm = cqrsflow.Subscriber(subscribe.Spec{
-		Name: "crm", First: consumers.Start, StoresPersonalData: true, AcceptErased: true,
-		On: []subscribe.Handler{subscribe.On(addContact), subscribe.On(removeContact)},
+	crm = subscriber.Part(subscriber.Spec{
+		Name: "crm", BeginAt: consumers.Start, StoresPersonalData: true, AcceptErased: true,
+		On: []subscriber.Handler{subscriber.On(addContact), subscriber.On(removeContact)},
 	})
-	earlierCRM = cqrsflow.Subscriber(subscribe.Spec{
-		Name: "crm", First: consumers.Start, On: []subscribe.Handler{subscribe.On(addContact)},
+	earlierCRM = subscriber.Part(subscriber.Spec{
+		Name: "crm", BeginAt: consumers.Start, On: []subscriber.Handler{subscriber.On(addContact)},
 	})
 	contactsTopic = outbound.Part(outbound.Spec{
-		Name: "contacts", Topic: "contacts", First: consumers.Start, AcceptErased: true,
+		Name: "contacts", Topic: "contacts", BeginAt: consumers.Start, AcceptErased: true,
 		On: []outbound.Handler{
 			outbound.On(func(e *event.Recorded, booked *hotelv1.Booked) (string, *hotelv1.Contact) {
 				return string(e.Stream), booked.Contact

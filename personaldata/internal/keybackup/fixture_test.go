@@ -29,14 +29,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
-	embeddedkafka "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	embeddedkafka "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -55,7 +55,7 @@ const programVariable = "KEYBACKUP_TEST_PROGRAM"
 
 // members has an old event type without marks, whose upcaster fills a personal field.
 var members = decider.New[*hotelv1.Guest]("member",
-	decider.Handle(func(decider.Command, *hotelv1.Guest, *hotelv1.Note) (decider.Events, error) { return nil, nil }),
+	decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Note) (decider.Events, error) { return nil, nil }),
 	decider.Upcast(func(old *hotelv1.Register, _ time.Time) (*hotelv1.Registered, error) {
 		return &hotelv1.Registered{Name: old.Name}, nil
 	}),
@@ -178,13 +178,13 @@ func (s *system) start(roles ...string) {
 	database, err := pgxpool.ParseConfig(s.databaseURL)
 	require.NoError(s.t, err)
 	s.app, err = cqrsflow.New(cqrsflow.Config{
-		Roles:         roles,
+		ProcessRoles:  roles,
 		Kafka:         []kgo.Opt{kgo.SeedBrokers(s.broker)},
 		Postgres:      database,
 		Prefix:        s.prefix,
 		Partitions:    2,
 		Replication:   1,
-		Data:          s.t.TempDir(),
+		DataDir:       s.t.TempDir(),
 		OpsAddr:       "127.0.0.1:0",
 		PrincipalKeys: wrappingKey("principals", 9),
 		Authenticate:  func(*http.Request) (principal.Principal, error) { return principal.Principal{}, nil },

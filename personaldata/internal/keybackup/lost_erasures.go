@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
 
@@ -70,7 +71,7 @@ func recordLostErasures(
 		}
 	}
 
-	since = since.Add(-event.MaxClockSkew) // the erasures have the times of other machines
+	since = since.Add(-wire.MaxClockSkew) // the erasures have the times of other machines
 	database := deployment.Database(system.Settings)
 	streams, err := keystore.RecordLostErasures(ctx, database, namesOf(system), since, &further)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -24,9 +24,9 @@ import (
 
 // portal books for the contact in a record's value, with the companion Xanthippe. The record's key is the stream.
 var portal = inbound.Part(inbound.Spec{
-	Name:  "portal",
-	Topic: "portal",
-	First: consumers.Start,
+	Name:    "portal",
+	Topic:   "portal",
+	BeginAt: consumers.Start,
 	On: inbound.Raw(func(_ context.Context, record *kgo.Record) (inbound.Command[*hotelv1.Book], error) {
 		return inbound.Command[*hotelv1.Book]{Stream: event.StreamID(record.Key), Body: &hotelv1.Book{
 			GuestId:    strings.ToLower(string(record.Value)),

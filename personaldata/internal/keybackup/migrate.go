@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
-	"github.com/cqrsflow/cqrsflow/schemas"
 )
 
 // migration encrypts the personal fields that are clear text in the source of a restore. All other events keep their
@@ -67,18 +67,18 @@ func (m *migration) clearPart(e *event.Envelope) (*event.Envelope, error) {
 
 	part := *e
 	part.Data = body.Public
-	if e.ContentType == schemas.ContentTypeProtobuf {
+	if e.ContentType == codec.ContentTypeProtobuf {
 		return &part, nil
 	}
 
 	message := m.types[e.Aggregate].Messages[e.Type].New().Interface()
-	if err := schemas.Unmarshal(e.ContentType, part.Data, message); err != nil {
+	if err := codec.Unmarshal(e.ContentType, part.Data, message); err != nil {
 		// The decoder's error is left out, because it may quote a personal value.
 		return nil, fmt.Errorf("%w: version %d of %s cannot be decoded", event.ErrMalformed, e.Version, e.Address())
 	}
 
-	part.ContentType = schemas.ContentTypeProtobuf
-	part.Data, err = schemas.Marshal(message)
+	part.ContentType = codec.ContentTypeProtobuf
+	part.Data, err = codec.Marshal(message)
 	return &part, err
 }
 

@@ -16,12 +16,13 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -253,12 +254,12 @@ func TestRestoreWithTenants(t *testing.T) {
 func TestRepeatsAreRecognizedWithoutDigests(t *testing.T) {
 	t.Parallel()
 	dir, keyFile := newPaths(t)
-	note := func(s *system) event.Outcome {
+	note := func(s *system) wire.Outcome {
 		client, err := cqrsflow.Client(s.app, members)
 		require.NoError(t, err)
 		result, err := client.Do(t.Context(), "m", &hotelv1.Note{Text: "Quirinal"}, producer.WithID("n-1"))
 		require.NoError(t, err)
-		return result.Outcome
+		return wire.OutcomeOf(result.Outcome)
 	}
 	source := newSystem(t, "members")
 	source.run("topology", "apply")

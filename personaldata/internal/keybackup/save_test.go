@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/cli/backup"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
-	"github.com/cqrsflow/cqrsflow/schemas"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -39,7 +39,7 @@ type Erasures struct {
 // Add adds a Forgotten event.
 func (b *Erasures) Add(e *event.Envelope) error {
 	var forgotten cqrsflowv1.Forgotten
-	if err := schemas.Unmarshal(e.ContentType, e.Data, &forgotten); err != nil {
+	if err := codec.Unmarshal(e.ContentType, e.Data, &forgotten); err != nil {
 		return fmt.Errorf("version %d of %s: %w", e.Version, e.Address(), err)
 	}
 

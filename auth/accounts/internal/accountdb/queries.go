@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // ByEmail returns the user with a normalised address. The row's Version is 0 if there is no such user.
@@ -119,12 +119,12 @@ func checkSessionValid(
 	sessionState *sessionv1.SessionState,
 	now time.Time,
 ) error {
-	sessionCommand := decider.Command{Stream: event.StreamID(sessionID), RecordedTime: now}
+	sessionCommand := decider.CommandInfo{Stream: event.StreamID(sessionID), RecordedTime: now}
 	if _, err := session.Aggregate.Decide(sessionCommand, sessionState, &sessionv1.CheckSession{}); err != nil {
 		return err
 	}
 
-	userCommand := decider.Command{Stream: event.StreamID(sessionState.GetUser()), RecordedTime: now}
+	userCommand := decider.CommandInfo{Stream: event.StreamID(sessionState.GetUser()), RecordedTime: now}
 	if _, err := user.Aggregate.Decide(userCommand, userState, &userv1.CheckUser{}); err != nil {
 		return err
 	}

@@ -6,19 +6,18 @@ import (
 	"embed"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/source"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 //go:embed migrations/*.sql

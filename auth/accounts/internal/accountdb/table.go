@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // CodeEmailTaken is the rejection code for an e-mail address that belongs to another user (RegisterUser, ChangeEmail).
@@ -61,8 +61,8 @@ var errConcurrentInsert = errors.New("another transaction inserted the row first
 // does not respond or the row stays locked for a second, or the context's error. After these errors, the command may
 // still have been applied.
 func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (Row[S], error) {
-	if err := schemas.Validate(command); err != nil {
-		return Row[S]{}, fmt.Errorf("%w: %s: %v", event.ErrInvalid, schemas.Name(command), err)
+	if err := codec.Validate(command); err != nil {
+		return Row[S]{}, fmt.Errorf("%w: %s: %v", event.ErrInvalid, codec.Name(command), err)
 	}
 
 	row, err := t.doOnce(ctx, id, command)
@@ -71,7 +71,7 @@ func (t *Table[S]) Do(ctx context.Context, id string, command proto.Message) (Ro
 	}
 
 	if _, rejected := errors.AsType[*event.Rejection](err); err != nil && !rejected {
-		return row, fmt.Errorf("%s: %w", schemas.Name(command), err)
+		return row, fmt.Errorf("%s: %w", codec.Name(command), err)
 	}
 
 	return row, err
@@ -114,7 +114,7 @@ func (t *Table[S]) doOnce(ctx context.Context, id string, command proto.Message)
 		return row, classifyError(err)
 	}
 
-	envelope := decider.Command{Stream: event.StreamID(id), RecordedTime: row.At}
+	envelope := decider.CommandInfo{Stream: event.StreamID(id), RecordedTime: row.At}
 	events, err := t.decider.Decide(envelope, row.State, command)
 	if err != nil || len(events) == 0 {
 		return row, err

@@ -15,11 +15,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
@@ -30,14 +30,14 @@ var migrations embed.FS
 const Name = "erasures"
 
 // Spec specifies the projection "erasures". The schema of the accounts must exist.
-func Spec(names pgschema.Names) postgres.Spec {
+func Spec(names pgschema.Names) projection.Spec {
 	files, err := fs.Sub(migrations, "migrations")
 	if err != nil {
 		panic(err) // the name is a constant
 	}
 
-	return postgres.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []postgres.Handler{
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
+	return projection.Spec{Name: Name, SchemaVersion: 1, Migrations: files, On: []projection.Handler{
+		projection.On(func(q *pgx.Batch, e *event.Recorded, body *userv1.UserErased) {
 			q.Queue(`INSERT INTO erasures (user_id, recorded_at) VALUES ($1, $2)`,
 				string(e.Stream), body.GetRecordedAt().AsTime())
 			q.Queue(names.SQL(`WITH back AS (DELETE FROM {accounts}.users WHERE id = $1 RETURNING id)
@@ -51,6 +51,6 @@ func Projection(names pgschema.Names) pgmodel.Projection {
 	return pgmodel.Projection{
 		Model:      pgmodel.FromSpec(Spec(names)),
 		Aggregates: []string{"user"},
-		Wants:      map[string][]string{"user": {schemas.NameOf[*userv1.UserErased]()}},
+		Wants:      map[string][]string{"user": {codec.NameOf[*userv1.UserErased]()}},
 	}
 }

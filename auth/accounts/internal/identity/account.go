@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // account is the target of an authentication attempt: either a user, or an e-mail address that belongs to no user.

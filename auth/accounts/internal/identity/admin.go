@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/schemas"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // OperatorPaths are the prefixes and paths that Operator serves.
@@ -168,7 +168,7 @@ func (s *Service) getUser(c *call) error {
 func newUserResponse(id string, state *userv1.UserState) User {
 	response := User{
 		ID:           id,
-		Status:       schemas.Word(state.GetStatus()),
+		Status:       codec.Word(state.GetStatus()),
 		Reason:       state.GetReason(),
 		Email:        state.GetEmail(),
 		Name:         state.GetName(),

@@ -9,9 +9,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 const adminAddress = "boss@example.org"

@@ -11,12 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // caller is the user and the session that sent a request. Both states are current, and do not come from the token.

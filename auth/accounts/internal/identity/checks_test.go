@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 const ada = "ada@example.org"

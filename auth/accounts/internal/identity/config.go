@@ -20,12 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Commands sends commands and returns their outcomes. *producer.Publisher implements it.
+// Commands sends commands and returns their outcomes. *publish.Publisher implements it.
 type Commands interface {
 	// Do waits for the outcome until the context's deadline.
-	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
+	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
 }
 
 // Access decides which users a caller may see; *policy.Engine implements it.

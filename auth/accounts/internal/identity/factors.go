@@ -8,8 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/event"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // enrolTotp handles POST /v1/auth/mfa/totp. It creates a seed, which is the secret that the authenticator app shares.

@@ -33,12 +33,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMain(m *testing.M) {
@@ -112,35 +113,35 @@ type fakeKafka struct {
 
 func (k *fakeKafka) Do(
 	_ context.Context,
-	c event.Command,
+	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (event.Outcome, error) {
+) (wire.Outcome, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.down {
-		return event.Outcome{}, fmt.Errorf("%w: down", event.ErrUnavailable)
+		return wire.Outcome{}, fmt.Errorf("%w: down", event.ErrUnavailable)
 	}
 
 	if known, ok := k.known[c.ID]; ok && known != string(body) {
-		return event.Outcome{Kind: event.Invalid, Code: "command_id_reused"}, nil
+		return wire.Outcome{Kind: event.Invalid, Code: "command_id_reused"}, nil
 	} else if ok {
-		return event.Outcome{Kind: event.Accepted}, nil
+		return wire.Outcome{Kind: event.Accepted}, nil
 	}
 
 	k.known[c.ID] = string(body)
 	k.bodies = append(append(k.bodies, body...), c.ID+" "+string(c.Stream)+"\n"...)
 	m, err := aggregates.MustTypeOf(user.Aggregate).Codec.DecodeCommand(c.Type, contentType, body)
 	if err != nil || aggregate != user.Name {
-		return event.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
+		return wire.Outcome{}, fmt.Errorf("%s of %s: %w", c.Type, aggregate, err)
 	}
 
 	events, err := decidertest.Decide(user.Aggregate, decidertest.Command{
-		Command: decider.Command(aggregates.HandlerCommandOf(&c)),
-		Body:    m.(proto.Message),
+		CommandInfo: decider.CommandInfo(aggregates.HandlerCommandOf(&c)),
+		Body:        m.(proto.Message),
 	}, user.Aggregate.Fold(k.users[c.Stream]...))
 	k.users[c.Stream] = append(k.users[c.Stream], events...)
-	return event.Outcome{Kind: event.Accepted}, err
+	return wire.Outcome{Kind: event.Accepted}, err
 }
 
 // eventTypes returns the types of a user's events, separated by spaces.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Receipt confirms that a user was erased, and when. Only the user's ID remains, in the log and in the audit table.

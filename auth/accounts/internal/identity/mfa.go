@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/event"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // maxCodeLength is the maximum length of a submitted TOTP code or recovery code, in bytes.

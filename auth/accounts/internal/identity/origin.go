@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // deviceCookie is the name of the cookie that identifies a device that has logged in before. Logins from such a device

@@ -10,9 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/password"
 	"github.com/cqrsflow/cqrsflow/event"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
 )
 
 // resetTokenLifetime is how long the token of a password reset is valid.

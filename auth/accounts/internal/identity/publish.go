@@ -9,7 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/user/v1"
 )
 
@@ -56,7 +57,7 @@ func (s *Service) publishChangesLater(user string) {
 // publishChange sends a change as a command with a deterministic ID, so that repeated sends are deduplicated.
 func (s *Service) publishChange(ctx context.Context, change accountdb.Change) error {
 	body := &userv1.RecordUser{AccountVersion: change.Version, Roles: change.Roles, Erased: change.Erased}
-	data, err := schemas.Marshal(body)
+	data, err := codec.Marshal(body)
 	if err != nil {
 		return err
 	}
@@ -70,8 +71,8 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 		id += "-erased"
 	}
 
-	command := event.Command{ID: id, Type: schemas.Name(body), Stream: event.StreamID(change.User)}
-	outcome, err := s.cfg.Commands.Do(ctx, command, "user", schemas.ContentTypeProtobuf, data)
+	command := wire.Command{ID: id, Type: codec.Name(body), Stream: event.StreamID(change.User)}
+	outcome, err := s.cfg.Commands.Do(ctx, command, "user", codec.ContentTypeProtobuf, data)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: record user %s: %w", event.ErrUnavailable, change.User, err)

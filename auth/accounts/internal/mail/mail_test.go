@@ -21,6 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -195,7 +196,7 @@ func TestSMTPUnresponsiveServer(t *testing.T) {
 	go func() { done <- client(t, s, nil).Send(ctx, hello) }()
 	<-s.silent
 	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) || event.SafeToRetry(err) {
+	if err := <-done; !errors.Is(err, context.Canceled) || wire.SafeToRetry(err) {
 		t.Error(err)
 	}
 

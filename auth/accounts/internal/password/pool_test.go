@@ -16,6 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -241,7 +242,7 @@ func TestPoolIsBounded(t *testing.T) {
 	// Two requests compute, two are next, and three wait. All others are rejected immediately.
 	for range 43 {
 		if err := <-results; !errors.Is(err, ErrOverloaded) || !errors.Is(err, event.ErrUnavailable) ||
-			!event.SafeToRetry(err) {
+			!wire.SafeToRetry(err) {
 			t.Fatal(err)
 		}
 	}

@@ -52,7 +52,7 @@ var Aggregate = decider.New[*userv1.UserState](Name,
 
 // record returns the event for a change of an account. It never rejects the command, because the account has already
 // changed in PostgreSQL.
-func record(cmd decider.Command, state *userv1.UserState, change *userv1.RecordUser) (decider.Events, error) {
+func record(cmd decider.CommandInfo, state *userv1.UserState, change *userv1.RecordUser) (decider.Events, error) {
 	at := timestamppb.New(cmd.RecordedTime)
 	roles := slices.Sorted(slices.Values(change.GetRoles()))
 	switch {

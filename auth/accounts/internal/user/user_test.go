@@ -20,8 +20,8 @@ var now = time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func record(version int64, erased bool, roles ...string) decidertest.Command {
 	return decidertest.Command{
-		Command: decider.Command{Stream: "u-1", RecordedTime: now},
-		Body:    &userv1.RecordUser{AccountVersion: version, Roles: roles, Erased: erased},
+		CommandInfo: decider.CommandInfo{Stream: "u-1", RecordedTime: now},
+		Body:        &userv1.RecordUser{AccountVersion: version, Roles: roles, Erased: erased},
 	}
 }
 

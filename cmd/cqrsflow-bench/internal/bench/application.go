@@ -56,7 +56,7 @@ func (c Shop) startApplication(
 	}
 
 	cfg := c.applicationConfig(db, env)
-	cfg.Roles = roles
+	cfg.ProcessRoles = roles
 	cfg.Partitions = componentPartitions
 	running, err := runApplication(ctx, env, cfg, parts)
 	if err != nil {
@@ -83,10 +83,10 @@ func (c Shop) applicationConfig(db *Database, env *environment) cqrsflow.Config 
 	cfg.Kafka = c.Kafka
 	cfg.Postgres = db.Store.Pool().Config()
 	cfg.Prefix = env.prefix
-	cfg.Data = env.dir
+	cfg.DataDir = env.dir
 	cfg.OpsAddr = "127.0.0.1:0"
 	cfg.Logger = c.Logger
-	cfg.Roles = []string{"command", "project", "react", "api"}
+	cfg.ProcessRoles = []string{"command", "project", "react", "api"}
 	cfg.StartWait = time.Minute
 	cfg.PolicyMode = "enforce"
 	cfg.PrincipalKeys = "bench:" + base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32])

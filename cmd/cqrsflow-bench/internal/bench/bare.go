@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -130,7 +131,7 @@ func (l *bareLoop) produce(ctx context.Context, fetches kgo.Fetches, promise fun
 		l.sess.Produce(ctx, l.enc.Event(&env, l.to.Events), promise)
 		// A real digest is 16 bytes that do not compress, so random bytes can stand in for it.
 		digest := binary.NativeEndian.AppendUint64(make([]byte, 0, 16), rand.Uint64())
-		outcome := event.Outcome{
+		outcome := wire.Outcome{
 			Aggregate:     env.Aggregate,
 			Stream:        env.Stream,
 			CommandID:     id,

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 )
 
 // kafka starts a broker for the test, and checks at the end that nothing is left on it.

@@ -19,7 +19,8 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // wallets is the number of streams that the deposits and the transfers are spread over.
@@ -60,7 +61,7 @@ func (r *BoundaryReport) Table(w io.Writer) error {
 func RunBoundary(ctx context.Context, cfg Commands, values int) (*BoundaryReport, error) {
 	cfg = cfg.withDefaults()
 	cfg.Partitions, cfg.Workers = 1, 1
-	deposit := func(_ decider.Command, _ *schoolv1.Wallet, cmd *schoolv1.Credited) (decider.Events, error) {
+	deposit := func(_ decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.Credited) (decider.Events, error) {
 		return decider.Events{cmd}, nil
 	}
 
@@ -178,14 +179,14 @@ func (t *traffic) measureBacklog(
 ) (Figures, error) {
 	first := t.published
 	cpuBefore := t.cpu
-	t.source = func() (event.Command, proto.Message) {
+	t.source = func() (wire.Command, proto.Message) {
 		stream, body := next(t.published - first - 1)
-		return event.Command{
+		return wire.Command{
 			Tenant:    "acme",
 			Boundary:  typ.Boundary,
 			Aggregate: typ.Name,
 			Stream:    event.StreamID(strconv.Itoa(stream)),
-			Type:      schemas.Name(body),
+			Type:      codec.Name(body),
 		}, body
 	}
 	if err := t.publish(ctx, first+n); err != nil {

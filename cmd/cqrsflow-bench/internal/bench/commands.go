@@ -17,8 +17,9 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -110,7 +111,7 @@ type traffic struct {
 	// guard signs and checks commands; nil if they are not guarded.
 	guard *guard
 	// source returns the next command. By default, it generates commands for orders.
-	source func() (event.Command, proto.Message)
+	source func() (wire.Command, proto.Message)
 	// unsuccessful counts the commands that were not accepted.
 	unsuccessful atomic.Int64
 
@@ -221,7 +222,7 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 const unpaidOrders = 8_000
 
 // next returns a new command and its encoded body. It signs the command if the benchmark is guarded.
-func (t *traffic) next() (command event.Command, body []byte, err error) {
+func (t *traffic) next() (command wire.Command, body []byte, err error) {
 	t.published++
 	command, message := t.source()
 	command.ID = "c-" + strconv.Itoa(t.published)
@@ -238,7 +239,7 @@ func (t *traffic) next() (command event.Command, body []byte, err error) {
 }
 
 // order returns a command that places an order or pays for one.
-func (t *traffic) order() (c event.Command, body proto.Message) {
+func (t *traffic) order() (c wire.Command, body proto.Message) {
 	order := t.orders
 	// The number of unpaid orders grows slowly to unpaidOrders, so that a short benchmark also contains payments.
 	if len(t.unpaid) <= min(unpaidOrders, t.published/10) {
@@ -254,7 +255,7 @@ func (t *traffic) order() (c event.Command, body proto.Message) {
 		t.unpaid = t.unpaid[:last]
 	}
 
-	return event.Command{Type: schemas.Name(body), Stream: event.StreamID("order-" + strconv.Itoa(order))}, body
+	return wire.Command{Type: codec.Name(body), Stream: event.StreamID("order-" + strconv.Itoa(order))}, body
 }
 
 // newProcessor returns a processor for the benchmark's topics.

@@ -63,7 +63,7 @@ func startOrdersWithPolicies(ctx context.Context, s *setup) (http.Handler, error
 func startShop(ctx context.Context, s *setup) (http.Handler, error) {
 	var features []cqrsflow.Part
 	for _, feature := range s.cfg.Features {
-		features = append(features, app.FeaturePart[cqrsflow.Part](*feature))
+		features = append(features, app.FeaturePart(*feature))
 	}
 
 	return s.startShopWith(ctx, features)
@@ -92,13 +92,13 @@ func idleParts[C, M proto.Message](prefix string) []cqrsflow.Part {
 	return []cqrsflow.Part{
 		idleAggregate[C, M](prefix + "-source"),
 		idleAggregate[M, *hotelv1.PlainPerson](prefix + "-target"),
-		cqrsflow.Reactor(reactor.Spec{Name: prefix + "_relay", First: consumers.Start, On: []reactor.Handler{forward}}),
+		reactor.Part(reactor.Spec{Name: prefix + "_relay", BeginAt: consumers.Start, On: []reactor.Handler{forward}}),
 	}
 }
 
 // idleAggregate returns an aggregate type with the command C, the event E and a list.
 func idleAggregate[C, E proto.Message](name string) cqrsflow.Part {
-	ignore := func(decider.Command, *hotelv1.PlainPerson, C) (decider.Events, error) { return nil, nil }
+	ignore := func(decider.CommandInfo, *hotelv1.PlainPerson, C) (decider.Events, error) { return nil, nil }
 	aggregate := decider.New[*hotelv1.PlainPerson](name, decider.Handle(ignore, decider.Internal), decider.Ignore[E]())
 	return cqrsflow.Aggregate(aggregate, cqrsflow.List())
 }

@@ -5,16 +5,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // guard makes the processor verify the signature of each command and evaluate the policies before it decides the
 // command.
 type guard struct {
-	keys     *principal.Keyring
-	signer   *principal.Signer
+	keys     *signature.Keyring
+	signer   *signature.Signer
 	policies *policy.Engine
 }
 
@@ -22,11 +23,11 @@ type guard struct {
 func (t *traffic) enableGuard() error {
 	g := &guard{}
 	var err error
-	if g.keys, err = principal.ParseKeyring(secret.GenerateText("bench")); err != nil {
+	if g.keys, err = signature.ParseKeyring(secret.GenerateText("bench")); err != nil {
 		return err
 	}
 
-	g.signer = &principal.Signer{
+	g.signer = &signature.Signer{
 		Keys: g.keys,
 		As:   principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
 	}

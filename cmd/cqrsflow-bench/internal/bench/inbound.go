@@ -97,7 +97,7 @@ func RunInbound(ctx context.Context, cfg Shop) (*Report, error) {
 	cfg.Run = db.Run
 	prefix := Name("-")
 	b := &inboundBench{db: db, topic: prefix + "-foreign", count: orders.Count}
-	spec := inbound.Spec{Name: "foreign", Topic: b.topic, First: consumers.Start, On: inbound.JSON(placeForeignOrder)}
+	spec := inbound.Spec{Name: "foreign", Topic: b.topic, BeginAt: consumers.Start, On: inbound.JSON(placeForeignOrder)}
 	parts := []cqrsflow.Part{cqrsflow.Aggregate(shoporder.Aggregate), inbound.Part(spec)}
 	b.application, err = cfg.startApplication(ctx, db, prefix, []string{"command", "api"}, parts, b.topic)
 	if err != nil {

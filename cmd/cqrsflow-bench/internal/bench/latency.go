@@ -11,8 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // turns is how often each side of a latency benchmark (the processor and the bare loop) is measured.
@@ -29,7 +30,7 @@ func (t *traffic) latencyOneInFlight(ctx context.Context) (*Report, error) {
 }
 
 // sendSequentially sends each command after the outcome of the previous command, and returns n latencies.
-func (t *traffic) sendSequentially(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
+func (t *traffic) sendSequentially(ctx context.Context, pub *publish.Publisher, n int) ([]time.Duration, error) {
 	var latencies []time.Duration
 	for i := range n + 1 {
 		command, body, err := t.next()
@@ -63,7 +64,7 @@ func (t *traffic) latencyAtRate(ctx context.Context) (*Report, error) {
 }
 
 // sendAtRate sends commands at the configured rate without waiting for their outcomes, and returns n latencies.
-func (t *traffic) sendAtRate(ctx context.Context, pub *producer.Publisher, n int) ([]time.Duration, error) {
+func (t *traffic) sendAtRate(ctx context.Context, pub *publish.Publisher, n int) ([]time.Duration, error) {
 	command, body, err := t.next()
 	if err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func (t *traffic) sendAtRate(ctx context.Context, pub *producer.Publisher, n int
 		}
 
 		pending.Add(1)
-		err = pub.Enqueue(ctx, command, t.typ.Name, record.Protobuf, body, func(_ event.Outcome, err error) {
+		err = pub.Enqueue(ctx, command, t.typ.Name, record.Protobuf, body, func(_ wire.Outcome, err error) {
 			defer pending.Done()
 			latency := time.Since(due)
 			mu.Lock()
@@ -134,7 +135,7 @@ func (t *traffic) measureLatencies(
 	ctx context.Context,
 	report *Report,
 	n int,
-	send func(context.Context, *producer.Publisher, int) ([]time.Duration, error),
+	send func(context.Context, *publish.Publisher, int) ([]time.Duration, error),
 ) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.Limit,
 		fmt.Errorf("not done within %v: %w", t.Limit, context.DeadlineExceeded))
@@ -161,7 +162,7 @@ func (t *traffic) measureLatencies(
 			}
 
 			count := n*(turn+1)/turns - n*turn/turns
-			sendWhenSteady := func(ctx context.Context, pub *producer.Publisher) ([]time.Duration, error) {
+			sendWhenSteady := func(ctx context.Context, pub *publish.Publisher) ([]time.Duration, error) {
 				if err := waitUntil(ctx, steady); err != nil {
 					return nil, err
 				}
@@ -186,10 +187,10 @@ func (t *traffic) measureLatencies(
 
 // turn takes one measurement. It runs two functions concurrently: "run" decides commands, and "send" publishes them.
 func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Context) error,
-	send func(context.Context, *producer.Publisher) ([]time.Duration, error),
+	send func(context.Context, *publish.Publisher) ([]time.Duration, error),
 ) (took []time.Duration, err error) {
 	t.unpaid = nil // the unpaid orders were placed in the other side's topics, so they cannot be paid here
-	pub, err := producer.NewPublisher(ctx, producer.PublisherConfig{
+	pub, err := publish.New(ctx, publish.Config{
 		Kafka:      t.kafka,
 		Prefix:     prefix,
 		Aggregates: []string{t.typ.Name},

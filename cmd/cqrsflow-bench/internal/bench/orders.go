@@ -14,6 +14,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Orders configures the log of orders that the benchmarks of projections use. A zero field selects its default.
@@ -193,7 +194,7 @@ type partitionWriter struct {
 // decide appends the events of a command to the nth order.
 func (w *partitionWriter) decide(n int, at time.Time, body proto.Message) error {
 	target := &w.orders[n]
-	events, err := orderType.Decide(event.Command{Stream: target.id, Time: at}, body, target.state)
+	events, err := orderType.Decide(wire.Command{Stream: target.id, Time: at}, body, target.state)
 	if err != nil {
 		return err
 	}

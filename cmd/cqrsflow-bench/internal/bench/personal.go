@@ -26,9 +26,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
 )
 
 // benchPersonalCmd is the subcommand "personal".
@@ -109,7 +109,7 @@ func (r *PersonalReport) Table(w io.Writer) error {
 // personAggregate returns an aggregate in which the message P is the command, the event and the state.
 func personAggregate[P proto.Message](name string) *decider.Aggregate[P] {
 	return decider.New[P](name,
-		decider.Handle(func(_ decider.Command, _, command P) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, _, command P) (decider.Events, error) {
 			return decider.Events{command}, nil
 		}, decider.Named("record")),
 		decider.Apply(func(state, e P) { proto.Merge(state, e) }))
@@ -185,7 +185,7 @@ func (b *personalBench) parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(plainPersons, cqrsflow.List("email", "country")),
 		cqrsflow.Policies(`@id("bench") permit (principal, action, resource);`),
 		personaldata.Config{Keys: "bench:" + key}.Part(),
-		app.FeaturePart[cqrsflow.Part](app.Feature{Name: "bench", Start: keepProcess}),
+		app.FeaturePart(app.Feature{Name: "bench", Start: keepProcess}),
 	}
 }
 

@@ -20,7 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -39,7 +40,7 @@ type pipeline struct {
 	// commands writes commands.
 	commands *kgo.Client
 
-	// outcomes has a channel of event.Outcome for each request that waits for its outcome, by command ID.
+	// outcomes has a channel of wire.Outcome for each request that waits for its outcome, by command ID.
 	outcomes sync.Map
 	// written is the version of each order's row. rowsChanged is closed and replaced when written changes.
 	mu          sync.Mutex
@@ -160,10 +161,10 @@ func (p *pipeline) decideCommands(ctx context.Context, session *txn.Session) err
 // decideBare decides a command, and updates the state of its order.
 func decideBare(
 	states map[event.StreamID]aggregates.Snapshot,
-	command *event.Command,
+	command *wire.Command,
 	contentType string,
 	rec *kgo.Record,
-) (events []event.Envelope, outcome event.Outcome, err error) {
+) (events []event.Envelope, outcome wire.Outcome, err error) {
 	body, err := orderType.Codec.DecodeCommand(command.Type, contentType, rec.Value)
 	if err != nil {
 		return nil, outcome, err
@@ -204,7 +205,7 @@ func decideBare(
 	}
 
 	states[stream] = order
-	outcome = event.Outcome{
+	outcome = wire.Outcome{
 		Aggregate:     orderType.Name,
 		Stream:        stream,
 		CommandID:     command.ID,
@@ -240,7 +241,7 @@ func (p *pipeline) read(ctx context.Context, events chan<- []*kgo.Record) error 
 			}
 
 			if waiting, ok := p.outcomes.LoadAndDelete(outcome.CommandID); ok {
-				waiting.(chan event.Outcome) <- outcome
+				waiting.(chan wire.Outcome) <- outcome
 			}
 		}
 
@@ -362,18 +363,18 @@ func (p *pipeline) handleCommand(response http.Header, r *http.Request) ([]byte,
 	}
 
 	commandType, _ := orderType.Command(r.PathValue("command"))
-	command := event.Command{
+	command := wire.Command{
 		ID:        r.Header.Get("Idempotency-Key"),
 		Type:      commandType.Type,
 		Aggregate: orderType.Name,
 		Stream:    event.StreamID(r.PathValue("id")),
 		Time:      time.Now(),
 	}
-	outcomes := make(chan event.Outcome, 1)
+	outcomes := make(chan wire.Outcome, 1)
 	p.outcomes.Store(command.ID, outcomes)
 	var enc record.Encoder
 	partition := topology.PartitionOf(command.Stream, p.partitions)
-	rec := enc.Command(&command, p.env.topics.Commands, partition, schemas.ContentTypeJSON, body)
+	rec := enc.Command(&command, p.env.topics.Commands, partition, codec.ContentTypeJSON, body)
 	if err := p.commands.ProduceSync(r.Context(), rec).FirstErr(); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -137,7 +137,7 @@ func (r *relay) readBatch(ctx context.Context) (records []*kgo.Record, positions
 	var encoder record.Encoder
 	for rows.Next() {
 		var position int64
-		e := event.Envelope{Aggregate: orderType.Name, ContentType: schemas.ContentTypeProtobuf}
+		e := event.Envelope{Aggregate: orderType.Name, ContentType: codec.ContentTypeProtobuf}
 		if err := rows.Scan(&position, &e.Stream, &e.Version, &e.Type, &e.Data, &e.CausationID, &e.Time); err != nil {
 			return nil, nil, err
 		}

@@ -15,7 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // table is the peer in the benchmark "shop": a table of events in PostgreSQL with an outbox to Kafka, behind the same
@@ -110,7 +111,7 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 
-	body, err := orderType.Codec.DecodeCommand(command.Type, schemas.ContentTypeJSON, text)
+	body, err := orderType.Codec.DecodeCommand(command.Type, codec.ContentTypeJSON, text)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +126,7 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 	}
 	defer conn.Release()
 
-	envelope := event.Command{
+	envelope := wire.Command{
 		ID:     r.Header.Get("Idempotency-Key"),
 		Stream: event.StreamID(r.PathValue("id")),
 		Time:   time.Now(),
@@ -140,7 +141,7 @@ func (t table) handle(r *http.Request) ([]byte, error) {
 }
 
 // execute runs the transaction of a command. After an error, the caller must roll it back.
-func (t table) execute(ctx context.Context, conn *pgx.Conn, command event.Command, body any) ([]byte, error) {
+func (t table) execute(ctx context.Context, conn *pgx.Conn, command wire.Command, body any) ([]byte, error) {
 	row, err := beginAndLock(ctx, conn, command)
 	if err != nil {
 		return nil, err
@@ -183,7 +184,7 @@ func (t table) execute(ctx context.Context, conn *pgx.Conn, command event.Comman
 
 // beginAndLock begins a transaction, and locks and returns the row of the command's order. A missing order has an empty
 // row.
-func beginAndLock(ctx context.Context, conn *pgx.Conn, command event.Command) (row Row, err error) {
+func beginAndLock(ctx context.Context, conn *pgx.Conn, command wire.Command) (row Row, err error) {
 	row = Row{ID: command.Stream, Snapshot: orderType.EmptySnapshot(), Created: command.Time}
 	row.RecordedTime = command.Time
 

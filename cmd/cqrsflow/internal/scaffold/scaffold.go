@@ -36,7 +36,7 @@ var templates embed.FS
 
 // Part adds the init subcommand.
 func Part() cqrsflow.Part {
-	return app.FeaturePart[cqrsflow.Part](app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
+	return app.FeaturePart(app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
 		return []app.Command{Command()}
 	}})
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/outage"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // verdict says what has become of a record. The values are labels of the metric cqrsflow_inbound_records_total.
@@ -45,7 +45,7 @@ type result struct {
 	// tenant is the tenant of the record's command, if there is a command.
 	tenant string
 	// hold is store.Record.Hold.
-	hold event.Hold
+	hold wire.Hold
 	// isReleased is true if the command belongs to a replay, and has failed after its hold was released.
 	isReleased bool
 }
@@ -94,7 +94,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		return result{verdict: undecided, reason: err, tenant: command.Tenant}
 	}
 
-	if outcome.Code == producer.CodeCommandIDReused {
+	if outcome.Code == wire.CodeCommandIDReused {
 		return resultOfReusedID(command)
 	}
 
@@ -103,16 +103,16 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		decided.reason = fmt.Errorf("%s for %s: %s: %s",
 			command.Type, command.Address(), outcome.Code, outcome.Explanation())
 	}
-	if outcome.Code == producer.CodeHeld {
+	if outcome.Code == wire.CodeHeld {
 		decided.hold = outcome.Hold
 	} else {
-		decided.isReleased = record.Replay.Releases(event.HoldMissing) && outcome.Hold == event.HoldFailed
+		decided.isReleased = record.Replay.Releases(wire.HoldMissing) && outcome.Hold == wire.HoldFailed
 	}
 
-	if outcome.Code == producer.CodeInternal { // Only the log has the cause.
+	if outcome.Code == wire.CodeInternal { // Only the log has the cause.
 		decided.reason = fmt.Errorf("%w (for the cause, search the log for the command ID %s)",
 			decided.reason, command.ID)
-	} else if decided.verdict == dead && outcome.Kind == event.Rejected && outcome.Code != producer.CodeStreamDeleted {
+	} else if decided.verdict == dead && outcome.Kind == event.Rejected && outcome.Code != wire.CodeStreamDeleted {
 		decided.reason = fmt.Errorf("%w (if this means that the record came too early, add %q to RetryOn)",
 			decided.reason, outcome.Code)
 	}
@@ -151,15 +151,15 @@ func resultOfReusedID(command Command) result {
 	// The command may be a correction of the earlier one, which must not get lost.
 	reason := fmt.Errorf("%s for %s: %s: a different command was accepted for the ID %q; `dead-letters apply` sends "+
 		"this command in addition, at most once and after any later records of its key, and `dead-letters drop` "+
-		"discards it", command.Type, command.Address(), producer.CodeCommandIDReused, command.RecordID)
-	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: event.HoldDifferent}
+		"discards it", command.Type, command.Address(), wire.CodeCommandIDReused, command.RecordID)
+	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: wire.HoldDifferent}
 }
 
 // updateReplay records the result in a record's hold and mark.
 func (r result) updateReplay(record *store.Record) {
 	record.Hold = r.hold
 	if r.isReleased { // This failure must not hold the retries of the released command.
-		record.Replay = record.Replay.Release(event.HoldFailed)
+		record.Replay = record.Replay.Release(wire.HoldFailed)
 	}
 }
 
@@ -183,7 +183,7 @@ func resultOfError(err error) result {
 }
 
 // verdictOfOutcome classifies the outcome of a record's command.
-func verdictOfOutcome(outcome *event.Outcome, retryOn []string) verdict {
+func verdictOfOutcome(outcome *wire.Outcome, retryOn []string) verdict {
 	if outcome.Kind == event.Accepted && outcome.Replayed {
 		return duplicate
 	}
@@ -192,13 +192,13 @@ func verdictOfOutcome(outcome *event.Outcome, retryOn []string) verdict {
 	}
 
 	switch outcome.Code {
-	case producer.CodePrincipalExpired, producer.CodePrincipalInvalid:
+	case wire.CodePrincipalExpired, wire.CodePrincipalInvalid:
 		// The clocks or the keys are wrong, which affects all records.
 		return undecided
-	case producer.CodePermissionDenied, producer.CodeUnknownCommand, producer.CodeNotPrepared:
+	case wire.CodePermissionDenied, wire.CodeUnknownCommand, wire.CodeNotPrepared:
 		// During a rolling update, the processor may not have the inbound's policy or its command yet.
 		return waiting
-	case producer.CodeStreamUndecodable:
+	case wire.CodeStreamUndecodable:
 		// During a rolling update or after a rollback, the stream may have an event of a newer release.
 		return waiting
 	}
@@ -239,16 +239,16 @@ func (e *Engine) callHandler(ctx context.Context, record *store.Record) (Command
 }
 
 // send publishes a command when it is its turn, and waits for the outcome.
-func (e *Engine) send(ctx context.Context, command Command, slots chan struct{}, turn *turn) (event.Outcome, error) {
+func (e *Engine) send(ctx context.Context, command Command, slots chan struct{}, turn *turn) (wire.Outcome, error) {
 	turn.await()
 	slots <- struct{}{} // Enqueue can call the application, too (cqrsflow.Prepare).
 	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
 	defer cancel()
 
-	var outcome event.Outcome
+	var outcome wire.Outcome
 	done := make(chan error, 1)
-	err := e.cfg.Commands.Enqueue(ctx, command.Command, command.Aggregate, schemas.ContentTypeProtobuf, command.Body,
-		func(received event.Outcome, err error) {
+	err := e.cfg.Commands.Enqueue(ctx, command.Command, command.Aggregate, codec.ContentTypeProtobuf, command.Body,
+		func(received wire.Outcome, err error) {
 			outcome = received
 			done <- err
 		})
@@ -258,7 +258,7 @@ func (e *Engine) send(ctx context.Context, command Command, slots chan struct{},
 		err = <-done
 	}
 	if err != nil {
-		return event.Outcome{}, fmt.Errorf("send %s to %s: %w", command.Type, command.Address(), err)
+		return wire.Outcome{}, fmt.Errorf("send %s to %s: %w", command.Type, command.Address(), err)
 	}
 
 	return outcome, nil

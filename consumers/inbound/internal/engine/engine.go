@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Config configures an Engine. Run requires all fields but FromEnd, RetryOn, RemembersCommands, CheckPause and
@@ -58,21 +58,21 @@ type Config struct {
 // Command is the command for a record.
 type Command struct {
 	// Command has no ID, because the engine derives it.
-	event.Command
+	wire.Command
 	// Body is encoded in protobuf.
 	Body []byte
 	// RecordID is the record's own ID, or empty.
 	RecordID string
 }
 
-// Publisher publishes commands, like producer.Publisher.
+// Publisher publishes commands, like publish.Publisher.
 type Publisher interface {
 	Enqueue(
 		ctx context.Context,
-		command event.Command,
+		command wire.Command,
 		aggregate, contentType string,
 		body []byte,
-		done func(event.Outcome, error),
+		done func(wire.Outcome, error),
 	) error
 }
 

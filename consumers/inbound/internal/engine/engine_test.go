@@ -24,7 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestEachRecordHasItsEffectOnceAndInOrder(t *testing.T) {
@@ -196,12 +196,12 @@ func TestDeadLetterOfRejectionMentionsRetryOn(t *testing.T) {
 func TestDeadLetterOfDeletedStreamDoesNotMentionRetryOn(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
-	f.reject("a1", producer.CodeStreamDeleted)
+	f.reject("a1", wire.CodeStreamDeleted)
 	f.write("a1")
 	f.start()
 
 	got := f.awaitStored(0, 1)[0].Reason
-	if !strings.Contains(got, producer.CodeStreamDeleted) || strings.Contains(got, "RetryOn") {
+	if !strings.Contains(got, wire.CodeStreamDeleted) || strings.Contains(got, "RetryOn") {
 		t.Errorf("got the reason %q, want the code without advice about RetryOn", got)
 	}
 }
@@ -209,7 +209,7 @@ func TestDeadLetterOfDeletedStreamDoesNotMentionRetryOn(t *testing.T) {
 func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
-	f.reject("a1", producer.CodeCommandIDReused)
+	f.reject("a1", wire.CodeCommandIDReused)
 	f.write("a1")
 	f.start()
 
@@ -230,7 +230,7 @@ func TestUnavailableRecordHoldsBackOnlyItsKey(t *testing.T) {
 	f := newFixture(t, 1)
 	f.reject("a1", "unavailable")
 	f.reject("b1", "too_early")
-	f.reject("c1", producer.CodeInternal)
+	f.reject("c1", wire.CodeInternal)
 	f.write("a1", "a2", "b1", "c1", "c2")
 	f.start()
 	f.awaitEffects("", "c2")
@@ -369,8 +369,8 @@ func TestFormerOwnerIsFenced(t *testing.T) {
 		"Renew":   former.Renew(ctx, ""),
 		"Release": former.Release(ctx),
 	} {
-		if !errors.Is(err, event.ErrFenced) {
-			t.Errorf("%s: got %v, want event.ErrFenced", name, err)
+		if !errors.Is(err, wire.ErrFenced) {
+			t.Errorf("%s: got %v, want ErrFenced", name, err)
 		}
 	}
 }
@@ -511,14 +511,14 @@ func TestResultOfError(t *testing.T) {
 
 func TestVerdictOfOutcome(t *testing.T) {
 	for code, want := range map[string]verdict{
-		producer.CodeStreamUndecodable: waiting,
-		producer.CodePrincipalExpired:  undecided,
-		producer.CodePermissionDenied:  waiting,
-		producer.CodeInvalid:           dead,
-		producer.CodeInternal:          dead,
-		"listed":                       waiting,
+		wire.CodeStreamUndecodable: waiting,
+		wire.CodePrincipalExpired:  undecided,
+		wire.CodePermissionDenied:  waiting,
+		wire.CodeInvalid:           dead,
+		wire.CodeInternal:          dead,
+		"listed":                   waiting,
 	} {
-		if got := verdictOfOutcome(&event.Outcome{Kind: event.Rejected, Code: code}, []string{"listed"}); got != want {
+		if got := verdictOfOutcome(&wire.Outcome{Kind: event.Rejected, Code: code}, []string{"listed"}); got != want {
 			t.Errorf("%s: got %s, want %s", code, got, want)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -38,25 +39,25 @@ type processor struct {
 
 func (p *processor) Enqueue(
 	_ context.Context,
-	command event.Command,
+	command wire.Command,
 	_, _ string,
 	body []byte,
-	done func(event.Outcome, error),
+	done func(wire.Outcome, error),
 ) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	switch code := p.rejections[string(body)]; {
 	case p.acceptedID[command.ID]:
-		done(event.Outcome{Kind: event.Accepted, Replayed: true}, nil)
+		done(wire.Outcome{Kind: event.Accepted, Replayed: true}, nil)
 	case code == "unavailable":
 		return event.ErrUnavailable
 	case code != "":
-		done(event.Outcome{Kind: event.Rejected, Code: code}, nil)
+		done(wire.Outcome{Kind: event.Rejected, Code: code}, nil)
 	default:
 		p.acceptedID[command.ID] = true
 		p.effects = append(p.effects, string(body))
-		done(event.Outcome{Kind: event.Accepted}, nil)
+		done(wire.Outcome{Kind: event.Accepted}, nil)
 	}
 
 	return nil

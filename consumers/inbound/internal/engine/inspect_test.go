@@ -103,7 +103,7 @@ func (f *fixture) expectRefusal(to, text string) {
 }
 
 func TestLostDatabaseIsNotAFirstStart(t *testing.T) {
-	for name, fromEnd := range map[string]bool{"First: Start": false, "First: End": true} {
+	for name, fromEnd := range map[string]bool{"BeginAt: Start": false, "BeginAt: End": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, 1)

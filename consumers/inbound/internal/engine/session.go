@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -101,7 +101,7 @@ func (s *session) pause(ctx context.Context, d time.Duration, signal <-chan stru
 // check records the result of a step, and aborts the session if the lease is lost.
 func (s *session) check(ctx context.Context, a activity, err error) {
 	switch {
-	case errors.Is(err, event.ErrFenced), lacksTables(err):
+	case errors.Is(err, wire.ErrFenced), lacksTables(err):
 		s.abort()
 	case ctx.Err() == nil:
 		s.problems.report(a, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Dropped, or
@@ -33,22 +34,22 @@ type line struct {
 }
 
 type savedRecord struct {
-	Number    int64        `json:"number"`
-	Topic     string       `json:"topic"`
-	Partition int32        `json:"partition"`
-	Offset    int64        `json:"offset"`
-	Epoch     int32        `json:"epoch,omitempty"`
-	Timestamp int64        `json:"timestamp"`
-	Key       []byte       `json:"key"`
-	Value     []byte       `json:"value"`
-	Headers   []header     `json:"headers,omitempty"`
-	Tenant    string       `json:"tenant,omitempty"`
-	Dead      bool         `json:"dead,omitempty"`
-	Reason    string       `json:"reason,omitempty"`
-	Attempts  int          `json:"attempts,omitempty"`
-	Since     time.Time    `json:"since"`
-	Replay    event.Replay `json:"replay,omitempty"`
-	Hold      event.Hold   `json:"hold,omitempty"`
+	Number    int64       `json:"number"`
+	Topic     string      `json:"topic"`
+	Partition int32       `json:"partition"`
+	Offset    int64       `json:"offset"`
+	Epoch     int32       `json:"epoch,omitempty"`
+	Timestamp int64       `json:"timestamp"`
+	Key       []byte      `json:"key"`
+	Value     []byte      `json:"value"`
+	Headers   []header    `json:"headers,omitempty"`
+	Tenant    string      `json:"tenant,omitempty"`
+	Dead      bool        `json:"dead,omitempty"`
+	Reason    string      `json:"reason,omitempty"`
+	Attempts  int         `json:"attempts,omitempty"`
+	Since     time.Time   `json:"since"`
+	Replay    wire.Replay `json:"replay,omitempty"`
+	Hold      wire.Hold   `json:"hold,omitempty"`
 }
 
 // droppedRecord is a row of the table dropped.
@@ -100,7 +101,7 @@ func (l *line) record() Record {
 		Attempts: saved.Attempts,
 		Since:    saved.Since,
 		// No hold stays released: the command may have been decided, and the restored log may not show that any more.
-		Replay: saved.Replay & event.Replayed,
+		Replay: saved.Replay & wire.Replayed,
 		Hold:   saved.Hold,
 	}
 }

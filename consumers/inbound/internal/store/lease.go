@@ -10,11 +10,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Lease is the right to process an inbound topic. It is safe for concurrent use. After another process has acquired
-// the lease, its methods fail with event.ErrFenced.
+// the lease, its methods fail with wire.ErrFenced.
 type Lease struct {
 	store    *Store
 	token    string
@@ -23,7 +23,7 @@ type Lease struct {
 	revision atomic.Int64
 }
 
-var errLeaseLost = fmt.Errorf("%w: the lease has ended", event.ErrFenced)
+var errLeaseLost = fmt.Errorf("%w: the lease has ended", wire.ErrFenced)
 
 // Acquire returns a lease for the process owner, or nil if another lease has not expired. Only PostgreSQL's clock is
 // used.
@@ -70,7 +70,7 @@ func (l *Lease) Release(ctx context.Context) error {
 	})
 }
 
-// Progress returns the stored progress. It fails with event.ErrFenced if the revision has gone back.
+// Progress returns the stored progress. It fails with wire.ErrFenced if the revision has gone back.
 func (l *Lease) Progress(ctx context.Context) (progress Progress, err error) {
 	known := l.revision.Load()
 	err = l.transact(ctx, "read the progress", func(t tables) (int64, error) {

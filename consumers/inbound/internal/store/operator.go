@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // AllDeadLetters selects all dead letters, in place of the ID of one record.
@@ -68,11 +68,11 @@ func (s *Store) Retry(ctx context.Context, id int64, now time.Time) (count int, 
 }
 
 // Apply is like Retry, but selects only the dead letters with a hold, and releases that hold.
-func (s *Store) Apply(ctx context.Context, id int64, hold event.Hold, now time.Time) (count int, err error) {
+func (s *Store) Apply(ctx context.Context, id int64, hold wire.Hold, now time.Time) (count int, err error) {
 	// The text of a mark is a list of names, so the texts of two marks can be joined.
 	return s.retry(ctx, `UPDATE {s}.records
 		SET dead = false, since = $3, replay = concat_ws(',', nullif(replay, ''), $6::text)
-		WHERE `+selected+` AND dead AND hold = $5`, id, now, hold.String(), event.Replayed.Release(hold).String())
+		WHERE `+selected+` AND dead AND hold = $5`, id, now, hold.String(), wire.Replayed.Release(hold).String())
 }
 
 // retry runs a statement that makes records wait, and makes their keys due. Its further arguments begin with $5.
@@ -97,7 +97,7 @@ type Selection struct {
 	// ID is the ID of one record, or AllDeadLetters. The other fields apply only to the latter.
 	ID int64
 	// Hold selects only the dead letters with this hold, unless it is 0.
-	Hold event.Hold
+	Hold wire.Hold
 	// Waiting also selects all waiting records.
 	Waiting bool
 }
@@ -109,7 +109,7 @@ func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err e
 	args := []any{selection.ID, selection.Hold.String(), selection.Waiting}
 
 	var withEffect []string
-	for _, hold := range event.HoldsWithEffect() {
+	for _, hold := range wire.HoldsWithEffect() {
 		withEffect = append(withEffect, hold.String())
 	}
 

@@ -18,7 +18,7 @@ type Progress struct {
 	// ReplayEnds contains, for each partition, the offset before which an operator has made the records be read again.
 	// It may lack partitions.
 	ReplayEnds []int64
-	// SendsMissing releases event.HoldMissing for these records.
+	// SendsMissing releases wire.HoldMissing for these records.
 	SendsMissing bool
 	Stamp
 }

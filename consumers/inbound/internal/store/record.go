@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Record is a record of an inbound topic, with the state of its processing.
@@ -33,8 +33,8 @@ type Record struct {
 	Since time.Time
 	// Replay is the mark of the record's command. Hold is set if the command is held, or if it differs from an accepted
 	// command with the same ID.
-	Replay event.Replay
-	Hold   event.Hold
+	Replay wire.Replay
+	Hold   wire.Hold
 }
 
 // Identity distinguishes the record from all other records. The offset is not enough, because a partition that has lost

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 //go:embed migrations/*.sql
@@ -101,7 +102,7 @@ func (s *Store) Of(name string) *Store { return &Store{db: s.db, name: name} }
 // transact runs f in a transaction. operation describes it in errors.
 func (s *Store) transact(ctx context.Context, operation string, f func(tables) error) error {
 	err := pgx.BeginFunc(ctx, s.db, func(tx pgx.Tx) error { return f(tablesIn(tx, s.db.Names)) })
-	if err == nil || errors.Is(err, event.ErrFenced) {
+	if err == nil || errors.Is(err, wire.ErrFenced) {
 		return err
 	}
 

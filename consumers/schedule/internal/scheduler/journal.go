@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Journal keeps a copy of each schedule's progress outside PostgreSQL. If the database is lost or restored to an
@@ -96,7 +97,7 @@ func (s store) agreedTime(ctx context.Context, name string) (time.Time, error) {
 	}
 
 	now := s.clock.At(databaseTime)
-	if now.Sub(s.clock.Now()).Abs() > event.MaxClockSkew {
+	if now.Sub(s.clock.Now()).Abs() > wire.MaxClockSkew {
 		return time.Time{}, fmt.Errorf("the schedule %s cannot begin: %w", name, errClocksDiffer)
 	}
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/calendar"
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -76,7 +76,7 @@ func (s *state) isDue(cal calendar.Calendar, now clocks) bool { return !s.pendin
 // problem returns why the schedule does not run as it should, or "".
 func (s *state) problem(now clocks) string {
 	// An operator can skip an occurrence in advance, but only wrong clocks let one succeed in advance.
-	if s.lastSuccess.Sub(now.shared) > event.MaxClockSkew {
+	if s.lastSuccess.Sub(now.shared) > wire.MaxClockSkew {
 		return fmt.Sprintf("the occurrences until %s have already run, because the clocks were ahead; the schedule "+
 			"continues after that time, or from now on if it is reset", s.lastSuccess.UTC().Format(time.RFC3339))
 	}

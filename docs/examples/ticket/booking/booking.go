@@ -4,13 +4,12 @@ package booking
 import (
 	"time"
 
+	bookingv1 "example.com/shop/booking/v1"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-
-	bookingv1 "example.com/shop/booking/v1"
 )
 
 // TimeToPay is how long a booking waits for its payment.
@@ -21,7 +20,7 @@ func Parts(payments Payments) []cqrsflow.Part {
 	return []cqrsflow.Part{
 		cqrsflow.Aggregate(Aggregate, cqrsflow.List("canceled"),
 			cqrsflow.Deadline("pay_by", &bookingv1.Cancel{Reason: "not paid in time"})),
-		cqrsflow.Subscriber(paymentCalls(payments)),
+		subscriber.Part(paymentCalls(payments)),
 	}
 }
 
@@ -46,7 +45,7 @@ var Aggregate = decider.New[*bookingv1.Booking]("booking",
 	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.PaidTooLate) { s.Payment = e.Payment }),
 	decider.Apply(func(s *bookingv1.Booking, _ *bookingv1.Refunded) { s.Refunded = true }))
 
-func book(c decider.Command, _ *bookingv1.Booking, cmd *bookingv1.Book) (decider.Events, error) {
+func book(c decider.CommandInfo, _ *bookingv1.Booking, cmd *bookingv1.Book) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("booking_exists", "booking %s already exists", c.Stream)
 	}
@@ -55,7 +54,7 @@ func book(c decider.Command, _ *bookingv1.Booking, cmd *bookingv1.Book) (decider
 	return decider.Events{&bookingv1.Booked{Provider: cmd.Provider, Cents: cmd.Cents, PayBy: payBy}}, nil
 }
 
-func recordPayment(_ decider.Command, s *bookingv1.Booking, cmd *bookingv1.RecordPayment) (decider.Events, error) {
+func recordPayment(_ decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.RecordPayment) (decider.Events, error) {
 	switch {
 	case s.Payment != "": // the command was sent again
 		return nil, nil
@@ -66,7 +65,7 @@ func recordPayment(_ decider.Command, s *bookingv1.Booking, cmd *bookingv1.Recor
 	return decider.Events{&bookingv1.Confirmed{Payment: cmd.Payment}}, nil
 }
 
-func cancel(_ decider.Command, s *bookingv1.Booking, cmd *bookingv1.Cancel) (decider.Events, error) {
+func cancel(_ decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.Cancel) (decider.Events, error) {
 	if s.PayBy == nil { // the booking is already confirmed or canceled
 		return nil, nil
 	}
@@ -74,7 +73,7 @@ func cancel(_ decider.Command, s *bookingv1.Booking, cmd *bookingv1.Cancel) (dec
 	return decider.Events{&bookingv1.Canceled{Reason: cmd.Reason}}, nil
 }
 
-func recordRefund(_ decider.Command, s *bookingv1.Booking, _ *bookingv1.RecordRefund) (decider.Events, error) {
+func recordRefund(_ decider.CommandInfo, s *bookingv1.Booking, _ *bookingv1.RecordRefund) (decider.Events, error) {
 	if s.Refunded { // the command was sent again
 		return nil, nil
 	}

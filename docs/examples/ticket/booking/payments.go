@@ -5,14 +5,13 @@ import (
 	"errors"
 	"time"
 
+	bookingv1 "example.com/shop/booking/v1"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
-
-	bookingv1 "example.com/shop/booking/v1"
 )
 
 // Payments is the client of the payment providers. A call that is repeated with the same idempotency key has no second
@@ -26,7 +25,7 @@ type Payments interface {
 var ErrDeclined = errors.New("the payment was declined")
 
 // paymentCalls returns the subscriber that charges and refunds.
-func paymentCalls(payments Payments) subscribe.Spec {
+func paymentCalls(payments Payments) subscriber.Spec {
 	charge := func(ctx context.Context, e *event.Recorded, booked *bookingv1.Booked) error {
 		payment, err := payments.Charge(ctx, booked.Provider, e.Address().Origin(e.Version), booked.Cents)
 		if errors.Is(err, ErrDeclined) {
@@ -47,12 +46,12 @@ func paymentCalls(payments Payments) subscribe.Spec {
 		return send(ctx, e.Stream, &bookingv1.RecordRefund{})
 	}
 
-	return subscribe.Spec{
+	return subscriber.Spec{
 		Name:     "payments",
-		First:    consumers.Start,
+		BeginAt:  consumers.Start,
 		RetryFor: 24 * time.Hour,
 		Key:      providerOf,
-		On:       []subscribe.Handler{subscribe.On(charge), subscribe.On(refund)},
+		On:       []subscriber.Handler{subscriber.On(charge), subscriber.On(refund)},
 	}
 }
 

@@ -3,18 +3,17 @@ package desk_test
 import (
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/cqrsflow/cqrsflow/consumers/postgres/postgrestest"
-
 	"example.com/shop/desk"
 	devicev1 "example.com/shop/device/v1"
 	ticketv1 "example.com/shop/ticket/v1"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
 )
 
 func TestOpenTickets(t *testing.T) {
 	const count = "SELECT customer, tickets FROM open_tickets"
-	postgrestest.Given(t, desk.OpenTickets).
+	projectiontest.Given(t, desk.OpenTickets).
 		When("t-1", &ticketv1.Opened{Customer: "ada"}).
 		When("t-2", &ticketv1.Opened{Customer: "ada"}).
 		When("t-3", &ticketv1.Opened{Customer: "bea"}).

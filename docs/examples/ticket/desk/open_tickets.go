@@ -6,13 +6,12 @@ import (
 	"embed"
 	"time"
 
+	ticketv1 "example.com/shop/ticket/v1"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/consumers/postgres"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/query"
-
-	ticketv1 "example.com/shop/ticket/v1"
 )
 
 //go:embed *.sql
@@ -24,11 +23,11 @@ var tables embed.FS
 var Policies string
 
 // OpenTickets is a projection that counts each customer's open tickets.
-var OpenTickets = postgres.Spec{
+var OpenTickets = projection.Spec{
 	// raise SchemaVersion when the tables or the statements change
 	Name: "open_tickets", SchemaVersion: 1, Migrations: tables,
-	On: []postgres.Handler{
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, opened *ticketv1.Opened) {
+	On: []projection.Handler{
+		projection.On(func(q *pgx.Batch, e *event.Recorded, opened *ticketv1.Opened) {
 			var until *time.Time // null
 			if opened.GetUntil() != nil {
 				until = new(opened.GetUntil().AsTime())
@@ -37,7 +36,7 @@ var OpenTickets = postgres.Spec{
 			q.Queue(`INSERT INTO open_ticket (id, customer, until) VALUES ($1, $2, $3)`,
 				string(e.Stream), opened.GetCustomer(), until)
 		}),
-		postgres.On(func(q *pgx.Batch, e *event.Recorded, _ *ticketv1.Closed) {
+		projection.On(func(q *pgx.Batch, e *event.Recorded, _ *ticketv1.Closed) {
 			q.Queue(`DELETE FROM open_ticket WHERE id = $1`, string(e.Stream))
 		}),
 	},

@@ -4,16 +4,16 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/subscribe"
-	"github.com/cqrsflow/cqrsflow/event"
-
 	ticketv1 "example.com/shop/ticket/v1"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/event"
 )
 
 // Surveys is a subscriber that sends a survey when a ticket is closed.
-var Surveys = subscribe.Spec{Name: "surveys", First: consumers.End, On: []subscribe.Handler{
-	subscribe.On(func(ctx context.Context, e *event.Recorded, _ *ticketv1.Closed) error {
+var Surveys = subscriber.Spec{Name: "surveys", BeginAt: consumers.End, On: []subscriber.Handler{
+	subscriber.On(func(ctx context.Context, e *event.Recorded, _ *ticketv1.Closed) error {
 		key := e.Address().Origin(e.Version)
 		return Send(ctx, key, "How did we do with ticket "+string(e.Stream)+"?")
 	}),

@@ -4,10 +4,10 @@ package device
 import (
 	"embed"
 
+	devicev1 "example.com/shop/device/v1"
+
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-
-	devicev1 "example.com/shop/device/v1"
 )
 
 // Schema contains the .proto files, whose comments appear in the API's documentation.
@@ -26,7 +26,7 @@ var Aggregate = decider.New[*devicev1.Device]("device",
 	}),
 	decider.Apply(func(s *devicev1.Device, e *devicev1.Withdrawn) { s.DuplicateOf = e.DuplicateOf }))
 
-func register(c decider.Command, _ *devicev1.Device, cmd *devicev1.Register) (decider.Events, error) {
+func register(c decider.CommandInfo, _ *devicev1.Device, cmd *devicev1.Register) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("device_exists", "device %s already exists", c.Stream)
 	}
@@ -43,7 +43,7 @@ func register(c decider.Command, _ *devicev1.Device, cmd *devicev1.Register) (de
 	}, nil
 }
 
-func withdraw(c decider.Command, s *devicev1.Device, cmd *devicev1.Withdraw) (decider.Events, error) {
+func withdraw(c decider.CommandInfo, s *devicev1.Device, cmd *devicev1.Withdraw) (decider.Events, error) {
 	if c.Version == 0 {
 		return nil, event.Reject("device_unknown", "there is no device %s", c.Stream)
 	}

@@ -1,9 +1,9 @@
 package device
 
 import (
-	"github.com/cqrsflow/cqrsflow/decider"
-
 	devicev1 "example.com/shop/device/v1"
+
+	"github.com/cqrsflow/cqrsflow/decider"
 )
 
 // Serial gives each serial number to the first device that claims it. The serial number is the stream ID, so all claims
@@ -13,7 +13,7 @@ var Serial = decider.New[*devicev1.Serial]("serial",
 	decider.Apply(func(s *devicev1.Serial, e *devicev1.Claimed) { s.Device = e.Device }),
 	decider.Ignore[*devicev1.Refused]())
 
-func claim(_ decider.Command, s *devicev1.Serial, cmd *devicev1.Claim) (decider.Events, error) {
+func claim(_ decider.CommandInfo, s *devicev1.Serial, cmd *devicev1.Claim) (decider.Events, error) {
 	switch s.Device {
 	case cmd.Device: // the claim was sent again
 		return nil, nil

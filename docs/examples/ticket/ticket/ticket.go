@@ -4,10 +4,10 @@ package ticket
 import (
 	"embed"
 
+	ticketv1 "example.com/shop/ticket/v1"
+
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-
-	ticketv1 "example.com/shop/ticket/v1"
 )
 
 // Schema contains the .proto files, whose comments appear in the API's documentation.
@@ -29,7 +29,7 @@ var Aggregate = decider.New[*ticketv1.State]("ticket",
 	decider.Relation("owner", (*ticketv1.State).GetCustomer),
 	decider.Assigns("owner", (*ticketv1.Open).GetCustomer))
 
-func open(c decider.Command, _ *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
+func open(c decider.CommandInfo, _ *ticketv1.State, cmd *ticketv1.Open) (decider.Events, error) {
 	if c.Version > 0 {
 		return nil, event.Reject("ticket_exists", "ticket %s already exists", c.Stream)
 	}
@@ -42,7 +42,7 @@ func open(c decider.Command, _ *ticketv1.State, cmd *ticketv1.Open) (decider.Eve
 	}, nil
 }
 
-func shut(c decider.Command, s *ticketv1.State, _ *ticketv1.Close) (decider.Events, error) {
+func shut(c decider.CommandInfo, s *ticketv1.State, _ *ticketv1.Close) (decider.Events, error) {
 	if c.Version == 0 {
 		return nil, event.Reject("ticket_unknown", "there is no ticket %s", c.Stream)
 	}

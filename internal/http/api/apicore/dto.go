@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Event is an event of a stream.
@@ -63,7 +64,7 @@ type Assignment struct {
 
 // AssignmentOf parses the Variant field of an event or an outcome. It returns nil if no variant was assigned.
 func AssignmentOf(text string) *Assignment {
-	a, ok := event.ParseAssignment(text)
+	a, ok := wire.ParseAssignment(text)
 	if !ok {
 		return nil
 	}
@@ -198,7 +199,7 @@ func EventOf(typ *aggregates.Type, recorded *readstore.Event) Event {
 		return out
 	}
 
-	out.Type = schemas.Name(recorded.Body.(proto.Message))
+	out.Type = codec.Name(recorded.Body.(proto.Message))
 	out.Data = data
 	if out.Type == recorded.Type {
 		out.Recorded = ""
@@ -218,7 +219,7 @@ type UnsuccessfulCommand struct {
 }
 
 // UnsuccessfulCommandOf summarizes the outcome of a command that was not accepted.
-func UnsuccessfulCommandOf(o *event.Outcome) UnsuccessfulCommand {
+func UnsuccessfulCommandOf(o *wire.Outcome) UnsuccessfulCommand {
 	return UnsuccessfulCommand{
 		Stream:    string(o.Stream),
 		CommandID: o.CommandID,

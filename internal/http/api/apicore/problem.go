@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -69,9 +69,9 @@ const (
 	CodeTimeout          = "gateway_timeout"
 	CodeRejected         = "rejected"
 	CodeReused           = "command_id_reused"
-	CodeNoTenant         = producer.CodeTenantRequired
-	CodeOutsideBoundary  = producer.CodeOutsideBoundary
-	CodeStepOnly         = producer.CodeStepOnly
+	CodeNoTenant         = wire.CodeTenantRequired
+	CodeOutsideBoundary  = wire.CodeOutsideBoundary
+	CodeStepOnly         = wire.CodeStepOnly
 
 	// The processor's codes for commands that were not sent over HTTP. In rare cases, CodeEventTooLarge also occurs
 	// for a command that was sent over HTTP.
@@ -276,7 +276,7 @@ func ProblemOf(err error) *Problem {
 	var denied *queryservice.DeniedError
 	var argument *queryservice.ArgumentError
 	var search *queryservice.SearchError
-	err = event.OneCategory(err)
+	err = wire.OneCategory(err)
 	switch {
 	case errors.As(err, &problem):
 		return problem

@@ -6,11 +6,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // QueryRequest reads the headers that all queries have in common.
 func QueryRequest(call *Call) (queryservice.Request, error) {
-	after, err := event.ParsePositions(strings.Join(call.Request.Header.Values("Cqrs-After"), ","))
+	after, err := wire.ParsePositions(strings.Join(call.Request.Header.Values("Cqrs-After"), ","))
 	if err != nil {
 		return queryservice.Request{}, Malformed("Cqrs-After",
 			"it must be a comma-separated list of positions such as order/3@1024")
@@ -36,7 +37,7 @@ type FreshnessHeaders http.Header
 // Reached sets Cqrs-Position, unless there are no positions.
 func (h FreshnessHeaders) Reached(positions []event.Position) {
 	if len(positions) > 0 {
-		http.Header(h).Set("Cqrs-Position", event.FormatPositions(positions))
+		http.Header(h).Set("Cqrs-Position", wire.FormatPositions(positions))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Route is an operation: its path, its parameters and its handler. The API does not match routes with http.ServeMux,
@@ -164,7 +165,7 @@ func (s *Server) Bind(call *Call, route *Route, segments []string) error {
 				return s.unknownAggregate(segments[i])
 			}
 		case "id":
-			id, err := event.ParseStreamID(segments[i])
+			id, err := wire.ParseStreamID(segments[i])
 			if err != nil {
 				return Malformed("id", ValidationMessage(err))
 			}

@@ -8,15 +8,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // parseAwait reads the Cqrs-Await header, which lists event types. The response is delayed until the command has caused
 // such an event, directly or through reactors. parseAwait returns nil if the header is absent. Events of streams that
 // the caller may not read are treated as if they did not exist.
-func (h *Handler) parseAwait(call *apicore.Call) (*producer.Until, error) {
+func (h *Handler) parseAwait(call *apicore.Call) (*publish.Until, error) {
 	events := apicore.SplitList(call.Request.Header.Values("Cqrs-Await"))
 	if len(events) == 0 && len(call.Request.Header.Values("Cqrs-Await")) > 0 {
 		return nil, apicore.Malformed("Cqrs-Await", "it names no event")
@@ -33,8 +34,8 @@ func (h *Handler) parseAwait(call *apicore.Call) (*producer.Until, error) {
 		}
 	}
 
-	until := &producer.Until{Events: events}
-	until.Visible = func(ctx context.Context, o event.Outcome) bool {
+	until := &publish.Until{Events: events}
+	until.Visible = func(ctx context.Context, o wire.Outcome) bool {
 		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, queryservice.Read)
 	}
 	if h.cfg.History != nil {
@@ -50,7 +51,7 @@ func (h *Handler) addAwaited(
 	ctx context.Context,
 	sub submission,
 	accepted *apicore.Accepted,
-	last event.Outcome,
+	last wire.Outcome,
 	awaitedTypes []string,
 ) error {
 	state := apicore.Null
@@ -87,7 +88,7 @@ func (h *Handler) addAwaited(
 // eventData renders the body of outcome.Events[index]. An event can contain data that the view of its aggregate
 // hides, so the caller needs the permission for the history. The outcome lacks the body if the body is large or the
 // command was repeated. The body is then read from the history.
-func (h *Handler) eventData(ctx context.Context, outcome event.Outcome, index int) []byte {
+func (h *Handler) eventData(ctx context.Context, outcome wire.Outcome, index int) []byte {
 	typ := h.service.Aggregate(outcome.Aggregate)
 	if !h.service.CanSeeStreamOf(ctx, outcome, queryservice.ReadHistory) {
 		return apicore.Null

@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // MaxBatch is the largest number of commands in one request.
@@ -38,7 +39,7 @@ type BatchLine struct {
 
 // result is the outcome of one line, or the error that prevented an outcome.
 type result struct {
-	outcome event.Outcome
+	outcome wire.Outcome
 	err     error
 }
 
@@ -98,7 +99,7 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 			continue
 		}
 
-		onOutcome := func(outcome event.Outcome, err error) {
+		onOutcome := func(outcome wire.Outcome, err error) {
 			if totalStateBytes.Add(stateBytes(outcome)) > h.cfg.MaxBatchBody {
 				outcome = withoutStates(outcome)
 			}
@@ -128,7 +129,7 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 }
 
 // stateBytes returns the total size of the states in an outcome.
-func stateBytes(o event.Outcome) int64 {
+func stateBytes(o wire.Outcome) int64 {
 	n := len(o.State)
 	for _, s := range o.Streams {
 		n += len(s.State)
@@ -138,7 +139,7 @@ func stateBytes(o event.Outcome) int64 {
 }
 
 // withoutStates returns a copy of an outcome from which all states have been removed.
-func withoutStates(o event.Outcome) event.Outcome {
+func withoutStates(o wire.Outcome) wire.Outcome {
 	o.State, o.Streams = nil, slices.Clone(o.Streams)
 	for i := range o.Streams {
 		o.Streams[i].State = nil
@@ -254,11 +255,11 @@ func (h *Handler) readLine(
 		return submission{}, err
 	}
 
-	id, err := event.ParseStreamID(input.ID)
+	id, err := wire.ParseStreamID(input.ID)
 	if err != nil {
 		return submission{}, apicore.Malformed("id", apicore.ValidationMessage(err))
 	}
-	if input.CommandID != "" && event.CheckCommandID(input.CommandID) != nil {
+	if input.CommandID != "" && wire.CheckCommandID(input.CommandID) != nil {
 		return submission{}, apicore.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}
 

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // This file removes the parts of outcomes and events that the query service hides from a caller.
@@ -30,7 +31,7 @@ func (h *Handler) disclosedState(
 	ctx context.Context,
 	call *apicore.Call,
 	req queryservice.Request,
-	o event.Outcome,
+	o wire.Outcome,
 ) ([]byte, error) {
 	state, err := h.service.RecordedState(ctx, req, call.PathStream(), o)
 	if err != nil {
@@ -41,7 +42,7 @@ func (h *Handler) disclosedState(
 }
 
 // disclosedResponse is like responseOf, but leaves out the events and versions of streams that the caller may not read.
-func (h *Handler) disclosedResponse(ctx context.Context, outcome event.Outcome, state []byte) response {
+func (h *Handler) disclosedResponse(ctx context.Context, outcome wire.Outcome, state []byte) response {
 	resp := responseOf(outcome, state)
 	if resp.accepted != nil {
 		resp.accepted.Events = h.disclosedRefs(ctx, outcome)
@@ -66,7 +67,7 @@ func (h *Handler) disclosedResponse(ctx context.Context, outcome event.Outcome, 
 }
 
 // disclosedRefs returns the events of an outcome, without the events in other streams that the caller may not read.
-func (h *Handler) disclosedRefs(ctx context.Context, outcome event.Outcome) []apicore.EventRef {
+func (h *Handler) disclosedRefs(ctx context.Context, outcome wire.Outcome) []apicore.EventRef {
 	inOtherStream := func(ref event.Ref) bool { return outcome.AddressOf(ref) != outcome.Address() }
 	if !h.service.HasPolicies() || !slices.ContainsFunc(outcome.Events, inOtherStream) {
 		return refsOf(&outcome)

@@ -10,12 +10,13 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Config configures a Handler. The fields are documented in api.Config.
@@ -27,7 +28,7 @@ type Config struct {
 	WaitFor      map[string][]string
 	Check        func(t *aggregates.Type, command any) *event.FieldError
 	Assigner     Assigner
-	Signer       *principal.Signer
+	Signer       *signature.Signer
 	Preparer     Preparer
 	MaxBody      int64
 	MaxBatchBody int64
@@ -52,31 +53,31 @@ func New(cfg Config, service *queryservice.Service) *Handler {
 	}
 }
 
-// Commands publishes commands and returns their outcomes; *producer.Publisher implements it.
+// Commands publishes commands and returns their outcomes; *publish.Publisher implements it.
 type Commands interface {
 	// Publish returns once the command is durable.
-	Publish(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (producer.Receipt, error)
+	Publish(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (publish.Receipt, error)
 	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
-	// the command was not published. producer.ErrPending means that the command was published and has no outcome yet.
+	// the command was not published. publish.ErrPending means that the command was published and has no outcome yet.
 	// After any other event.ErrOutcomeUnknown, the command may have been published.
-	Do(ctx context.Context, c event.Command, aggregate, contentType string, body []byte) (event.Outcome, error)
-	// Await is like Do, but also waits for an event that follows from the command. See producer.Publisher.
+	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
+	// Await is like Do, but also waits for an event that follows from the command. See publish.Publisher.
 	Await(
 		ctx context.Context,
-		c event.Command,
+		c wire.Command,
 		aggregate, contentType string,
 		body []byte,
-		until producer.Until,
-	) (first, last event.Outcome, err error)
+		until publish.Until,
+	) (first, last wire.Outcome, err error)
 	// Enqueue returns before the command is durable. The commands of one stream keep their order. Unless Enqueue fails,
 	// it calls done once, from another goroutine, with the results that Do would have returned.
 	Enqueue(
 		ctx context.Context,
-		c event.Command,
+		c wire.Command,
 		aggregate, contentType string,
 		body []byte,
-		done func(event.Outcome, error),
+		done func(wire.Outcome, error),
 	) error
 	// Sent returns the command that an outcome belongs to, or event.ErrNotFound.
-	Sent(ctx context.Context, o event.Outcome) (*producer.Sent, error)
+	Sent(ctx context.Context, o wire.Outcome) (*publish.Sent, error)
 }

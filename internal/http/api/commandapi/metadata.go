@@ -7,15 +7,16 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// MetadataHeader contains the metadata of a command, or of all commands of a batch (see event.ParseMetadata).
+// MetadataHeader contains the metadata of a command, or of all commands of a batch (see wire.ParseMetadata).
 const MetadataHeader = "Cqrs-Metadata"
 
 // parseMetadata reads MetadataHeader. Like any list, the header may be repeated (RFC 9110, section 5.3).
 func parseMetadata(header http.Header) (event.Metadata, error) {
 	pairs := apicore.SplitList(header.Values(MetadataHeader))
-	metadata, err := event.ParseMetadata(strings.Join(pairs, ","))
+	metadata, err := wire.ParseMetadata(strings.Join(pairs, ","))
 	if err != nil {
 		return nil, apicore.Malformed(MetadataHeader, apicore.ValidationMessage(err))
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // response is an outcome in the form that callers see. Exactly one field is set.
@@ -23,7 +23,7 @@ type response struct {
 }
 
 // responseOf converts an outcome into the response to its command. The state is JSON, possibly null.
-func responseOf(outcome event.Outcome, state []byte) response {
+func responseOf(outcome wire.Outcome, state []byte) response {
 	if outcome.Kind == event.Accepted {
 		accepted := &apicore.Accepted{
 			CommandID: outcome.CommandID,
@@ -57,7 +57,7 @@ func responseOf(outcome event.Outcome, state []byte) response {
 }
 
 // problemOfOutcome returns the problem for a command that was not accepted.
-func problemOfOutcome(outcome event.Outcome) *apicore.Problem {
+func problemOfOutcome(outcome wire.Outcome) *apicore.Problem {
 	var code string // selects the status and the title
 	switch outcome.Kind {
 	case event.Rejected:
@@ -65,13 +65,13 @@ func problemOfOutcome(outcome event.Outcome) *apicore.Problem {
 	case event.Conflict:
 		code = apicore.CodeConflict
 	case event.Invalid:
-		if outcome.Code == producer.CodeNotPrepared { // the processor runs another release than this process
+		if outcome.Code == wire.CodeNotPrepared { // the processor runs another release than this process
 			return apicore.NewProblem(apicore.CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
 		}
 
 		code = invalidProblemCode(outcome.Code)
 	case event.Denied:
-		if outcome.Code == producer.CodePrincipalExpired { // the command waited too long in this process
+		if outcome.Code == wire.CodePrincipalExpired { // the command waited too long in this process
 			return apicore.NewProblem(apicore.CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
 		}
 
@@ -92,14 +92,14 @@ func problemOfOutcome(outcome event.Outcome) *apicore.Problem {
 // ProblemOfRejection returns the problem for a rejection that a producer.Client has returned. A rejection lacks the
 // kind of its outcome, so the kind is derived from the code.
 func ProblemOfRejection(rejection *event.Rejection) *apicore.Problem {
-	outcome := event.Outcome{Kind: event.Rejected, Code: rejection.Code, Message: rejection.Message}
+	outcome := wire.Outcome{Kind: event.Rejected, Code: rejection.Code, Message: rejection.Message}
 	switch code := rejection.Code; {
-	case code == producer.CodeVersionConflict:
+	case code == wire.CodeVersionConflict:
 		outcome.Kind = event.Conflict
-	case code == producer.CodePermissionDenied, code == producer.CodePrincipalInvalid,
-		code == producer.CodePrincipalExpired:
+	case code == wire.CodePermissionDenied, code == wire.CodePrincipalInvalid,
+		code == wire.CodePrincipalExpired:
 		outcome.Kind = event.Denied
-	case code == invalidProblemCode(code), code == producer.CodeInvalidDataSubject:
+	case code == invalidProblemCode(code), code == wire.CodeInvalidDataSubject:
 		outcome.Kind = event.Invalid
 	}
 
@@ -111,7 +111,7 @@ func ProblemOfRejection(rejection *event.Rejection) *apicore.Problem {
 // rejectedProblemCode returns the kind of problem for the code of a rejected command.
 func rejectedProblemCode(outcomeCode string) string {
 	switch outcomeCode {
-	case producer.CodeInternal: // the aggregate failed; no business rule rejected the command
+	case wire.CodeInternal: // the aggregate failed; no business rule rejected the command
 		return apicore.CodeInternal
 	case apicore.CodeOutsideBoundary:
 		return outcomeCode
@@ -133,12 +133,12 @@ func invalidProblemCode(outcomeCode string) string {
 
 // StateOf renders the state after an accepted command, or the state on which an unsuccessful command was decided. The
 // result is null for callers who may send commands to the stream but may not read it.
-func (h *Handler) StateOf(ctx context.Context, t *aggregates.Type, o event.Outcome) []byte {
+func (h *Handler) StateOf(ctx context.Context, t *aggregates.Type, o wire.Outcome) []byte {
 	return h.renderState(t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
 }
 
 // otherStreams renders the other streams of a transaction. It omits the streams that the caller may not read.
-func (h *Handler) otherStreams(ctx context.Context, outcome event.Outcome) (out []apicore.StreamState) {
+func (h *Handler) otherStreams(ctx context.Context, outcome wire.Outcome) (out []apicore.StreamState) {
 	if len(outcome.Streams) == 0 {
 		return nil
 	}
@@ -174,7 +174,7 @@ func (h *Handler) otherStreams(ctx context.Context, outcome event.Outcome) (out 
 // error would send it again.
 func (h *Handler) renderState(
 	typ *aggregates.Type,
-	outcome event.Outcome,
+	outcome wire.Outcome,
 	load func() (any, error),
 ) []byte {
 	text, err := queryservice.CatchPanic(func() ([]byte, error) {
@@ -238,7 +238,7 @@ func (h *Handler) ListOutcomes(call *apicore.Call) error {
 		return err
 	}
 
-	respond := func(ctx context.Context, outcomes []event.Outcome, more bool) error {
+	respond := func(ctx context.Context, outcomes []wire.Outcome, more bool) error {
 		list := CommandList{Items: make([]Attempt, 0, len(outcomes))}
 		for _, o := range outcomes {
 			list.Items = append(list.Items, attemptOf(o, h.disclosedRefs(ctx, o)))
@@ -255,7 +255,7 @@ func (h *Handler) ListOutcomes(call *apicore.Call) error {
 }
 
 // attemptOf converts an outcome into an item of a CommandList. events are the events that the caller may see.
-func attemptOf(outcome event.Outcome, events []apicore.EventRef) Attempt {
+func attemptOf(outcome wire.Outcome, events []apicore.EventRef) Attempt {
 	out := Attempt{
 		CommandID:     outcome.CommandID,
 		Command:       outcome.Command,
@@ -289,7 +289,7 @@ var OutcomeParams = []apicore.QueryParam{
 // received if its sender had waited for it.
 func (h *Handler) GetOutcome(call *apicore.Call) error {
 	commandID := call.Vars["commandId"]
-	if event.CheckCommandID(commandID) != nil {
+	if wire.CheckCommandID(commandID) != nil {
 		return apicore.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")
 	}
 
@@ -303,7 +303,7 @@ func (h *Handler) GetOutcome(call *apicore.Call) error {
 		return err
 	}
 
-	respond := func(ctx context.Context, o event.Outcome) error {
+	respond := func(ctx context.Context, o wire.Outcome) error {
 		return h.writeOutcome(ctx, call, req, o, withContent)
 	}
 	return h.service.ReadOutcome(call.Request.Context(), req, call.PathStream(), commandID, respond)
@@ -314,7 +314,7 @@ func (h *Handler) writeOutcome(
 	ctx context.Context,
 	call *apicore.Call,
 	req queryservice.Request,
-	outcome event.Outcome,
+	outcome wire.Outcome,
 	withContent bool,
 ) error {
 	state, err := h.disclosedState(ctx, call, req, outcome)
@@ -345,7 +345,7 @@ func (h *Handler) writeOutcome(
 
 // readSent returns the command that an outcome belongs to. It returns nil if the log no longer contains the command in
 // a readable form, or if the caller may not see the history.
-func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome event.Outcome) *apicore.Sent {
+func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome wire.Outcome) *apicore.Sent {
 	if h.cfg.Commands == nil {
 		return nil
 	}
@@ -401,7 +401,7 @@ func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome even
 }
 
 // refsOf returns the references to an outcome's events, in the form of the API.
-func refsOf(o *event.Outcome) []apicore.EventRef {
+func refsOf(o *wire.Outcome) []apicore.EventRef {
 	refs := make([]apicore.EventRef, len(o.Events))
 	for i, e := range o.Events {
 		refs[i] = apicore.EventRef{

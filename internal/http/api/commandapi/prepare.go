@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/producer"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Preparer fills in the prepared fields of commands; *preparer.Preparer implements it.
@@ -17,9 +17,9 @@ type Preparer interface {
 	Prepare(
 		ctx context.Context,
 		sender principal.Principal,
-		command *event.Command,
-		body event.Body,
-	) (event.Body, error)
+		command *wire.Command,
+		body wire.Body,
+	) (wire.Body, error)
 }
 
 // prepare fills in the prepared fields of a command. Its errors are problems.
@@ -28,7 +28,7 @@ func (h *Handler) prepare(ctx context.Context, sub *submission) error {
 		return nil
 	}
 
-	input := event.Body{ContentType: sub.contentType, Data: sub.body}
+	input := wire.Body{ContentType: sub.contentType, Data: sub.body}
 	body, err := h.cfg.Preparer.Prepare(ctx, principal.FromContext(ctx), &sub.command, input)
 	if err != nil {
 		return preparationProblem(sub.command.ID, err)
@@ -47,7 +47,7 @@ func preparationProblem(commandID string, err error) error {
 	}
 
 	kind := apicore.CodeInvalid
-	if rejection.Code == producer.CodeInternal {
+	if rejection.Code == wire.CodeInternal {
 		kind = apicore.CodeInternal
 	}
 

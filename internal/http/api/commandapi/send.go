@@ -20,15 +20,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/producer"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // submission is a command that is ready to be published.
 type submission struct {
 	aggregate   *aggregates.Type
-	command     event.Command
+	command     wire.Command
 	contentType string
 	body        []byte
 	// path is the URL path for sending this command by itself. Problems in a batch report it as their instance.
@@ -63,7 +64,7 @@ func (h *Handler) Send(call *apicore.Call) error {
 
 	ctx, cancel := context.WithTimeout(call.Request.Context(), prefer.Timeout())
 	defer cancel()
-	var outcome, last event.Outcome // last is the outcome that ended the wait for Cqrs-Await
+	var outcome, last wire.Outcome // last is the outcome that ended the wait for Cqrs-Await
 	if until == nil {
 		outcome, err = h.cfg.Commands.Do(ctx, sub.command, sub.aggregate.Name, sub.contentType, sub.body)
 	} else {
@@ -71,7 +72,7 @@ func (h *Handler) Send(call *apicore.Call) error {
 			*until)
 	}
 
-	if prefer.Async && errors.Is(err, producer.ErrPending) && call.Request.Context().Err() == nil {
+	if prefer.Async && errors.Is(err, publish.ErrPending) && call.Request.Context().Err() == nil {
 		return h.writePending(call, sub)
 	}
 
@@ -101,7 +102,7 @@ func (h *Handler) Send(call *apicore.Call) error {
 	header := call.Writer.Header()
 	header.Set("ETag", apicore.VersionTag(event.Version(resp.accepted.Version)))
 	if !outcome.Position.IsZero() {
-		header.Set("Cqrs-Position", event.FormatPositions(positions))
+		header.Set("Cqrs-Position", wire.FormatPositions(positions))
 	}
 	if outcome.Replayed {
 		header.Set("Idempotent-Replayed", "true")
@@ -137,7 +138,7 @@ func (h *Handler) writePending(c *apicore.Call, s submission) error {
 func (h *Handler) buildResponse(
 	ctx context.Context,
 	sub submission,
-	outcome event.Outcome,
+	outcome wire.Outcome,
 	waitFor []string,
 	positions ...event.Position,
 ) response {
@@ -223,7 +224,7 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 	if err != nil {
 		return submission{}, err
 	}
-	if hasKey && event.CheckCommandID(key) != nil {
+	if hasKey && wire.CheckCommandID(key) != nil {
 		return submission{}, apicore.Malformed("Idempotency-Key", "it must be 1 to 64 printable ASCII characters")
 	}
 
@@ -296,13 +297,13 @@ func (h *Handler) newCommand(
 	commandID string,
 	expected *event.Version,
 	prefer apicore.Preferences,
-) (event.Command, error) {
+) (wire.Command, error) {
 	if commandID == "" {
-		commandID = producer.NewCommandID()
+		commandID = publish.NewCommandID()
 	}
 
 	tenant, err := typ.Tenant(call.Request.Context())
-	return event.Command{
+	return wire.Command{
 		ID:              commandID,
 		Type:            commandType.Type,
 		Tenant:          tenant,
@@ -324,7 +325,7 @@ func (h *Handler) encodeCommand(
 	commandType aggregates.Command,
 	data []byte,
 ) (contentType string, body []byte, err error) {
-	decoded, err := typ.Codec.DecodeCommand(commandType.Type, schemas.ContentTypeJSON, data)
+	decoded, err := typ.Codec.DecodeCommand(commandType.Type, codec.ContentTypeJSON, data)
 	switch {
 	case errors.Is(err, event.ErrMalformed):
 		return "", nil, apicore.Unreadable(err)
@@ -338,7 +339,7 @@ func (h *Handler) encodeCommand(
 		}
 	}
 
-	body, err = schemas.Marshal(decoded.(proto.Message))
+	body, err = codec.Marshal(decoded.(proto.Message))
 	if err != nil {
 		return "", nil, err
 	}
@@ -350,7 +351,7 @@ func (h *Handler) encodeCommand(
 		return "", nil, err
 	}
 
-	return schemas.ContentTypeProtobuf, body, nil
+	return codec.ContentTypeProtobuf, body, nil
 }
 
 // maxRecord is the largest body that fits, with its headers, into a record under Kafka's default limits.
@@ -438,7 +439,7 @@ func unknownCommand(typ *aggregates.Type, name string) *apicore.Problem {
 // command was not published, or whether its outcome did not arrive in time. Other errors get no problem here.
 func commandProblem(id string, err error) error {
 	var problem *apicore.Problem
-	err = event.OneCategory(err)
+	err = wire.OneCategory(err)
 	switch {
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = apicore.NewProblem(apicore.CodeUnknownOutcome,

@@ -9,12 +9,12 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -140,7 +140,7 @@ func AsyncAPI(topics []Topics, outbound []OutboundTopic, appComments map[string]
 	doc := &asyncDocument{
 		AsyncAPI:           "3.0.0",
 		Info:               asyncInfo{Title: "cqrsflow", Version: "v1", Description: topicsDescription},
-		DefaultContentType: schemas.ContentTypeProtobuf,
+		DefaultContentType: codec.ContentTypeProtobuf,
 		Servers: map[string]asyncServer{
 			"kafka": {
 				Host:     "{brokers}",
@@ -248,14 +248,14 @@ func (d *Builder) asyncCommand(
 ) *asyncMessage {
 	out := asyncRecord(files, descriptor, d.comments[command.Type], "CommandHeaders", nil)
 	schema := d.message(descriptor, sent)
-	out.ContentType = schemas.ContentTypeJSON
+	out.ContentType = codec.ContentTypeJSON
 	out.Payload = schema
 	out.Examples = []asyncExample{
 		{
 			Headers: map[string]string{
 				"ce_id":        "0198c0de-0000-7000-8000-000000000001",
 				"ce_type":      command.Type,
-				"content-type": schemas.ContentTypeJSON,
+				"content-type": codec.ContentTypeJSON,
 			},
 			Payload: d.exampleValue(schema),
 		},
@@ -274,7 +274,7 @@ func asyncRecord(
 	return &asyncMessage{
 		Name:        string(descriptor.FullName()),
 		Summary:     summary,
-		ContentType: schemas.ContentTypeProtobuf,
+		ContentType: codec.ContentTypeProtobuf,
 		Headers:     asyncRef{SchemaPrefix + headersSchema},
 		Payload:     file,
 		Bindings: asyncBindings{
@@ -313,7 +313,7 @@ func eventExample(aggregate, typ string) []asyncExample {
 			"ce_source":        "/cqrsflow/" + aggregate,
 			"ce_id":            aggregate + "-1/1",
 			"ce_type":          typ,
-			"content-type":     schemas.ContentTypeProtobuf,
+			"content-type":     codec.ContentTypeProtobuf,
 			"ce_time":          "2026-01-31T12:00:00Z",
 			"ce_recordedtime":  "2026-01-31T12:00:00.000123Z",
 			"ce_streamversion": "1",
@@ -339,7 +339,7 @@ func headerSchemas() map[string]*huma.Schema {
 	object := func(about string, required []string, properties map[string]*huma.Schema) *huma.Schema {
 		return &huma.Schema{Type: huma.TypeObject, Description: about, Required: required, Properties: properties}
 	}
-	maxKeyLength := event.MaxTenant + len("/") + event.MaxStreamID
+	maxKeyLength := maxsize.Tenant + len("/") + maxsize.StreamID
 	subject := text("In a consistency boundary: the aggregate type, a slash and the stream ID.")
 	awaited := &huma.Schema{
 		Type:        huma.TypeString,
@@ -361,8 +361,8 @@ func headerSchemas() map[string]*huma.Schema {
 					"same ID changes nothing. The default is the record's partition and offset."),
 				"content-type": {
 					Type:        huma.TypeString,
-					Enum:        []any{schemas.ContentTypeJSON, schemas.ContentTypeProtobuf},
-					Default:     schemas.ContentTypeJSON,
+					Enum:        []any{codec.ContentTypeJSON, codec.ContentTypeProtobuf},
+					Default:     codec.ContentTypeJSON,
 					Description: "The encoding of the body.",
 				},
 				"ce_time":            timestamp("When the change happened. The default is the time of recording."),
@@ -427,7 +427,7 @@ func headerSchemas() map[string]*huma.Schema {
 				"ce_id":            text("Partition and offset of the command."),
 				"ce_type":          text(record.OutcomeType),
 				"ce_subject":       subject,
-				"content-type":     text(schemas.ContentTypeProtobuf),
+				"content-type":     text(codec.ContentTypeProtobuf),
 				"ce_dataschema":    text("The address of the body's schema, if there is a schema registry."),
 				"ce_recordedtime":  timestamp("When the record was appended."),
 				"ce_streamversion": decimal("The stream's version after the command."),

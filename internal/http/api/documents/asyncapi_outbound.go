@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // OutboundTopic describes an outbound topic for the AsyncAPI document.
@@ -80,11 +80,11 @@ func (d *Builder) outboundMessage(
 	contentType string,
 ) *asyncMessage {
 	name := string(descriptor.FullName())
-	if contentType == schemas.ContentTypeProtobuf {
+	if contentType == codec.ContentTypeProtobuf {
 		return asyncRecord(files, descriptor, d.comments[name], outboundHeaders, nil)
 	}
 
-	// The .proto file is left out, because this JSON is not quite that of protobuf (see schemas.JSON).
+	// The .proto file is left out, because this JSON is not quite that of protobuf (see codec.JSON).
 	return &asyncMessage{
 		Name:        name,
 		Summary:     d.comments[name],

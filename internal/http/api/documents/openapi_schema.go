@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // SchemaPrefix is the prefix of references to named schemas.
@@ -45,7 +45,7 @@ func (d *Builder) dto(t reflect.Type) *huma.Schema {
 // dtoOf is like Builder.dto, with the Go type as a type parameter.
 func dtoOf[T any](d *Builder) *huma.Schema { return d.dto(reflect.TypeFor[T]()) }
 
-// direction selects how a message looks as JSON: as callers send it, or as they receive it (see schemas.JSON).
+// direction selects how a message looks as JSON: as callers send it, or as they receive it (see codec.JSON).
 type direction int
 
 const (
@@ -134,7 +134,7 @@ func (d *Builder) elementSchema(field protoreflect.FieldDescriptor, dir directio
 		return &huma.Schema{Type: huma.TypeInteger, Format: "int32"}
 	case protoreflect.Int64Kind, protoreflect.Sint64Kind, protoreflect.Sfixed64Kind, protoreflect.Uint64Kind,
 		protoreflect.Fixed64Kind:
-		if dir == received && !schemas.IsNumber(field) {
+		if dir == received && !codec.IsNumber(field) {
 			return &huma.Schema{Type: huma.TypeString, Format: "int64", Examples: []any{"42"}}
 		}
 

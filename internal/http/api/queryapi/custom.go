@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // RunCustomQuery responds with the result of a custom query.
@@ -24,7 +25,7 @@ func (h *Handler) RunCustomQuery(call *apicore.Call, custom queryservice.CustomQ
 
 	result, err := h.service.RunCustomQuery(call.Request.Context(), req, custom, args)
 	if err != nil {
-		return customQueryError(event.OneCategory(err))
+		return customQueryError(wire.OneCategory(err))
 	}
 
 	return call.WriteTagged("", result)

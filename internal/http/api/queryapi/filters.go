@@ -10,14 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // filterParam is a query parameter that filters a list by a field.
 type filterParam struct {
 	name     string
-	operator query.Operator
+	operator readoptions.Operator
 	negated  bool
 }
 
@@ -28,17 +28,17 @@ func filterParams(field listing.Field) []filterParam {
 	for _, param := range field.Params() {
 		switch param.Compare {
 		case ">=":
-			out = append(out, filterParam{name: param.Name, operator: query.OpAtLeast})
+			out = append(out, filterParam{name: param.Name, operator: readoptions.OpAtLeast})
 		case "<=":
-			out = append(out, filterParam{name: param.Name, operator: query.OpAtMost})
+			out = append(out, filterParam{name: param.Name, operator: readoptions.OpAtMost})
 		default:
-			out = append(out, filterParam{name: param.Name, operator: query.OpIn})
-			out = append(out, filterParam{name: param.Name + ".not", operator: query.OpIn, negated: true})
+			out = append(out, filterParam{name: param.Name, operator: readoptions.OpIn})
+			out = append(out, filterParam{name: param.Name + ".not", operator: readoptions.OpIn, negated: true})
 		}
 	}
 
 	if field.Repeated {
-		out = append(out, filterParam{name: field.Name + ".all", operator: query.OpAllOf})
+		out = append(out, filterParam{name: field.Name + ".all", operator: readoptions.OpAllOf})
 	}
 
 	return out
@@ -46,7 +46,7 @@ func filterParams(field listing.Field) []filterParam {
 
 // takesSeveralValues reports whether the parameter may be repeated.
 func (f filterParam) takesSeveralValues() bool {
-	return f.operator == query.OpIn || f.operator == query.OpAllOf
+	return f.operator == readoptions.OpIn || f.operator == readoptions.OpAllOf
 }
 
 // readConditions reads the parameters that filter a list.
@@ -80,7 +80,7 @@ func (f filterParam) condition(field listing.Field, values []string) (readstore.
 			"it has a comma; for several values, repeat the parameter: %[1]s=…&%[1]s=…", f.name)
 	}
 
-	filter := query.Filter{Field: field.Name, Operator: f.operator, Values: values, Negated: f.negated}
+	filter := readoptions.Filter{Field: field.Name, Operator: f.operator, Values: values, Negated: f.negated}
 	condition, err := queryservice.NewCondition(field, filter)
 	if err != nil && field.Kind == listing.Time {
 		return condition, fmt.Errorf("%w%s", err, apicore.PlusHint(values[0]))
@@ -95,11 +95,11 @@ func (f filterParam) describe(field listing.Field) apicore.QueryParam {
 	switch {
 	case f.negated:
 		comparison = "has none of these values. Repeat the parameter for each."
-	case f.operator == query.OpAllOf:
+	case f.operator == readoptions.OpAllOf:
 		comparison = "has all of these values. Repeat the parameter for each."
-	case f.operator == query.OpAtLeast:
+	case f.operator == readoptions.OpAtLeast:
 		comparison = "is at least this value."
-	case f.operator == query.OpAtMost:
+	case f.operator == readoptions.OpAtMost:
 		comparison = "is at most this value."
 	default:
 		comparison = "has one of these values. Repeat the parameter for each."

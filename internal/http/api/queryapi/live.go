@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -161,7 +162,7 @@ func (q *liveQuery) rerun(ctx context.Context) (result *responseBuffer, moved <-
 	if q.model.Mirrors != "" {
 		// The model is a search index that mirrors the rows of a list. The index shows changes only after a refresh,
 		// and a query with Cqrs-After causes that refresh.
-		result, err = q.run(ctx, event.FormatPositions(positions))
+		result, err = q.run(ctx, wire.FormatPositions(positions))
 		if !errors.Is(err, query.ErrBehind) {
 			return result, moved, err
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Preview reports whether a stream would accept a command in its current state.
@@ -43,7 +44,7 @@ func (h *Handler) Preview(call *apicore.Call) error {
 			continue
 		}
 
-		command := event.Command{
+		command := wire.Command{
 			Type:      commandType.Type,
 			Tenant:    tenant,
 			Boundary:  call.Aggregate.Boundary,
@@ -73,7 +74,7 @@ func (h *Handler) Preview(call *apicore.Call) error {
 func predictRejection(
 	typ *aggregates.Type,
 	commandType aggregates.Command,
-	command event.Command,
+	command wire.Command,
 	state any,
 ) (rejection *event.Rejection) {
 	if commandType.Prepared != "" {
@@ -90,7 +91,7 @@ func predictRejection(
 		text = "{}"
 	}
 
-	body, err := typ.Codec.DecodeCommand(commandType.Type, schemas.ContentTypeJSON, []byte(text))
+	body, err := typ.Codec.DecodeCommand(commandType.Type, codec.ContentTypeJSON, []byte(text))
 	if err != nil || len(typ.Codec.ValidateCommand(body)) > 0 {
 		return nil
 	}

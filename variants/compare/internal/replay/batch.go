@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // flush decides the batch with both variants, and adds the results to the tally.
@@ -103,7 +104,7 @@ func groupOf(kind string, t *task, controlResult, candidateResult *result) group
 // a stream is checked only until the control's state first differs from the live state.
 func (r *replay) checkDeterminism(decided *task, replayed *result) {
 	served := r.cfg.Served
-	if assignment, ok := event.ParseAssignment(decided.assignment); ok {
+	if assignment, ok := wire.ParseAssignment(decided.assignment); ok {
 		served = assignment.Variant
 	}
 

@@ -24,6 +24,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
 
@@ -151,7 +152,7 @@ func TestDivergeAfterAnExperiment(t *testing.T) {
 	f.serve(typ, func(f liveSystem) {
 		for _, id := range []event.StreamID{"o-1", "o-2"} {
 			f.do("", string(id), place("30.00"))
-			c := event.Command{Stream: id, Type: "order.v1.PayOrder"}
+			c := wire.Command{Stream: id, Type: "order.v1.PayOrder"}
 			if id == "o-1" {
 				c.Variant = "trial=strict@ann"
 			}
@@ -256,7 +257,7 @@ func TestUndecidedCommandsAreSkipped(t *testing.T) {
 		f.do("place", "o-1", place("11.77"))
 		f.do("place", "o-1", place("11.77")) // a repeat
 		f.do("", "o-1", &orderv1.AddLine{})  // invalid
-		c := event.Command{Stream: "o-1", Type: "order.v1.PayOrder", ExpectedVersion: new(event.Version(7))}
+		c := wire.Command{Stream: "o-1", Type: "order.v1.PayOrder", ExpectedVersion: new(event.Version(7))}
 		if o, err := f.pub.Do(f.context(), c, order.Name, record.Protobuf, nil); err != nil ||
 			o.Kind != event.Conflict {
 			t.Fatal(o, err)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The kinds of differences.

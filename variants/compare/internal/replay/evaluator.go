@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The codes of rejections that come from the processor, not from the domain.
@@ -65,7 +66,7 @@ type task struct {
 	// entry is the stream that the command is addressed to.
 	entry *entry
 	// command, body and state are the arguments of Decide. The arrays contain one element for each variant.
-	command [2]event.Command
+	command [2]wire.Command
 	body    any
 	state   [2]any
 	// tx is set if the command is a transaction.

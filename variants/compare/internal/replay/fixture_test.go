@@ -16,24 +16,22 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	"github.com/cqrsflow/cqrsflow/internal/base/clock"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
-	"github.com/cqrsflow/cqrsflow/producer/processor"
-	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
-
-	embedded "github.com/cqrsflow/cqrsflow/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/clock"
+	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/producer"
-
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
+	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
@@ -48,7 +46,7 @@ type fixture struct {
 	// at is the time of the processor's clock; nil means the real time.
 	at atomic.Pointer[time.Time]
 	// signer signs the published commands; nil means that they are not signed.
-	signer *principal.Signer
+	signer *signature.Signer
 }
 
 func newFixture(t testing.TB, partitions int32) *fixture {
@@ -94,10 +92,10 @@ func orders(_ testing.TB, more map[string]decide) *aggregates.Type {
 }
 
 func variant(name string, d decide) aggregates.Variant {
-	return aggregates.Variant{Name: name, Decide: func(c event.Command, body, state any) (out []any, err error) {
+	return aggregates.Variant{Name: name, Decide: func(c wire.Command, body, state any) (out []any, err error) {
 		events, err := d(decidertest.Command{
-			Command: decider.Command(aggregates.HandlerCommandOf(&c)),
-			Body:    body.(proto.Message),
+			CommandInfo: decider.CommandInfo(aggregates.HandlerCommandOf(&c)),
+			Body:        body.(proto.Message),
 		}, state.(*orderv1.OrderState))
 		for _, e := range events {
 			out = append(out, e)
@@ -124,7 +122,7 @@ type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, e
 // liveSystem is a running processor with a publisher.
 type liveSystem struct {
 	*fixture
-	pub *producer.Publisher
+	pub *publish.Publisher
 }
 
 // serve runs a processor and a publisher while it calls use.
@@ -145,7 +143,7 @@ func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
 		f.t.Fatal(err)
 	}
 
-	pub, err := producer.NewPublisher(f.context(), producer.PublisherConfig{
+	pub, err := publish.New(f.context(), publish.Config{
 		Kafka:      f.kafka,
 		Aggregates: []string{typ.Name},
 		Logger:     quiet,
@@ -162,14 +160,14 @@ func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
 }
 
 // do publishes a command and waits for its outcome.
-func (f liveSystem) do(id, stream string, body proto.Message) event.Outcome {
+func (f liveSystem) do(id, stream string, body proto.Message) wire.Outcome {
 	f.t.Helper()
 	data, err := proto.Marshal(body)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 
-	c := event.Command{
+	c := wire.Command{
 		ID:     id,
 		Stream: event.StreamID(stream),
 		Type:   string(body.ProtoReflect().Descriptor().FullName()),

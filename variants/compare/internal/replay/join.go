@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // join reads the three topics of a partition in parallel and joins them by the offsets of the commands. A single
@@ -22,7 +23,7 @@ type join struct {
 	cipher                     personal.Cipher
 
 	// outcome and event have been read, but belong to a later command. decrypted contains the events after that event.
-	outcome   *event.Outcome
+	outcome   *wire.Outcome
 	event     *recordedEvent
 	decrypted []*recordedEvent
 	// lastOutcome and lastEvent are the command offsets in the last outcome and the last event. They must never
@@ -52,7 +53,7 @@ type recordedEvent struct {
 type recordedCommand struct {
 	command *kgo.Record
 	// outcome is nil if it has expired or was never written.
-	outcome *event.Outcome
+	outcome *wire.Outcome
 	// events are the events of the command.
 	events []recordedEvent
 	// incomplete reports that the outcome was read, but its events are past the end of their topic, because the
@@ -195,7 +196,7 @@ func (j *join) readEvent(ctx context.Context) (*recordedEvent, error) {
 
 		var env recordedEvent
 		if err := record.ParseEvent(eventRecord, j.aggregate, &j.names, &env.Envelope); err != nil {
-			if errors.Is(err, event.ErrForeign) {
+			if errors.Is(err, wire.ErrForeign) {
 				j.foreign++
 				continue
 			}
@@ -214,7 +215,7 @@ func (j *join) readEvent(ctx context.Context) (*recordedEvent, error) {
 }
 
 // peekOutcome returns the next outcome without consuming it, or nil at the end.
-func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
+func (j *join) peekOutcome(ctx context.Context) (*wire.Outcome, error) {
 	for j.outcome == nil {
 		outcomeRecord, err := j.outcomes.nextRecord(ctx)
 		if outcomeRecord == nil || err != nil {
@@ -222,7 +223,7 @@ func (j *join) peekOutcome(ctx context.Context) (*event.Outcome, error) {
 		}
 
 		outcome, err := record.ParseOutcome(outcomeRecord, j.aggregate, &j.names)
-		if errors.Is(err, event.ErrForeign) {
+		if errors.Is(err, wire.ErrForeign) {
 			j.foreign++
 			continue
 		}

@@ -3,7 +3,7 @@ package replay
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/stats"
 )
 
@@ -23,7 +23,7 @@ type Metric struct {
 
 // Decision is a variant's decision on a command.
 type Decision struct {
-	Command *event.Command
+	Command *wire.Command
 	Body    any
 	// Rejected reports whether the command was rejected, with Code. Otherwise it has Events, which may be empty.
 	Rejected bool

@@ -24,6 +24,8 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/topology"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
@@ -72,10 +74,10 @@ func (w *recordWriter) writeDecision(
 	}
 	name := func(m proto.Message) string { return string(m.ProtoReflect().Descriptor().FullName()) }
 	id := fmt.Sprint("c-", w.commands)
-	records := []*kgo.Record{w.enc.Command(&event.Command{ID: id, Type: name(command), Stream: stream},
+	records := []*kgo.Record{w.enc.Command(&wire.Command{ID: id, Type: name(command), Stream: stream},
 		topics.Commands, 0, record.Protobuf, body(command))}
 	w.commands++
-	o := event.Outcome{
+	o := wire.Outcome{
 		Aggregate:     order.Name,
 		Stream:        stream,
 		CommandID:     id,
@@ -130,7 +132,7 @@ func (w *recordWriter) inTransaction(commit kgo.TransactionEndTry, f func()) {
 // firstEvent returns the first event that d decides for a command.
 func firstEvent(t *testing.T, d decide, c proto.Message, s *orderv1.OrderState) proto.Message {
 	t.Helper()
-	events, err := d(decidertest.Command{Command: decider.Command{Stream: "o", Time: recordedTime}, Body: c}, s)
+	events, err := d(decidertest.Command{CommandInfo: decider.CommandInfo{Stream: "o", Time: recordedTime}, Body: c}, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,18 +218,18 @@ func TestATransactionThatIsBeingCommitted(t *testing.T) {
 func TestReplayPassesTheOriginalCommand(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 2)
-	keys, err := principal.ParseKeyring(secret.GenerateText("a"))
+	keys, err := signature.ParseKeyring(secret.GenerateText("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	f.signer = &principal.Signer{Keys: keys, As: principal.Principal{Kind: principal.User, ID: "ann"}}
+	f.signer = &signature.Signer{Keys: keys, As: principal.Principal{Kind: principal.User, ID: "ann"}}
 	var mu sync.Mutex
-	got := map[string]event.Command{}
+	got := map[string]wire.Command{}
 	replayed := false
 	typ := ordersWithDefault(t, decideDefault)
 	decideUsually := typ.Funcs.Variants[0].Decide
-	typ.Funcs.Variants[0].Decide = func(c event.Command, body, state any) ([]any, error) {
+	typ.Funcs.Variants[0].Decide = func(c wire.Command, body, state any) ([]any, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if !replayed {
@@ -246,7 +248,7 @@ func TestReplayPassesTheOriginalCommand(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			for _, c := range []event.Command{
+			for _, c := range []wire.Command{
 				{
 					ID:              string(id) + "-1",
 					Stream:          id,

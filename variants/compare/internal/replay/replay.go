@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // batchSize is the number of decisions that a variant makes at a time.
@@ -238,7 +239,7 @@ func (r *replay) decisionTime(rec *recordedCommand) (decidedAt time.Time, skipRe
 	case outcome.Kind == event.Accepted && len(outcome.Events) != len(rec.events):
 		return decidedAt, "without_events"
 	case outcome.Kind == event.Rejected &&
-		(outcome.Code == codeUndecodable || outcome.Code == aggregates.CodeNotUnique):
+		(outcome.Code == codeUndecodable || outcome.Code == wire.CodeNotUnique):
 		return decidedAt, outcome.Code // the processor rejected the command, not a variant
 	case outcome.Kind == event.Accepted || outcome.Kind == event.Rejected:
 		return decidedAt, ""
@@ -335,7 +336,7 @@ func (rec *recordedCommand) principal() string {
 }
 
 // decode decodes a command. A panic of the codec becomes an error.
-func (r *replay) decode(c *event.Command, content string, data []byte) (body any, err error) {
+func (r *replay) decode(c *wire.Command, content string, data []byte) (body any, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			body = nil

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/stats"
 )
 
@@ -141,7 +141,7 @@ func (t *tally) includeTime(at time.Time) {
 
 // sample is a decision to repeat and measure.
 type sample struct {
-	command [2]event.Command
+	command [2]wire.Command
 	body    any
 	state   [2]any
 	tx      *transaction

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // transaction contains the data of a task whose command is a transaction. The streams that a transaction uses are known
@@ -36,7 +37,7 @@ type transaction struct {
 var errNotLoaded = errors.New("the transaction loads a stream that it did not load in its first run")
 
 // run decides the transaction with a variant.
-func (x *transaction) run(side int, variant string, command event.Command, body any) (*aggregates.Tx, error) {
+func (x *transaction) run(side int, variant string, command wire.Command, body any) (*aggregates.Tx, error) {
 	tx := &aggregates.Tx{
 		Command:  command,
 		Member:   x.log.Member,
@@ -107,7 +108,7 @@ func (r *replay) newTransaction(rec *recordedCommand, t *task) (*transaction, er
 	}
 
 	// If the command is addressed to another type, its assignment selects a variant of that type.
-	assigned, ok := event.ParseAssignment(t.assignment)
+	assigned, ok := wire.ParseAssignment(t.assignment)
 	if ok && t.entry.typ.Name != tx.comparedType {
 		tx.servedVariant = assigned.Variant
 		t.assignment = ""

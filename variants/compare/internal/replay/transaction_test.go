@@ -13,7 +13,8 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/schemas"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
 
@@ -22,7 +23,7 @@ import (
 func TestTransactionsAreCompared(t *testing.T) {
 	t.Parallel()
 	overbooked := school.Courses.With(decider.Variant("overbooked",
-		decider.Handle(func(_ decider.Command, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
+		decider.Handle(func(_ decider.CommandInfo, s *schoolv1.Course, _ *schoolv1.TakeSeat) (decider.Events, error) {
 			if s.Taken > s.Capacity {
 				return nil, event.Reject("course_full", "it is overbooked")
 			}
@@ -44,11 +45,11 @@ func TestTransactionsAreCompared(t *testing.T) {
 	f.serve(logs[0], func(f liveSystem) {
 		do := func(aggregate string, id event.StreamID, body proto.Message) {
 			data, _ := proto.Marshal(body)
-			if _, err := f.pub.Do(f.context(), event.Command{
+			if _, err := f.pub.Do(f.context(), wire.Command{
 				Boundary:  "school",
 				Aggregate: aggregate,
 				Stream:    id,
-				Type:      schemas.Name(body),
+				Type:      codec.Name(body),
 			}, aggregate, record.Protobuf, data); err != nil {
 				t.Fatal(err)
 			}

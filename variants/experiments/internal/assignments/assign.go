@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
 )
 
@@ -81,7 +82,7 @@ func (f *Follower) Assign(aggregate string, unitOf func(kind string) string) str
 	for _, exp := range f.current.Load().running[aggregate] {
 		unit := unitOf(exp.state.Plan.Unit)
 		if variant, ok := exp.state.Plan.Variant(exp.id, unit); ok {
-			return event.Assignment{Experiment: exp.id, Variant: variant, Unit: unit}.String()
+			return wire.Assignment{Experiment: exp.id, Variant: variant, Unit: unit}.String()
 		}
 	}
 

@@ -16,10 +16,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
-
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -161,7 +161,7 @@ func TestOneExperimentPerCommand(t *testing.T) {
 	counts := map[string]int{}
 	for i := range 400 {
 		unit := fmt.Sprint("customer-", i)
-		a, ok := event.ParseAssignment(f.Assign("order", fixedUnit(unit)))
+		a, ok := wire.ParseAssignment(f.Assign("order", fixedUnit(unit)))
 		if !ok || a.Unit != unit {
 			t.Fatalf("%s is not assigned: %+v", unit, a)
 		}

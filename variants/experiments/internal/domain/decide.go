@@ -11,7 +11,7 @@ import (
 
 // define sets or replaces the plan of an experiment that has not been started.
 func define(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *experimentv1.ExperimentState,
 	body *experimentv1.DefineExperiment,
 ) (decider.Events, error) {
@@ -31,7 +31,7 @@ func define(
 
 // start starts an experiment that has been defined.
 func start(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *experimentv1.ExperimentState,
 	_ *experimentv1.StartExperiment,
 ) (decider.Events, error) {
@@ -44,7 +44,7 @@ func start(
 
 // widen raises the coverage of a running experiment, which is the share of units (such as customers) that take part.
 func widen(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *experimentv1.ExperimentState,
 	body *experimentv1.WidenExperiment,
 ) (decider.Events, error) {
@@ -68,7 +68,7 @@ func widen(
 
 // stop ends a running experiment.
 func stop(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *experimentv1.ExperimentState,
 	body *experimentv1.StopExperiment,
 ) (decider.Events, error) {
@@ -85,7 +85,7 @@ func stop(
 // record stores a value that a client has posted for a metric. Only metrics that do not measure an event accept such
 // values.
 func record(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *experimentv1.ExperimentState,
 	body *experimentv1.RecordOutcome,
 ) (decider.Events, error) {

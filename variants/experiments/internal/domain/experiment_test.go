@@ -34,8 +34,8 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command that is recorded n hours after epoch. Its own time is an hour earlier.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: decider.Command{Stream: "shipping", Time: at(n - 1).AsTime(), RecordedTime: at(n).AsTime()},
-		Body:    body,
+		CommandInfo: decider.CommandInfo{Stream: "shipping", Time: at(n - 1).AsTime(), RecordedTime: at(n).AsTime()},
+		Body:        body,
 	}
 }
 

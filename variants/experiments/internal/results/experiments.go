@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
@@ -110,7 +111,7 @@ func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *runner.Batc
 			sums.addOutcome(recorded, outcome)
 		}
 
-		if assignment, ok := event.ParseAssignment(recorded.Variant); ok {
+		if assignment, ok := wire.ParseAssignment(recorded.Variant); ok {
 			sums.addEvent(assignment, recorded)
 		}
 	}

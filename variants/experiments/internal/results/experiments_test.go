@@ -13,22 +13,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
-	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
-
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
+	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/results"
-
-	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
-
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -124,7 +122,7 @@ func (f *fixture) placeOrders(id string, units int, amount func(unit int, varian
 	for i := range units {
 		unit := fmt.Sprint("customer-", i)
 		variant := []string{"v1", "v2"}[i%2]
-		as := event.Assignment{Experiment: id, Variant: variant, Unit: unit}.String()
+		as := wire.Assignment{Experiment: id, Variant: variant, Unit: unit}.String()
 		order := fmt.Sprint(id, "-order-", i)
 		commands = append(commands, logtest.Command{
 			Stream:  order,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
 
@@ -23,7 +24,7 @@ type sums struct {
 
 // addEvent adds an event that was decided by a variant. It ignores assignments without a valid experiment or unit,
 // because they do not come from an experiment.
-func (s *sums) addEvent(assignment event.Assignment, e *event.Recorded) {
+func (s *sums) addEvent(assignment wire.Assignment, e *event.Recorded) {
 	if event.CheckStreamID(event.StreamID(assignment.Experiment)) != nil {
 		return
 	}

@@ -16,11 +16,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // Table is the content of a routes file.
@@ -314,13 +314,13 @@ func parseIntBetween(minimum, maximum int) func(string) (int, error) {
 }
 
 // readKeyring reads a file of keys, in the format of the setting principal.keys.
-func readKeyring(path string) (*principal.Keyring, error) {
+func readKeyring(path string) (*signature.Keyring, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
 	}
 
-	keys, err := principal.ParseKeyring(string(text))
+	keys, err := signature.ParseKeyring(string(text))
 	if err != nil {
 		return nil, fmt.Errorf("must be a file of keys: %w", err)
 	}

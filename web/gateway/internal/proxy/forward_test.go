@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
 )
 
@@ -290,7 +291,7 @@ func TestTrust(t *testing.T) {
 		t.Errorf("the backend saw %+v, %v", seen, e.Header)
 	}
 
-	sign := func(k *principal.Keyring, method, target string, expires time.Time) string {
+	sign := func(k *signature.Keyring, method, target string, expires time.Time) string {
 		v, err := k.SignRequest(principal.Principal{Kind: principal.User, ID: "u-1"}, method, target, expires)
 		if err != nil {
 			t.Fatal(err)
@@ -382,9 +383,9 @@ func TestInProcessBackendGetsCaller(t *testing.T) {
 	}
 }
 
-func readKeyring(t *testing.T) *principal.Keyring {
+func readKeyring(t *testing.T) *signature.Keyring {
 	t.Helper()
-	k, err := principal.ParseKeyring(secret.GenerateText("k"))
+	k, err := signature.ParseKeyring(secret.GenerateText("k"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -393,7 +394,7 @@ func readKeyring(t *testing.T) *principal.Keyring {
 }
 
 // signedTableTo is like tableTo, but the gateway signs the caller with keys.
-func signedTableTo(url string, keys *principal.Keyring) proxy.Table {
+func signedTableTo(url string, keys *signature.Keyring) proxy.Table {
 	t := tableTo(url)
 	t.Backends[0].Keys = keys
 	return t
@@ -404,7 +405,7 @@ func signedTableTo(url string, keys *principal.Keyring) proxy.Table {
 func TestForeignBackend(t *testing.T) {
 	own, others := readKeyring(t), readKeyring(t)
 	var seen principal.Principal
-	trust := func(keys *principal.Keyring) string {
+	trust := func(keys *signature.Keyring) string {
 		return startBackend(t,
 			auth.Trust(keys, slog.New(slog.DiscardHandler),
 				http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

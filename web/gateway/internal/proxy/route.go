@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/limit"
 )
 
@@ -80,7 +80,7 @@ type Backend struct {
 	// Keys sign the caller and the source address of a request to a server on another host. If Keys is nil, the server
 	// does not learn who the caller is. The keys can sign for any principal, so each external backend needs separate
 	// keys.
-	Keys *principal.Keyring
+	Keys *signature.Keyring
 	// Trusted marks a cqrsflow process on another host, such as one with the "api" role. Only trusted backends receive
 	// the caller's access token and cqrsflow's cookies.
 	Trusted bool

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
 // signatureLifetime is how long a request's signatures are valid. It covers the time to reach the backend, and
@@ -21,7 +22,7 @@ func (g *Gateway) signRequest(call *call, out *http.Request) {
 	expiry := g.cfg.Now().Add(signatureLifetime)
 	target := out.URL.RequestURI()
 	if call.source.IsValid() {
-		out.Header.Set(principal.SourceHeader, keys.SignSource(call.source, out.Method, target, expiry))
+		out.Header.Set(signature.SourceHeader, keys.SignSource(call.source, out.Method, target, expiry))
 	}
 	if call.caller.Kind == principal.Anonymous {
 		return
@@ -33,5 +34,5 @@ func (g *Gateway) signRequest(call *call, out *http.Request) {
 		return
 	}
 
-	out.Header.Set(principal.RequestHeader, signedCaller)
+	out.Header.Set(signature.RequestHeader, signedCaller)
 }

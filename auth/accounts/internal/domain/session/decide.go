@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
 )
 
 const (
@@ -41,7 +41,7 @@ var commandHandlers = []decider.Option{
 
 // handle registers a method of decision as the handler of its command.
 func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
-	return decider.Handle(func(c decider.Command, s *sessionv1.SessionState, command C) (decider.Events, error) {
+	return decider.Handle(func(c decider.CommandInfo, s *sessionv1.SessionState, command C) (decider.Events, error) {
 		d := decision{id: c.Stream, state: s, now: c.RecordedTime, timestamp: timestamppb.New(c.RecordedTime)}
 		return f(d, command)
 	})

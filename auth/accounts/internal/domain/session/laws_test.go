@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/session"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 )
 
 // histories generates commands that present refresh tokens in any order, but usually present the current token.

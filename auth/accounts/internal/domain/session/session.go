@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
 )
 
 const (

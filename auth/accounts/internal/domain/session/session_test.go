@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	sessionv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
+	sessionv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
 )
 
 type command = decidertest.Command
@@ -30,8 +30,8 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command that is recorded in the n-th second. Its Time is years later, and must not affect decisions.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: decider.Command{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
-		Body:    body,
+		CommandInfo: decider.CommandInfo{Stream: "session-1", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
+		Body:        body,
 	}
 }
 

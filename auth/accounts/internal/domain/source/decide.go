@@ -9,13 +9,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/throttle"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
 )
 
 // beginAttempt opens a login attempt, unless the source must still wait because of earlier failures. It also records
 // which open attempts have expired, and discards failures that are older than FailureRetention.
 func beginAttempt(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *sourcev1.SourceState,
 	begin *sourcev1.BeginAttempt,
 ) (decider.Events, error) {
@@ -62,7 +62,7 @@ func beginAttempt(
 
 // completeAttempt records the result of an open attempt.
 func completeAttempt(
-	cmd decider.Command,
+	cmd decider.CommandInfo,
 	state *sourcev1.SourceState,
 	completion *sourcev1.CompleteAttempt,
 ) (decider.Events, error) {

@@ -5,7 +5,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
 )
 
 // eventHandlers apply the events.

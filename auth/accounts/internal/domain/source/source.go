@@ -5,7 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/throttle"
 	"github.com/cqrsflow/cqrsflow/decider"
-	sourcev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1"
+	sourcev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1"
 )
 
 // FailureRetention is the time after the last attempt at which earlier failures stop counting, because network

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/decider"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // rememberDevice records a device that the user has logged in from. Nothing changes if the device is already known

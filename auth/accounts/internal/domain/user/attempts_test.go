@@ -12,10 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // A successful attempt clears earlier failures and records the time of the login.
@@ -154,8 +152,8 @@ func TestASVS_6_1_1_DelaysGrow(t *testing.T) {
 		}
 
 		_, err := decidertest.Decide(user.Aggregate, command{
-			Body:    begin("now", "password"),
-			Command: cmd(0, nil).Command,
+			Body:        begin("now", "password"),
+			CommandInfo: cmd(0, nil).CommandInfo,
 		}, &userv1.UserState{Status: userv1.UserStatus_USER_STATUS_LOCKED})
 		if r, _ := errors.AsType[*event.Rejection](err); !strings.HasSuffix(r.Message, "try again in 900 s") {
 			t.Errorf("a locked user gets %q", r.Message)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 const (
@@ -56,7 +56,7 @@ var commandHandlers = []decider.Option{
 
 // handle registers a method of decision as the handler of its command.
 func handle[C proto.Message](f func(decision, C) (decider.Events, error)) decider.Option {
-	return decider.Handle(func(c decider.Command, s *userv1.UserState, command C) (decider.Events, error) {
+	return decider.Handle(func(c decider.CommandInfo, s *userv1.UserState, command C) (decider.Events, error) {
 		d := decision{id: c.Stream, state: s, now: c.RecordedTime, timestamp: timestamppb.New(c.RecordedTime)}
 		return f(d, command)
 	})

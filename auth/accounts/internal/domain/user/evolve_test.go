@@ -10,14 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Every command and every event in the schema has a handler.
 func TestExhaustive(t *testing.T) {
 	for _, m := range messages(t, "commands") {
 		for status := range userv1.UserStatus_name {
-			if _, err := Aggregate.Decide(decider.Command{Stream: "u"}, &userv1.UserState{
+			if _, err := Aggregate.Decide(decider.CommandInfo{Stream: "u"}, &userv1.UserState{
 				Status: userv1.UserStatus(status),
 			}, m); errors.Is(err, event.ErrUnknownType) {
 				t.Error(err)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // beginTotpEnrolment stores a new seed, which is the secret that the authenticator app shares. The seed is not used for

@@ -11,10 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // histories generates the first commands of an ordinary user, followed by arbitrary commands. Time passes in between.

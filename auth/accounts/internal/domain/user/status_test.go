@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/user"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Every command has the documented result in every status. In the table, "" means accepted with events, "-" means

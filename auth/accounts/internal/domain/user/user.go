@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain/throttle"
 	"github.com/cqrsflow/cqrsflow/decider"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 // Limits for decisions.

@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/decider/decidertest"
 	"github.com/cqrsflow/cqrsflow/event"
-	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1"
-	userv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1"
+	typev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1"
+	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 )
 
 type command = decidertest.Command
@@ -31,7 +31,7 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command that is recorded in the n-th second. Its Time is years later, and must not affect decisions.
 func cmd(n int, body proto.Message) command {
 	return command{
-		Command: decider.Command{
+		CommandInfo: decider.CommandInfo{
 			Stream:       "user-1",
 			Time:         epoch.AddDate(5, 0, 0),
 			RecordedTime: at(n).AsTime(),
@@ -135,8 +135,8 @@ func newSimulation(t *testing.T, n int, events []proto.Message) *simulation {
 func (sim *simulation) do(body proto.Message) string {
 	sim.t.Helper()
 	events, err := decidertest.Decide(user.Aggregate, command{
-		Command: decider.Command{Stream: "user-1", RecordedTime: sim.now},
-		Body:    body,
+		CommandInfo: decider.CommandInfo{Stream: "user-1", RecordedTime: sim.now},
+		Body:        body,
 	}, sim.state)
 	if r, ok := errors.AsType[*event.Rejection](err); ok {
 		return r.Code

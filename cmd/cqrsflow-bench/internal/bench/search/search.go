@@ -11,13 +11,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 )
 
 // Command returns the grammar of `cqrsflow-bench search`, for bench.Grammar.

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )

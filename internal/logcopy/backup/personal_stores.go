@@ -1,0 +1,38 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// recordPersonalStores records the subscribers that store personal data in any release that has run.
+func (t *incrementWriter) recordPersonalStores(ctx context.Context) (err error) {
+	t.PersonalStores, err = deployment.SchemaHistory(t.client, t.Settings).PersonalStores(ctx)
+	return err
+}
+
+// checkPersonalStores returns an error if a subscriber has stored personal data, but has no handler for erasures in
+// this release. Its pending erasures would count as handled, and their receipts would be complete.
+func (r *Restorer) checkPersonalStores() error {
+	if r.lastManifest == nil {
+		return nil
+	}
+
+	handlesErasures := func(h subscriber.Handler) bool { return h.Event == personal.ForgottenType }
+	for _, subscriber := range r.Program.Subscribers {
+		storesData := slices.Contains(r.lastManifest.PersonalStores, subscriber.Name)
+		if storesData && !slices.ContainsFunc(subscriber.On, handlesErasures) {
+			return fmt.Errorf("%w: the subscriber %s has stored personal data, but would skip erasures in this "+
+				"release: restore with a release in which it has a handler for *decider.Forgotten",
+				event.ErrConfig, subscriber.Name)
+		}
+	}
+
+	return nil
+}

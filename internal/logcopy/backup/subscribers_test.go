@@ -1,0 +1,71 @@
+package backup
+
+import (
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+)
+
+// testProgressDuringTheCut lets a subscriber handle an event while the events are copied. The cut can lack a command
+// that the handler sends, so the restored subscriber must be called again.
+func testProgressDuringTheCut(t *testing.T, server *postgres.Server, db *pgx.Conn) {
+	_, err := db.Exec(t.Context(), "CREATE DATABASE during_cut")
+	require.NoError(t, err)
+	live := newMailFixture(t, server, "during_cut", 1)
+	dir := t.TempDir()
+	live.startProcessor(t.TempDir())
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
+	_, stop := live.subscribe()
+	live.expect(1)
+	live.awaitNoLag()
+	stop()
+
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 2})
+	handle := sync.OnceFunc(func() {
+		live.subscribe()
+		live.expect(2)
+		live.awaitNoLag()
+	})
+	live.Progress = func(string, int64, int64) { handle() }
+	live.take(dir)
+
+	restored := newMailFixture(t, server, "during_cut", 1, "CQRSFLOW_PREFIX=restored").restore(Options{Path: dir})
+	assert.EqualValues(t, 1, restored.Pending["mails"], "the events for which the subscriber is called")
+}
+
+// testBackupAfterAFailover takes a backup before the subscriber has noticed that PostgreSQL has lost its dead letter.
+func testBackupAfterAFailover(t *testing.T, server *postgres.Server, db *pgx.Conn) {
+	_, err := db.Exec(t.Context(), "CREATE DATABASE failed_over")
+	require.NoError(t, err)
+	live := newMailFixture(t, server, "failed_over", 1)
+	live.startProcessor(t.TempDir())
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 4}) // becomes a dead letter
+	live.send("", "purse/b", &schoolv1.Transfer{To: "b", Amount: 1})
+	store, stop := live.subscribe()
+	live.expect(1)
+	live.awaitNoLag()
+	stop()
+
+	_, err = store.Pool().Exec(t.Context(), `DELETE FROM {meta}.dead_letters; UPDATE {meta}.checkpoints SET next_offset = 0`)
+	require.NoError(t, err)
+	dir := t.TempDir()
+	live.take(dir)
+
+	restored := newMailFixture(t, server, "failed_over", 1, "CQRSFLOW_PREFIX=restored").restore(Options{Path: dir})
+	assert.EqualValues(t, 2, restored.Pending["mails"], "the dead-lettered event and the later one")
+}
+
+func (m *mailFixture) awaitNoLag() {
+	logtest.Until(m.t, "the subscriber has committed all events", func() bool {
+		lags, _ := m.admin.Lag(m.t.Context(), runner.GroupID("", "mails", 1))
+		return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0
+	})
+}

@@ -1,0 +1,101 @@
+package recovery_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+func TestMain(m *testing.M) { pgtest.Main(m) }
+
+// newSystem returns a stopped shop with a reactor, a subscriber and a schedule. Its log has three events for both
+// consumers, which have read the first one.
+func newSystem(t *testing.T) app.BackupSystem {
+	t.Helper()
+	t.Parallel()
+	program, err := app.NewProgram(
+		cqrsflow.Aggregate(order.Aggregate), cqrsflow.Aggregate(customer.Aggregate),
+		reactor.Part(purchases.Reactor),
+		subscriber.Part(subscriber.Spec{Name: "mails", BeginAt: consumers.End, On: []subscriber.Handler{
+			subscriber.On(func(context.Context, *event.Recorded, *orderv1.OrderPaid) error { return nil }),
+		}}),
+		schedule.Part(schedule.Spec{
+			Name: "fees", Cron: "@yearly", Location: "UTC",
+			Run: func(context.Context, *cqrsflow.App, time.Time) error { return nil },
+		}))
+	require.NoError(t, err)
+
+	log := logtest.New(t, 1, "order", "customer")
+	settings, err := config.Load(config.Input{Schema: program.Schema, Environ: []string{
+		"CQRSFLOW_POSTGRES_URL=" + pgtest.URL(t), "CQRSFLOW_PARTITIONS=1", "CQRSFLOW_REPLICATION=1",
+	}})
+	require.NoError(t, err)
+	client, err := kgo.NewClient(log.Client()...)
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+
+	first := log.Append(t, "order", logtest.One("a", &orderv1.OrderPaid{}), logtest.One("b", &orderv1.OrderPaid{}),
+		logtest.One("c", &orderv1.OrderPaid{}))[0]
+	for _, name := range []string{"purchases", "mails"} {
+		var offsets kadm.Offsets
+		offsets.AddOffset("cqrsflow.order.events", 0, first.Offset+1, -1)
+		require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), runner.GroupID("", name, 1), offsets))
+	}
+
+	return app.BackupSystem{Program: program, Settings: settings, Client: client}
+}
+
+func TestRecoverCountsWhatConsumersSkipOrRepeat(t *testing.T) {
+	s := newSystem(t)
+	result, err := recovery.Recover(t.Context(), s.Settings, s.Program, s.Client,
+		"cqrsflow.order.events", "cqrsflow.customer.events")
+	require.NoError(t, err)
+
+	notes := strings.Join(result.Notes, "\n")
+	assert.Contains(t, notes, "The reactor purchases waits for `consumer seek purchases --to`. start handles all 3 "+
+		"remaining events of these partitions, and end skips the 2 of them")
+	assert.Contains(t, notes, "The subscriber mails continues with the 2 remaining events")
+	assert.Contains(t, notes, "reactions of purchases may have been lost with cqrsflow.customer.events")
+}
+
+func TestRecoverCopyLeavesNoConsumerToChance(t *testing.T) {
+	s := newSystem(t)
+	result, err := recovery.RecoverCopy(t.Context(), s.Settings, s.Program, s.Client, slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+
+	notes := strings.Join(result.Notes, "\n")
+	assert.Contains(t, notes, "The reactor purchases waits for `consumer seek purchases --to`, because it is not "+
+		"known which of its 3 copied")
+	assert.Contains(t, notes, "The subscriber mails waits for `consumer seek mails --to`")
+	assert.Contains(t, notes, "The schedule fees has no progress in this database, so it continues at the last copied")
+
+	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), runner.GroupID("", "mails", 1))
+	require.NoError(t, err)
+	state, _ := topology.ParseSubscriberState(offsets["cqrsflow.order.events"][0].Metadata)
+	assert.True(t, state.Copied, "the subscriber's offset is marked as that of a copy")
+}

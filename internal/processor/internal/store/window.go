@@ -1,0 +1,298 @@
+package store
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// Window is the size of the deduplication window. The window contains a command at least as long as it is among the
+// last Count commands and is younger than Age. In addition, the window contains all commands that are younger than
+// MinAge. It is divided into epochs: groups of consecutive commands that expire together.
+type Window struct {
+	Count       int64
+	Age, MinAge time.Duration
+}
+
+// Accepted is the entry of an accepted command in the deduplication window.
+type Accepted struct {
+	// Offset is the command's offset. Recorded is the time from which its age is counted, in nanoseconds since 1970.
+	Offset, Recorded int64
+	// Version is the stream's version after the command. Types are the types of the events that the command appended,
+	// up to that version.
+	Version event.Version
+	Types   []string
+	// Steps lists the events if the command is a transaction. Types is then empty.
+	Steps []event.Ref
+	// Digest is the digest of the command's type and body. HasDigest is false if the command's outcome was missing, and
+	// the entry was restored from its events.
+	Digest    Digest
+	HasDigest bool
+	// Hold is the reason for which a replay of the command was or would be held. It is usually 0.
+	Hold wire.Hold
+}
+
+// Digest distinguishes a repeated command from another one with the same ID.
+type Digest [16]byte
+
+// SetDigest sets the digest from the Digest field of an outcome. If that field is empty or has a wrong length,
+// HasDigest becomes false.
+func (a *Accepted) SetDigest(digest []byte) {
+	a.HasDigest = len(digest) == len(a.Digest)
+	if a.HasDigest {
+		a.Digest = Digest(digest)
+	}
+}
+
+// Refs returns the events that the command appended.
+func (a *Accepted) Refs() []event.Ref {
+	if len(a.Steps) > 0 {
+		return a.Steps
+	}
+
+	refs := make([]event.Ref, len(a.Types))
+	for i, eventType := range a.Types {
+		refs[i] = event.Ref{Type: eventType, Version: a.Version - event.Version(len(a.Types)-1-i)}
+	}
+
+	return refs
+}
+
+// digestLengthBits is the number of low bits that the length of the digest has in its byte. The other bits contain the
+// hold.
+const digestLengthBits = 5
+
+// append appends the encoded entry to b.
+func (a *Accepted) append(b []byte) []byte {
+	for _, n := range [...]int64{a.Offset, a.Recorded, int64(a.Version)} {
+		b = binary.AppendVarint(b, n)
+	}
+
+	hold := byte(a.Hold) << digestLengthBits
+	if a.HasDigest {
+		b = append(append(b, hold|byte(len(a.Digest))), a.Digest[:]...)
+	} else {
+		b = append(b, hold)
+	}
+
+	for _, eventType := range a.Types {
+		b = appendText(b, eventType)
+	}
+
+	if len(a.Steps) > 0 {
+		b = appendText(b, "") // marks a transaction, because no event type is empty
+	}
+
+	for _, ref := range a.Steps {
+		b = appendText(b, ref.Type)
+		b = appendText(b, ref.Aggregate)
+		b = appendText(b, string(ref.Stream))
+		b = appendText(b, strconv.FormatInt(int64(ref.Version), 10))
+	}
+
+	return b
+}
+
+// parseAccepted reverses Accepted.append.
+func parseAccepted(data []byte) (Accepted, error) {
+	var accepted Accepted
+	errUndecodable := fmt.Errorf("%w: a local window entry", event.ErrUndecodable)
+	for _, n := range [...]*int64{&accepted.Offset, &accepted.Recorded, (*int64)(&accepted.Version)} {
+		v, size := binary.Varint(data)
+		if size <= 0 {
+			return accepted, errUndecodable
+		}
+
+		*n = v
+		data = data[size:]
+	}
+
+	if len(data) == 0 {
+		return accepted, errUndecodable
+	}
+
+	accepted.Hold = wire.Hold(data[0] >> digestLengthBits)
+	digestEnd := 1 + int(data[0]&(1<<digestLengthBits-1))
+	if len(data) < digestEnd {
+		return accepted, errUndecodable
+	}
+
+	accepted.SetDigest(data[1:digestEnd])
+	data = data[digestEnd:]
+	for len(data) > 0 {
+		n, size := binary.Uvarint(data)
+		if size <= 0 || n > uint64(len(data)-size) {
+			return accepted, errUndecodable
+		}
+
+		accepted.Types = append(accepted.Types, string(data[size:size+int(n)]))
+		data = data[size+int(n):]
+	}
+
+	if len(accepted.Types) == 0 || accepted.Types[0] != "" {
+		return accepted, nil
+	}
+
+	// An empty first type marks a transaction. Each of its events is encoded as four texts: type, aggregate type,
+	// stream ID and version.
+	const textsPerEvent = 4
+	texts := accepted.Types[1:]
+	accepted.Types = nil
+	for ; len(texts) >= textsPerEvent; texts = texts[textsPerEvent:] {
+		version, err := strconv.ParseInt(texts[3], 10, 64)
+		if err != nil {
+			return accepted, errUndecodable
+		}
+
+		accepted.Steps = append(accepted.Steps, event.Ref{
+			Type:      texts[0],
+			Aggregate: texts[1],
+			Stream:    event.StreamID(texts[2]),
+			Version:   event.Version(version),
+		})
+	}
+
+	return accepted, nil
+}
+
+// appendText appends the length of a text as a varint, and then the text.
+func appendText(b []byte, s string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+// CommandKey identifies an accepted command. It is 128 bits of SHA-256, so collisions are not feasible, even deliberate
+// ones.
+type CommandKey [16]byte
+
+// The window consists of epochs, and the oldest epoch is deleted as a whole. An epoch ends for one of two reasons:
+//
+//   - It contains a quarter of Window.Count commands, and a quarter of Window.MinAge has passed.
+//   - A quarter of Window.Age has passed.
+//
+// Of any seven epochs that have ended, at least four ended for the same reason, and four quarters cover the whole
+// limit. So keeping these seven and the current epoch ensures that no command is deleted too early.
+const (
+	windowEpochs   = 8
+	epochsPerLimit = 4
+)
+
+// Expired reports whether an epoch has left the window. currentEpoch is the window's latest epoch.
+func Expired(epoch, currentEpoch int64) bool { return epoch <= currentEpoch-windowEpochs }
+
+// Accepted looks up a command in the epochs of the window, the latest first.
+func (s *Store) Accepted(currentEpoch int64, key CommandKey) (accepted Accepted, ok bool, err error) {
+	if !s.filter.mayContain(key) {
+		return accepted, false, nil
+	}
+
+	for e := currentEpoch; e >= 0 && e > currentEpoch-windowEpochs; e-- {
+		s.buf = appendAcceptedKey(s.buf[:0], e, key)
+		ok, err = s.get(s.buf, func(b []byte) error {
+			accepted, err = parseAccepted(b)
+			return err
+		})
+		if ok || err != nil {
+			break
+		}
+	}
+
+	return accepted, ok, err
+}
+
+// CompleteSince returns a time after which no command has left the window. It is zero if no epoch has expired.
+func (s *Store) CompleteSince(currentEpoch int64) (since time.Time, err error) {
+	if currentEpoch < windowEpochs {
+		return time.Time{}, nil
+	}
+
+	// Every entry that remains is newer than the expired epochs, so the first entry of the oldest epoch will do.
+	var parseErr error
+	since = time.Now()
+	err = s.scan(EpochStart(currentEpoch-windowEpochs+1), []byte{kindAccepted + 1}, func(_, value []byte) bool {
+		var first Accepted
+		first, parseErr = parseAccepted(value)
+		since = time.Unix(0, first.Recorded)
+		return false
+	})
+	return since, errors.Join(err, parseErr)
+}
+
+// assignEpoch returns the epoch for the next command of the window, and counts the command. decidedAt is the command's
+// recorded time in nanoseconds since 1970. If the current epoch has ended, it begins a new epoch. The caller must then
+// call expire.
+func (c *Checkpoint) assignEpoch(window Window, decidedAt int64) int64 {
+	if c.EpochCount == 0 {
+		c.EpochBegan = decidedAt
+	}
+
+	age := decidedAt - c.EpochBegan
+	full := c.EpochCount >= max(1, window.Count/epochsPerLimit) && age >= int64(window.MinAge)/epochsPerLimit
+	old := age >= int64(window.Age)/epochsPerLimit
+	if full || old {
+		c.Epoch++
+		c.EpochCount = 0
+		c.EpochBegan = decidedAt
+	}
+
+	c.EpochCount++
+	return c.Epoch
+}
+
+// expire deletes the epochs that have left the window.
+func expire(w pebble.Writer, epoch int64) error {
+	if epoch < windowEpochs {
+		return nil
+	}
+
+	return w.DeleteRange(appendEpoch(nil, 0), appendEpoch(nil, epoch-windowEpochs+1), pebble.NoSync)
+}
+
+// Page is a group of accepted commands of one epoch, in the form that is written to the snapshots topic. For each
+// command, Commands contains its key, the length of its entry as a varint, and the entry.
+type Page struct {
+	Epoch    int64
+	Commands []byte
+}
+
+const (
+	// pageBytes is the approximate size of a page.
+	pageBytes = 512 << 10
+	// pageScan is how many of the window's commands are looked at for one page.
+	pageScan = 20_000
+)
+
+// EpochStart is the position in the window at which an epoch begins.
+func EpochStart(epoch int64) Cursor { return appendEpoch(nil, epoch) }
+
+// Page returns the next page of the commands whose offset is at least minOffset. The page may be empty. next is the
+// position at which to continue, or nil at the end of the window.
+func (s *Store) Page(from Cursor, minOffset int64) (page Page, next Cursor, err error) {
+	seen := 0
+	err = s.scan(from, []byte{kindAccepted + 1}, func(key, value []byte) bool {
+		epoch := epochIn(key)
+		seen++
+		endsPage := len(page.Commands)+len(value) > pageBytes || epoch != page.Epoch
+		if seen > pageScan || (len(page.Commands) > 0 && endsPage) {
+			next = bytes.Clone(key)
+			return false
+		}
+
+		if offset, _ := binary.Varint(value); offset >= minOffset {
+			page.Epoch = epoch
+			page.Commands = append(page.Commands, key[numberedPrefixLen:]...)
+			page.Commands = binary.AppendUvarint(page.Commands, uint64(len(value)))
+			page.Commands = append(page.Commands, value...)
+		}
+
+		return true
+	})
+	return page, next, err
+}

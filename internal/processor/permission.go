@@ -1,0 +1,364 @@
+package processor
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+)
+
+// Authorizer decides whether a principal may send a command. The workers call it concurrently, for every command, so it
+// must not block. Its argument is valid only during the call. If it panics, the command is denied.
+type Authorizer interface {
+	Authorize(*AuthorizationRequest) Decision
+}
+
+// AuthorizationRequest is the input of an Authorizer.
+type AuthorizationRequest struct {
+	// Principal is the verified sender, as it applies to the stream's aggregate type. It is the zero value if the
+	// command was not signed.
+	Principal principal.Principal
+	// Command is the command's type, such as "order.v1.PayOrder".
+	Command string
+	// Tenant, Aggregate and Stream identify the stream. Tenant is empty if the stream belongs to no tenant.
+	Tenant    string
+	Aggregate string
+	Stream    event.StreamID
+	// Exists reports whether the stream has events. Attributes are the attributes (see decider.Attributes) of the state
+	// that the command is decided on.
+	Exists     bool
+	Attributes map[string]any
+	// Members contains the users in each relation of that state (see decider.Relation). Assigned contains the users
+	// that the command puts into relations (see decider.Assigns).
+	Members, Assigned map[string][]string
+	// Backdated reports whether the command specifies its own time.
+	Backdated bool
+}
+
+// Decision is the result of an Authorizer. The zero value denies.
+type Decision struct {
+	Allowed bool
+	// Policy is the ID of the policy that decided. It is for the audit log; callers do not see it.
+	Policy string
+}
+
+// Denial describes a denied command for an audit, without its body.
+type Denial struct {
+	// Principal is "anonymous" if the command has no valid signature.
+	Principal string
+	// Tenant is the stream's tenant.
+	Tenant    string
+	Aggregate string
+	Stream    event.StreamID
+	Command   string
+	CommandID string
+	// Code is CodePermissionDenied, CodePrincipalInvalid or CodePrincipalExpired.
+	Code string
+	// Policy is the policy that decided. If no policy was asked, it is empty, and Reason explains the denial.
+	Policy, Reason string
+	// Partition and Offset are the command's position in its topic.
+	Partition int32
+	Offset    int64
+}
+
+// message returns the message for the caller.
+func (d *Denial) message() string {
+	switch d.Code {
+	case wire.CodePrincipalInvalid:
+		return d.Reason
+	case wire.CodePrincipalExpired:
+		return "the command reached the log too long after it was signed; nothing was done, and it can be sent again"
+	}
+
+	message := fmt.Sprintf("%s may not do %s on %s/%s", d.Principal, d.Command, d.Aggregate, d.Stream)
+	if d.Reason != "" {
+		message += ": " + d.Reason
+	}
+
+	return message
+}
+
+// authChecker verifies the sender of a command and the sender's permission. The zero value treats every sender as
+// anonymous, and allows everything.
+type authChecker struct {
+	keys      *signature.Keyring
+	services  signature.Services
+	authorize Authorizer
+}
+
+// sender is the result of verifying a command's signature.
+type sender struct {
+	principal principal.Principal
+	// verifyErr is the reason why the signature is not valid. If it is set, principal is anonymous.
+	verifyErr error
+	// signed is true if the command has a valid signature. signature is then the signature's key in the deduplication
+	// window.
+	signature store.CommandKey
+	signed    bool
+	// reactor reports whether a reactor has sent the command. Without keys it is true, because any sender may then
+	// claim to be a reactor.
+	reactor bool
+	// serviceKey is true if the command claims to be signed with a service key, and not by the application.
+	serviceKey bool
+	// wasRepetition is true if an earlier record with this signature has repeated an accepted command. The signature
+	// can outlast that command in the deduplication window.
+	wasRepetition bool
+}
+
+// errCopiedRecord denies a record that is a copy of a command that was not accepted. The copy might be accepted now,
+// because the state may have changed. That would surprise the signer, who has already received an outcome that reports
+// no effect. A signer who repeats the command signs it again, so the signature differs.
+var errCopiedRecord = errors.New(
+	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
+
+// verifySender verifies the signature of a command, and sets the command's principal. An error means that the store has
+// failed.
+func (s *step) verifySender(
+	part *partition,
+	rec *kgo.Record,
+	cmd *wire.Command,
+	contentType string,
+	now time.Time,
+) error {
+	signer := &s.scratch.sender
+	*signer = sender{reactor: s.auth.keys == nil}
+	switch {
+	case signature.HasServiceKey(cmd):
+		signer.principal, signer.verifyErr = s.auth.services.Verify(cmd, contentType, rec.Value, receivedAt(rec, now))
+		signer.signed = signer.verifyErr == nil
+		signer.serviceKey = true
+		signer.reactor = false
+	case s.auth.keys != nil && cmd.Auth != "":
+		message := signature.MessageOf(cmd, contentType, rec.Value)
+		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(rec, now))
+		signer.signed = signer.verifyErr == nil
+	}
+
+	if signer.signed {
+		signer.signature = signatureKey(cmd.Auth)
+		previous, err := part.lookup(signer.signature)
+		if err != nil {
+			return err
+		}
+		isCopy := previous != nil && previous.Offset != rec.Offset
+		signer.wasRepetition = isCopy && previous.Hold != 0
+		if isCopy && !signer.wasRepetition {
+			*signer = sender{verifyErr: errCopiedRecord}
+		}
+	}
+
+	caller := &signer.principal
+	identified := caller.Kind != principal.Anonymous // a prepared command is signed even if its sender is anonymous
+	if identified && cmd.Tenant == "" {
+		*caller = caller.OutsideTenant()
+	} else if identified && caller.Tenant != cmd.Tenant && !caller.MayChooseTenant() {
+		*signer = sender{verifyErr: signature.ErrOtherTenant}
+	}
+
+	cmd.Auth = ""
+	cmd.Principal = ""
+	if signer.principal.Kind != principal.Anonymous {
+		cmd.Principal = signer.principal.String()
+		signer.reactor = signer.principal.Kind == principal.Service && signer.principal.ID == wire.ReactorService
+	}
+
+	isApp := signer.principal.Kind == principal.Service && signer.principal.ID == wire.AppService
+	if !signer.reactor && !isApp {
+		// Only reactors and subscribers may set these fields.
+		cmd.Origin = ""
+		cmd.After = time.Time{}
+	}
+
+	return nil
+}
+
+// lacksPreparation reports whether a command has prepared fields, but no signature proves that the application has
+// filled in exactly these fields. It returns false if the signature is not valid, because isPermitted then denies the
+// command with a more precise reason.
+func (s *step) lacksPreparation(cmd *wire.Command, commandType *aggregates.Command) bool {
+	signer := &s.scratch.sender
+	if commandType.Prepared == "" || signer.verifyErr != nil {
+		return false
+	}
+
+	return !signer.signed || cmd.Prepared != commandType.Prepared
+}
+
+// isUnsigned reports whether a command lacks a signature although policies are enforced. Such a command must not get
+// more than a service key does, or the holder of a key could just omit its signature.
+func (s *step) isUnsigned() bool {
+	return !s.scratch.sender.signed && s.auth.keys != nil && s.auth.authorize != nil
+}
+
+// rememberSignature adds the signature of a command to the deduplication window, unless the command has just been
+// accepted. Such a command is remembered by its ID instead.
+func (s *step) rememberSignature(part *partition, outcome *wire.Outcome) {
+	signer := &s.scratch.sender
+	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed) {
+		outcome.Signature = signer.signature[:]
+		part.remember(signer.signature, signatureEntryOf(outcome))
+	}
+}
+
+// isOwnRepetition reports whether a command that a policy has denied repeats a command of the same sender that was
+// accepted. That command may have ended the permission itself, for example by creating or handing over the stream.
+// Anonymous senders cannot be distinguished, so none of them has commands of its own.
+func (s *step) isOwnRepetition(cmd *wire.Command, previous *store.Accepted) bool {
+	isDeniedByPolicy := s.scratch.denial.Code == wire.CodePermissionDenied && s.scratch.denial.Reason == ""
+	if !isDeniedByPolicy || cmd.Principal == "" || previous == nil {
+		return false
+	}
+
+	// Without a digest, the ID has to suffice, as for a permitted sender. In a replay, that could lose a correction.
+	if !previous.HasDigest {
+		return cmd.Replay == 0
+	}
+
+	return previous.Digest == s.scratch.digest
+}
+
+// setOwnRepetition sets the outcome for isOwnRepetition. It reveals only what the command did to its subject.
+func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {
+	outcome.Kind = event.Accepted
+	outcome.Replayed = previous.Offset != outcome.CommandOffset
+	outcome.Restricted = true
+	outcome.Version = previous.Version
+	for _, ref := range previous.Refs() {
+		if outcome.AddressOf(ref) == outcome.Address() {
+			outcome.Events = append(outcome.Events, ref)
+			outcome.Version = ref.Version
+		}
+	}
+}
+
+// isPermitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
+// s.scratch.denial.
+func (s *step) isPermitted(
+	part *partition,
+	rec *kgo.Record,
+	cmd *wire.Command,
+	commandType *aggregates.Command,
+	body any,
+	stream *loadedStream,
+) bool {
+	caller := s.scratch.sender.principal
+	verifyErr := s.scratch.sender.verifyErr
+	deny := func(code, policy, reason string) bool {
+		s.scratch.denial = Denial{
+			Principal: caller.String(),
+			Tenant:    cmd.Tenant,
+			Aggregate: cmd.Aggregate,
+			Stream:    cmd.Stream,
+			Command:   cmd.Type,
+			CommandID: cmd.ID,
+			Code:      code,
+			Policy:    policy,
+			Reason:    reason,
+			Partition: rec.Partition,
+			Offset:    rec.Offset,
+		}
+		return false
+	}
+	switch {
+	case errors.Is(verifyErr, signature.ErrExpired):
+		return deny(wire.CodePrincipalExpired, "", verifyErr.Error())
+	case verifyErr != nil:
+		return deny(wire.CodePrincipalInvalid, "", verifyErr.Error())
+	case cmd.Tenant != "" && s.isUnsigned():
+		return deny(wire.CodePermissionDenied, "", "an unsigned command cannot name a tenant")
+	case !commandType.Public && (s.scratch.sender.serviceKey || s.isUnsigned()):
+		return deny(wire.CodePermissionDenied, "", "only the application can send an internal command")
+	}
+
+	if s.auth.authorize == nil {
+		return true
+	}
+
+	if decision := s.callAuthorizer(part, cmd, caller, body, stream); !decision.Allowed {
+		return deny(wire.CodePermissionDenied, decision.Policy, "")
+	}
+
+	return true
+}
+
+// callAuthorizer calls the Authorizer. If the Authorizer or the aggregate panics, the command is denied.
+func (s *step) callAuthorizer(
+	part *partition,
+	cmd *wire.Command,
+	caller principal.Principal,
+	body any,
+	stream *loadedStream,
+) (decision Decision) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			if s.reportPanic != nil {
+				s.reportPanic(part, cmd, "", reason, debug.Stack())
+			}
+
+			decision = Decision{}
+		}
+	}()
+	return s.auth.authorize.Authorize(&AuthorizationRequest{
+		Principal:  caller,
+		Command:    cmd.Type,
+		Tenant:     cmd.Tenant,
+		Aggregate:  cmd.Aggregate,
+		Stream:     cmd.Stream,
+		Exists:     stream.Version > 0,
+		Attributes: stream.typ.Attributes(stream.State),
+		Members:    stream.typ.MembersOf(cmd.Stream, stream.State),
+		Assigned:   stream.typ.Assigned(body),
+		Backdated:  !cmd.Time.IsZero(),
+	})
+}
+
+// logAppendTime is the type of timestamps that the broker sets.
+const logAppendTime = 1
+
+// receivedAt returns the time at which the broker received a record. A timestamp that the producer has set cannot be
+// trusted, so if the topic has such timestamps, receivedAt returns the current time.
+func receivedAt(r *kgo.Record, now time.Time) time.Time {
+	if r.Attrs.TimestampType() == logAppendTime {
+		return r.Timestamp
+	}
+
+	return now
+}
+
+// reportDenials reports denials that have been committed.
+func (w *worker) reportDenials(denials []Denial) {
+	for i := range denials {
+		denial := &denials[i]
+		attrs := []any{
+			"principal", denial.Principal,
+			"command", denial.Command,
+			"aggregate", denial.Aggregate,
+			"stream", string(denial.Stream),
+			"commandId", denial.CommandID,
+			"code", denial.Code,
+			"policy", denial.Policy,
+			"partition", denial.Partition,
+			"offset", denial.Offset,
+		}
+		if denial.Tenant != "" {
+			attrs = append(attrs, "tenant", denial.Tenant)
+		}
+		if denial.Reason != "" {
+			attrs = append(attrs, "reason", denial.Reason)
+		}
+
+		w.log.Warn("denied", attrs...)
+		if hook := w.p.cfg.Hooks.Denied; hook != nil {
+			hook(*denial)
+		}
+	}
+}

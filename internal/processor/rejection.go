@@ -1,0 +1,55 @@
+package processor
+
+import (
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// causedRejection is a command that was not accepted, and that an event or another service has caused. Its outcome is
+// in the log, but usually no caller waits for it. So it is logged and counted once it is committed.
+type causedRejection struct {
+	aggregate, code string
+	// attrs are the attributes of the log line.
+	attrs []any
+}
+
+// causedRejectionOf returns the log attributes for a command. It returns false if the command was accepted, or if a
+// caller waits for it.
+func causedRejectionOf(cmd *wire.Command, from *sender, outcome *wire.Outcome) (causedRejection, bool) {
+	isCaused := cmd.CausationID != "" || from.serviceKey
+	if outcome.Kind == event.Accepted || !isCaused {
+		return causedRejection{}, false
+	}
+
+	// Deadlines are read from a list. Whenever the list lags behind the log, a command can be sent for an old deadline.
+	if outcome.Kind == event.Conflict && outcome.Code == wire.CodeNotDue {
+		return causedRejection{}, false
+	}
+
+	return causedRejection{
+		aggregate: outcome.Address().Log(),
+		code:      outcome.Code,
+		attrs: []any{
+			"aggregate", outcome.Aggregate,
+			"stream", string(outcome.Address().Key()),
+			"command", cmd.Type,
+			"commandId", outcome.CommandID,
+			"principal", outcome.Principal,
+			"causationId", cmd.CausationID,
+			"outcome", outcome.Kind.String(),
+			"code", outcome.Code,
+			"message", outcome.Message,
+			"deadLettered", outcome.DeadLettered,
+		},
+	}, true
+}
+
+// reportCausedRejections logs each rejection, and calls Hooks.CausedRejected for it.
+func (w *worker) reportCausedRejections(rejections []causedRejection) {
+	for i := range rejections {
+		w.log.Warn("a command that an event or another service caused was not accepted", rejections[i].attrs...)
+		if hook := w.p.cfg.Hooks.CausedRejected; hook != nil {
+			hook(rejections[i].aggregate, rejections[i].code)
+		}
+	}
+}

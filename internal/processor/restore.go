@@ -1,0 +1,452 @@
+package processor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// restorer brings the stores of newly assigned partitions up to date with the log.
+type restorer struct {
+	opts  []kgo.Opt // for connecting to the brokers
+	admin *kgo.Client
+	group string
+	log   *slog.Logger
+	// cipher decrypts the personal fields of events. It is nil in a program without personal data.
+	cipher personal.Cipher
+	// topicInfo describes the partition's topics. replaceStore replaces a store that was built before the log was
+	// recovered from a loss of data.
+	topicInfo
+	replaceStore func(*partition) error
+	// rebuilding limits how many stores are rebuilt at the same time, because that takes memory.
+	rebuilding chan struct{}
+}
+
+// restore reads the log from the partition's checkpoint on. It first waits until the transactions of former owners have
+// ended, which is called the barrier. So when restore returns, the store contains every event of every transaction that
+// former owners of the partition could commit. Package partitionlog explains the order of the steps.
+//
+// restore returns the offset of the next command. If the error wraps event.ErrUnavailable, the caller should retry. If
+// it wraps event.ErrCorrupt, the log and the store contradict each other, and an operator has to investigate.
+func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, err error) {
+	if topic, ok := rs.findRecreatedTopic(part.topics); ok {
+		return 0, newLossError(part, topic, "topic %s was deleted and recreated", topic)
+	}
+
+	adm := kadm.NewClient(rs.admin)
+	decided, err := partitionlog.StableOffset(ctx, adm, rs.group, part.topics.Commands, part.number,
+		rs.unblocker(part, part.topics.Events, part.topics.Outcomes, part.topics.Snapshots))
+	if err != nil {
+		return 0, err
+	}
+
+	committed := decided.At
+	end, err := partitionlog.Ends(ctx, adm, part.number, part.topics.All()...)
+	if err != nil {
+		return 0, err
+	}
+
+	start, err := partitionlog.Starts(ctx, adm, part.number, part.topics.Events, part.topics.Outcomes)
+	if err != nil {
+		return 0, err
+	}
+
+	log := bounds{start: start, end: end, eventsID: rs.ids[part.topics.Events], committed: committed}
+	var cp store.Checkpoint
+	reusable := part.store != nil
+	if reusable {
+		cp, reusable, err = part.store.Checkpoint()
+	}
+
+	hasCheckpoint := reusable && err == nil
+	switch {
+	case part.store == nil, hasCheckpoint && cp.Generation != part.recovery.CurrentGeneration():
+		if err := rs.replaceStore(part); err != nil {
+			return 0, fmt.Errorf("restore %s: %w", part, err)
+		}
+
+		reusable = false
+		part.lastEvent = committedEvent{}
+	case hasCheckpoint:
+		if err := part.checkAgainstLog(&cp, log); err != nil {
+			return 0, err
+		}
+
+		if err := rs.resolveInDoubt(ctx, part, start[part.topics.Events]); err != nil {
+			return 0, err
+		}
+	}
+
+	hasUnique := slices.ContainsFunc(part.typ.Members, func(t *aggregates.Type) bool { return len(t.Unique) > 0 })
+	if hasUnique {
+		part.store.Indexes = func(key event.StreamKey) bool { return hasUniqueFields(part.typ, key) }
+	}
+
+	part.store.Personal = part.typ.Personal
+
+	// Here, err is the error from reading the checkpoint, which may have another format.
+	hasOtherVersion := reusable && cp.StateVersion != part.typ.Version
+	if err != nil || hasOtherVersion {
+		rs.log.Info("discarding the local store: it has another version of the aggregate type",
+			"partition", part.String(), "error", err)
+		reusable = false
+	}
+
+	if reusable && part.damaged {
+		rs.log.Warn("discarding the damaged local store", "partition", part.String())
+		reusable = false
+	}
+
+	if first := start[part.topics.Events]; reusable && first > cp.NextEvent {
+		rs.log.Warn("the log begins after the events in the local store: rebuilding it from snapshots",
+			"partition", part.String(), "begin", first, "next", cp.NextEvent)
+		reusable = false
+	}
+
+	if reusable {
+		part.cp = cp
+		part.store.Resume()
+		err = rs.catchUp(ctx, part, log)
+		if errors.Is(err, store.ErrGap) {
+			rs.log.Warn("the local store has a gap: rebuilding it from the log",
+				"partition", part.String(), "error", err)
+			reusable = false
+		} else if err != nil {
+			return 0, err
+		}
+	}
+
+	if !reusable {
+		if err := rs.rebuild(ctx, part, log); err != nil {
+			return 0, err
+		}
+	}
+
+	part.damaged = false
+	part.cache.clear()
+	if hasUnique {
+		if err := part.reindex(ctx, rs.log); err != nil {
+			return 0, err
+		}
+	}
+
+	if part.typ.Personal {
+		if err := part.eraseLoaded(ctx, rs.log); err != nil {
+			return 0, fmt.Errorf("restore %s: remove erased personal data: %w", part, err)
+		}
+	}
+
+	part.round, err = part.lastRound(time.Now())
+	if err != nil {
+		return 0, fmt.Errorf("restore %s: %w", part, err)
+	}
+
+	next = part.cp.NextCommand
+	if committed >= 0 {
+		next = committed
+	}
+
+	// This check comes last, because the topic may have been truncated while the events were read.
+	if committed >= 0 {
+		if err := checkTruncation(ctx, adm, part, decided); err != nil {
+			return 0, err
+		}
+	}
+
+	if last := end[part.topics.Commands]; next > last {
+		return 0, newLossError(part, part.topics.Commands, "%s ends at offset %d, but commands up to %d were decided",
+			part.topics.Commands, last, next)
+	}
+
+	return next, nil
+}
+
+// newMissingStartError returns the error for a log whose beginning was deleted, and that has no snapshots to replace
+// the beginning.
+func newMissingStartError(p *partition, first int64) error {
+	return fmt.Errorf("%w: partition %s: %s begins at offset %d, and there are no snapshots of the events before "+
+		"it. Streams without their beginning cannot be read, so nothing can recover the partition without them; "+
+		"restore the missing records, correct the topic's retention with `cqrsflow topology apply`, and restart the "+
+		"processor", event.ErrCorrupt, p, p.topics.Events, first)
+}
+
+// bounds contains the start and end offsets of a partition's topics, by topic name. They are read after the
+// transactions of former owners have ended.
+type bounds struct {
+	start, end map[string]int64
+	eventsID   [16]byte
+	// committed is the group's committed offset, or -1 if there is none.
+	committed int64
+}
+
+// catchUp reads the log from the store's checkpoint on.
+func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error {
+	l, err := newLoader(p, p.cp, extendStore)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	if err := rs.readTail(ctx, l, log, p.cp.NextEvent); err != nil {
+		return err
+	}
+
+	return p.verifySnapshots(ctx)
+}
+
+// rebuild rebuilds the store from snapshots. If the result has a gap, it reads all events instead.
+func (rs *restorer) rebuild(ctx context.Context, p *partition, log bounds) error {
+	err := rs.rebuildOnce(ctx, p, log, startFromSnapshots)
+	if !errors.Is(err, store.ErrGap) {
+		return err
+	}
+
+	rs.log.Warn("no usable snapshots: reading all events", "partition", p.String(), "error", err)
+	err = rs.rebuildOnce(ctx, p, log, ignoreSnapshots)
+	if !errors.Is(err, store.ErrGap) {
+		return err
+	}
+
+	return fmt.Errorf("%w. The gap is in the log itself: events are missing, or something other than the "+
+		"processor wrote to the topic. The partition decides nothing; "+
+		"check who may write to the topic, run `cqrsflow topology verify`, restore the missing records, and "+
+		"restart the processor", err)
+}
+
+// Values for the useSnapshots parameter of rebuildOnce.
+const (
+	startFromSnapshots = true
+	ignoreSnapshots    = false
+)
+
+// rebuildOnce makes one attempt to rebuild the store from the log. It begins with the snapshots topic if useSnapshots
+// is true.
+func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds, useSnapshots bool) error {
+	select {
+	case rs.rebuilding <- struct{}{}:
+		defer func() { <-rs.rebuilding }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+
+	initial := store.Checkpoint{
+		StateVersion: part.typ.Version,
+		EventsID:     log.eventsID,
+		LastAppend:   -1,
+		Generation:   part.recovery.CurrentGeneration(),
+		NextCommand:  part.commandsLoss().Next,
+	}
+	if useSnapshots {
+		ok, err := rs.fromSnapshots(ctx, part, initial, log)
+		if err != nil {
+			return err
+		}
+
+		if ok {
+			return rs.catchUp(ctx, part, log)
+		}
+	}
+
+	if first := log.start[part.topics.Events]; first > part.recovery.FirstEvent() {
+		return newMissingStartError(part, first)
+	}
+
+	storeLoader, err := newLoader(part, initial, replaceStore)
+	if err != nil {
+		return err
+	}
+	defer storeLoader.Close()
+	if log.committed >= 0 {
+		// The window needs the outcomes of recent commands only. Without a committed offset, the last outcome
+		// determines where to continue, however old it is.
+		since := time.Now().Add(-part.limits.window.Age).UnixMilli()
+		recent, err := partitionlog.Since(ctx, kadm.NewClient(rs.admin), part.number, since, part.topics.Outcomes)
+		if err != nil {
+			return err
+		}
+
+		storeLoader.Checkpoint.NextOutcome = max(0, recent[part.topics.Outcomes])
+	}
+
+	return rs.readTail(ctx, storeLoader, log, 0)
+}
+
+// readTail reads the events from the given offset and the outcomes from the checkpoint's offset, up to the ends of
+// their topics, and loads them into the store. It merges events and outcomes in the order of their commands, so that
+// the deduplication window is filled in the order in which the commands were decided.
+func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bounds, firstEvent int64) error {
+	part := storeLoader.part
+	readCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// Outcomes are passed in batches, because passing one outcome through a channel takes longer than reading it.
+	const batchSize = 256
+	const bufferedBatches = 4
+	outcomes := make(chan []wire.Outcome, bufferedBatches)
+	readErr := make(chan error, 1)
+	outcomesSpan := partitionlog.Span{
+		Topic:     part.topics.Outcomes,
+		Partition: part.number,
+		From:      max(storeLoader.Checkpoint.NextOutcome, log.start[part.topics.Outcomes]),
+		To:        log.end[part.topics.Outcomes],
+	}
+	go func() {
+		defer close(outcomes)
+		var names record.Names
+		var next []wire.Outcome
+		send := func() error {
+			select {
+			case outcomes <- next:
+				next = make([]wire.Outcome, 0, batchSize)
+				return nil
+			case <-readCtx.Done():
+				return readCtx.Err()
+			}
+		}
+		err := partitionlog.Read(readCtx, rs.admin, outcomesSpan, rs.unblocker(part, outcomesSpan.Topic),
+			func(r *kgo.Record) error {
+				outcome, err := record.ParseOutcome(r, part.typ.Name, &names)
+				if err != nil {
+					rs.log.Warn("skipping a record", "error", err)
+					return nil
+				}
+
+				next = append(next, outcome)
+				if len(next) < batchSize {
+					return nil
+				}
+
+				return send()
+			})
+		if err == nil {
+			err = send()
+		}
+
+		readErr <- err
+	}()
+
+	var next []wire.Outcome // the outcomes that have been received, but not loaded yet
+	// After a loss of commands, new commands reuse the offsets of the lost commands. So sortKey makes the offsets of
+	// lost commands negative, to sort them before all new commands.
+	loss := part.commandsLoss()
+	sortKey := func(lost bool, offset int64) int64 {
+		if lost {
+			return offset - math.MaxInt64/2
+		}
+
+		return offset
+	}
+	// loadOutcomesBefore loads the outcomes of all commands before the offset. It returns the outcome at the offset, if
+	// there is one.
+	loadOutcomesBefore := func(offset int64) (*wire.Outcome, error) {
+		for {
+			if len(next) == 0 {
+				more, ok := <-outcomes
+				if !ok {
+					return nil, nil
+				}
+
+				next = more
+				continue
+			}
+
+			outcome := &next[0]
+			outcomeKey := sortKey(outcome.Offset < loss.Outcomes, outcome.CommandOffset)
+			if outcomeKey == offset {
+				return outcome, nil
+			}
+
+			if outcomeKey > offset {
+				return nil, nil
+			}
+
+			if err := storeLoader.outcome(outcome); err != nil {
+				return nil, err
+			}
+
+			next = next[1:]
+		}
+	}
+	events := personal.Decrypter{Cipher: rs.cipher, Next: func(env *event.Envelope) error {
+		if !env.LastOfCommand {
+			return storeLoader.event(env, nil)
+		}
+
+		outcome, err := loadOutcomesBefore(sortKey(env.Offset < loss.Events, env.CommandOffset))
+		if err != nil {
+			return err
+		}
+
+		return storeLoader.event(env, outcome)
+	}}
+	var names record.Names
+	var env event.Envelope
+	eventsSpan := partitionlog.Span{
+		Topic:     part.topics.Events,
+		Partition: part.number,
+		From:      max(firstEvent, log.start[part.topics.Events]),
+		To:        log.end[part.topics.Events],
+	}
+	err := partitionlog.Read(readCtx, rs.admin, eventsSpan, rs.unblocker(part, eventsSpan.Topic),
+		func(r *kgo.Record) error {
+			if err := record.ParseEvent(r, part.typ.Name, &names, &env); err != nil {
+				rs.log.Warn("skipping a record", "error", err)
+				return nil
+			}
+
+			return events.Add(readCtx, &env)
+		})
+	if err == nil {
+		err = events.Flush(readCtx)
+	}
+
+	if err == nil {
+		// Load the outcomes that follow the last event, and wait for the reader's result.
+		_, err = loadOutcomesBefore(math.MaxInt64)
+		if err == nil {
+			err = <-readErr
+		}
+	}
+
+	cancel()
+	for range outcomes { // let the reader end
+	}
+
+	if err != nil {
+		return fmt.Errorf("restore %s: %w", part, err)
+	}
+
+	storeLoader.Checkpoint.NextEvent = max(storeLoader.Checkpoint.NextEvent, eventsSpan.To)
+	storeLoader.Checkpoint.NextOutcome = max(storeLoader.Checkpoint.NextOutcome, outcomesSpan.To)
+	return storeLoader.load(ctx)
+}
+
+// unblocker returns a function that ends the transactions that former owners have left open in this partition of the
+// topics.
+func (rs *restorer) unblocker(p *partition, topics ...string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		for _, topic := range topics {
+			resolver := newHangingResolver(rs.admin, rs.group, rs.log)
+			err := resolver.Unblock(ctx, topic, p.number)
+			if err != nil && ctx.Err() == nil {
+				rs.log.Warn("cannot end a departed owner's transaction: waiting until it times out",
+					"partition", p.String(), "error", err)
+			}
+		}
+
+		return nil
+	}
+}

@@ -1,0 +1,193 @@
+package processor
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
+)
+
+// Unique constraints are checked against an index over the states in the local store. The index is not in the log. It
+// only lists candidate streams, in the store and in the overlay. The current state of a candidate determines whether it
+// still has the value. So nothing has to be undone after a rejection or an abort, and a swap within a transaction needs
+// no special case.
+
+// claim is a change of the unique index: a stream has taken a value or, if released is true, has given it up.
+type claim struct {
+	value    store.ValueKey
+	stream   event.StreamKey
+	released bool
+}
+
+// valueKey returns the key of a value that a stream claims.
+func valueKey(address event.Address, uniqueValue aggregates.Claim) store.ValueKey {
+	var buf [256]byte
+	b := buf[:0]
+	// A zero byte separates the parts unambiguously, because only the last part can contain that byte.
+	for _, part := range [...]string{address.Tenant, address.Aggregate, uniqueValue.Field, uniqueValue.Value} {
+		b = append(append(b, part...), 0)
+	}
+
+	sum := sha256.Sum256(b)
+	return store.ValueKey(sum[:len(store.ValueKey{})])
+}
+
+// checkUnique returns how a decision changes the unique index, or a rejection if it would add a duplicate. Values that
+// a stream had before are not checked, so duplicates that are older than the constraint stay usable. Any other error
+// means that the store has failed.
+func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
+	var added map[store.ValueKey]bool // the values that earlier streams of this decision have taken
+	for _, streamChange := range changes {
+		typ := streamChange.after.typ
+		key := streamChange.after.id
+		if len(typ.Unique) == 0 {
+			continue
+		}
+
+		address := key.In(p.typ.Name)
+		before := typ.Claims(streamChange.before.State)
+		after := typ.Claims(streamChange.after.State)
+		var conflict *aggregates.Claim
+		for uniqueValue := range after {
+			if before[uniqueValue] {
+				continue
+			}
+
+			value := valueKey(address, uniqueValue)
+			isTaken, err := p.isValueTaken(value, uniqueValue, key, changes)
+			if err != nil {
+				return nil, err
+			}
+
+			// Report the first field by name, so that the response does not depend on the order of the map.
+			isDuplicate := isTaken || added[value]
+			if isDuplicate && (conflict == nil || uniqueValue.Field < conflict.Field) {
+				conflict = &uniqueValue
+			}
+
+			if len(changes) > 1 {
+				if added == nil {
+					added = map[store.ValueKey]bool{}
+				}
+
+				added[value] = true
+			}
+
+			claims = append(claims, claim{value: value, stream: key})
+		}
+
+		if conflict != nil {
+			return nil, typ.Duplicate(*conflict)
+		}
+
+		for uniqueValue := range before {
+			if !after[uniqueValue] {
+				claims = append(claims, claim{value: valueKey(address, uniqueValue), stream: key, released: true})
+			}
+		}
+	}
+
+	return claims, nil
+}
+
+// isValueTaken reports whether a stream other than ownStream had a value before a decision, and still has it
+// afterwards. A candidate stream that cannot be read counts as having the value.
+func (p *partition) isValueTaken(
+	value store.ValueKey,
+	uniqueValue aggregates.Claim,
+	ownStream event.StreamKey,
+	changes []change,
+) (bool, error) {
+	candidates, err := p.store.Claimants(value)
+	if err != nil {
+		p.damaged = true
+		return false, fmt.Errorf("read the unique index of %s: %w", p, err)
+	}
+
+	// Only the last claimant in this transaction matters. Earlier claimants must have released the value.
+	if last, ok := p.overlay.claimants[value]; ok {
+		candidates = append(candidates, last)
+	}
+
+	for _, key := range candidates {
+		if key == ownStream {
+			continue
+		}
+
+		var stream *loadedStream
+		if i := slices.IndexFunc(changes, func(ch change) bool { return ch.after.id == key }); i >= 0 {
+			stream = changes[i].after
+		} else {
+			stream, err = p.load(key)
+			if isUnreadable(err) {
+				return true, nil
+			}
+			if err != nil {
+				return false, err
+			}
+		}
+
+		if stream.typ.Claims(stream.State)[uniqueValue] {
+			return true, nil
+		}
+	}
+
+	return false, nil
+}
+
+// hasUniqueFields reports whether a stream is of a type with unique fields.
+func hasUniqueFields(log *aggregates.Type, key event.StreamKey) bool {
+	t := log.Member(key.In(log.Name).Aggregate)
+	return t != nil && len(t.Unique) > 0
+}
+
+// maxReportedDuplicates is how many duplicates a restore lists in its log message.
+const maxReportedDuplicates = 10
+
+// reindex brings the unique index up to date after a restore, which has stored events without applying them to the
+// states.
+func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
+	var examples []string
+	duplicates := 0
+	claimsOf := func(key event.StreamKey) (claims []store.Claim, ok bool, err error) {
+		stream, err := p.load(key)
+		if isUnreadable(err) {
+			log.Error("a stream cannot be read, so other streams can take its unique values",
+				"stream", key.In(p.typ.Name).String(), "error", err)
+			return nil, false, nil
+		}
+
+		if err != nil {
+			return nil, false, err
+		}
+
+		for c := range stream.typ.Claims(stream.State) {
+			claims = append(claims, store.Claim{Value: valueKey(key.In(p.typ.Name), c), Field: c.Field})
+		}
+
+		return claims, true, nil
+	}
+	onDuplicate := func(field string, a, b event.StreamKey) {
+		duplicates++
+		if duplicates <= maxReportedDuplicates {
+			examples = append(examples, fmt.Sprintf("%s of %s and %s", field, a.In(p.typ.Name), b.In(p.typ.Name)))
+		}
+	}
+	if err := p.store.Reindex(ctx, claimsOf, onDuplicate); err != nil {
+		return fmt.Errorf("restore %s: index its unique values: %w", p, err)
+	}
+
+	p.storeReads = 0
+	if duplicates > 0 {
+		log.Warn("streams have the same value in a unique field, from before the constraint; they stay usable, and "+
+			"no other stream gets the value",
+			"partition", p.String(), "duplicates", duplicates, "examples", examples)
+	}
+
+	return nil
+}

@@ -1,0 +1,172 @@
+package processor
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// worker is a member of the group. It collects a batch, decides it, and ends the transaction before it polls again,
+// because ending a transaction commits everything that was polled. With several workers, one can decide while another
+// waits for the brokers.
+type worker struct {
+	p    *Processor
+	id   string // the start of the transactional IDs
+	log  *slog.Logger
+	step step
+	enc  encoder
+	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
+	// which may have been too large for the timeout or the broker, and grows again with each committed one.
+	batchLimit int
+	// output is how many commands the last transaction had, and the bytes and keys they wrote (see resizeBatch).
+	output struct{ commands, bytes, keys int }
+	// formerMemberID is the worker's member ID in its last session.
+	formerMemberID string
+	// deciding is the command that is being decided, for watch.
+	deciding atomic.Pointer[kgo.Record]
+	// stuck is the last command that watch has found to take too long. crashMarker records the current command for the
+	// next start.
+	stuck       atomic.Pointer[kgo.Record]
+	crashMarker crashMarker
+
+	mu struct {
+		sync.Mutex
+		owned map[topicPartition]*ownedPartition
+		// busy is set during a transaction. Partitions that are revoked during that time wait in leaving until the
+		// transaction ends.
+		busy    bool
+		leaving []*ownedPartition
+		// joined is true once the group has given the worker its assignment.
+		joined bool
+		// joinErr is why the worker is not in the group, if its last session ended with an error.
+		joinErr error
+		// wake ends the current poll.
+		wake context.CancelFunc
+		// renew is set to end the session and begin a new one.
+		renew bool
+	}
+}
+
+// newWorker returns the processor's worker with the given index.
+func newWorker(p *Processor, index int) *worker {
+	w := &worker{
+		p:          p,
+		id:         p.cfg.group + "-" + p.cfg.Instance + "-" + strconv.Itoa(index),
+		batchLimit: p.cfg.BatchRecords,
+	}
+	w.log = p.cfg.Logger.With("worker", index)
+	w.enc.Format = p.cfg.Format
+	w.step.enc = &w.enc
+	logFailure := func(part *partition, cmd *wire.Command, variant, verb string, extraAttrs ...any) {
+		message := "the aggregate " + verb + "; the command is rejected"
+		if variant != "" {
+			message = "a variant " + verb + "; the default decides the command"
+		}
+
+		attrs := []any{
+			"aggregate", part.typ.Name,
+			"variant", variant,
+			"stream", cmd.Address().Key(),
+			"command", cmd.Type,
+			"commandId", cmd.ID,
+		}
+		w.log.Error(message, append(attrs, extraAttrs...)...)
+	}
+	w.step.reportPanic = func(part *partition, cmd *wire.Command, variant string, reason any, stack []byte) {
+		logFailure(part, cmd, variant, "panicked", "panic", redact.Panic(reason), "stack", string(stack))
+		if hook := p.cfg.Hooks.Panicked; hook != nil {
+			hook(part.typ.Name)
+		}
+	}
+	const trialsPerTransaction = 5 // a trial must leave time for the rest of its transaction
+	w.step.trials = trials{
+		timeout: p.cfg.TransactionTimeout / trialsPerTransaction,
+		stuck: func(aggregate, variant string, cmd *wire.Command) {
+			w.log.Error("a variant does not return: the default decides in its place until it does, or until this "+
+				"process is restarted",
+				"aggregate", aggregate, "variant", variant, "stream", cmd.Stream, "command", cmd.Type,
+				"commandId", cmd.ID)
+		},
+	}
+	w.step.reportFailure = func(part *partition, cmd *wire.Command, variant string, err error) {
+		logFailure(part, cmd, variant, "failed", "error", part.typ.Redact(err))
+	}
+	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
+	w.step.clock = p.cfg.Clock
+	w.step.log = w.log
+	w.step.reject = p.cfg.Reject
+	w.step.cipher = p.cfg.Cipher
+	w.step.lostErasures = p.cfg.LostErasures
+	w.step.auth = authChecker{keys: p.cfg.Principals, services: p.cfg.Services, authorize: p.cfg.Authorize}
+	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
+	// variant.
+	w.step.isSigned = func(cmd *wire.Command) bool { return p.cfg.Principals == nil || cmd.Principal != "" }
+	w.step.reportVariant = func(part *partition, result string) {
+		if hook := p.cfg.Hooks.Variant; hook != nil {
+			hook(part.typ.Name, result)
+		}
+	}
+	return w
+}
+
+// runUnlessSuspended runs the worker until ctx ends, but not while the process is isolated or its disk is full.
+func (w *worker) runUnlessSuspended(ctx context.Context) {
+	closeMarker := w.openCrashMarker()
+	defer closeMarker()
+
+	_ = w.p.cfg.Isolated.Run(ctx, func(ctx context.Context) error { // no function here returns an error
+		return w.p.diskFull.Run(ctx, func(ctx context.Context) error {
+			w.run(ctx)
+			return nil
+		})
+	})
+}
+
+// run runs one session after the other until ctx ends. After a failed session, it waits with exponential backoff.
+func (w *worker) run(ctx context.Context) {
+	const (
+		minWait = 50 * time.Millisecond
+		maxWait = 5 * time.Second
+		// stableSession is how long a session must last to reset the wait.
+		stableSession = 30 * time.Second
+	)
+	for wait := minWait; ; wait = min(2*wait, maxWait) {
+		began := time.Now()
+		err := w.session(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+
+		if errors.Is(err, errRecreated) {
+			w.log.Info("starting a new session", "why", err)
+			continue
+		}
+
+		w.log.Warn("starting a new session", "error", err)
+		w.setJoinError(err)
+		if time.Since(began) > stableSession {
+			wait = minWait
+		}
+		if backoff.Sleep(ctx, wait) != nil {
+			return
+		}
+	}
+}
+
+// setJoinError records why the worker is not in the group.
+func (w *worker) setJoinError(why error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.joined = false
+	w.mu.joinErr = why
+}

@@ -1,0 +1,226 @@
+package publish
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// Until describes what [Publisher.Await] waits for.
+type Until struct {
+	// Events are the full protobuf names of the awaited event types, such as "ticket.v1.Closed". Required.
+	//
+	// The wait ends at the first such event that results from the command, in any stream. It also ends if a resulting
+	// command is rejected by its aggregate. A dead-lettered command does not end the wait, because it will be sent
+	// again.
+	Events []string
+	// Visible reports whether the caller may see an outcome. Await ignores other outcomes. If Visible is nil, all
+	// outcomes are visible. The function may block.
+	Visible func(context.Context, wire.Outcome) bool
+	// History returns the outcomes that have already resulted from a command, possibly without states. If the command
+	// repeats an earlier command with the same ID, the awaited event may have happened already. Await then calls
+	// History periodically, with the outcome of the repeated command as the argument repeat. If History is nil, Await
+	// notices only outcomes that arrive while it waits.
+	History func(ctx context.Context, repeat wire.Outcome, events []string) ([]wire.Outcome, error)
+}
+
+// findEvent reports whether o contains an awaited event in a visible stream. If so, it returns the outcome for that
+// stream.
+func (u *Until) findEvent(ctx context.Context, o wire.Outcome) (wire.Outcome, bool) {
+	for _, ref := range o.Events {
+		if !slices.Contains(u.Events, ref.Type) {
+			continue
+		}
+
+		streamOutcome := o.ForStream(o.AddressOf(ref))
+		if u.isVisible(ctx, streamOutcome) {
+			return streamOutcome, true
+		}
+	}
+
+	return wire.Outcome{}, false
+}
+
+// hasOwnEvent reports whether a command has appended an event of one of the types to the stream that it was sent to.
+func hasOwnEvent(o *wire.Outcome, types ...string) bool {
+	return slices.ContainsFunc(o.Events, func(ref event.Ref) bool {
+		return slices.Contains(types, ref.Type) && o.AddressOf(ref) == o.Address()
+	})
+}
+
+func (u *Until) isVisible(ctx context.Context, o wire.Outcome) bool {
+	return u.Visible == nil || u.Visible(ctx, o)
+}
+
+// findEnd searches the outcomes for one that ends the wait. It considers only outcomes that result from the events in
+// commandOutcome, the outcome of the command that Await has sent.
+func (u *Until) findEnd(
+	ctx context.Context,
+	commandOutcome wire.Outcome,
+	outcomes []wire.Outcome,
+) (wire.Outcome, bool) {
+	origins := commandOutcome.Origins()
+	for _, outcome := range outcomes {
+		if !slices.Contains(origins, outcome.Origin) {
+			continue
+		}
+
+		failedFinally := outcome.Kind != event.Accepted && !outcome.DeadLettered
+		if failedFinally && u.isVisible(ctx, outcome) {
+			return outcome, true
+		}
+
+		if streamOutcome, ok := u.findEvent(ctx, outcome); ok {
+			return streamOutcome, true
+		}
+	}
+
+	return wire.Outcome{}, false
+}
+
+// Await is like [Publisher.Do], but after the command is accepted, it continues to wait for an event of one of the
+// types in Until.Events. Only the command's own events, and events that reactors cause in response to them, end the
+// wait. Await identifies these events by [wire.Command.Origin], which other clients cannot forge.
+//
+// Await returns two outcomes: the outcome of the command itself, and the outcome that ended the wait. They are the same
+// if the command itself appended an awaited event. If the second outcome belongs to a transaction, it describes the
+// stream of the awaited event (see [wire.Outcome.ForStream]).
+//
+// If ctx ends after the command was accepted, Await returns the command's outcome and an error that wraps
+// [event.ErrOutcomeUnknown]. Send the same command again to continue waiting.
+func (p *Publisher) Await(
+	ctx context.Context,
+	cmd wire.Command,
+	aggregate, contentType string,
+	body []byte,
+	until Until,
+) (first, last wire.Outcome, err error) {
+	if cmd.ID == "" {
+		cmd.ID = NewCommandID()
+	}
+
+	cmd.Awaited = true
+	cmd.Aggregate = aggregate
+
+	// Start following before the command is sent, because the outcomes of reactions can arrive before the command's
+	// own outcome.
+	reactions := &follower{notify: make(chan struct{}, 1)}
+	if cmd.Boundary == "" {
+		p.waiters.follow(reactions, cmd.Address().String())
+	} else {
+		p.waiters.follow(reactions, anyStream)
+	}
+	defer p.waiters.follow(reactions) // without streams, this unregisters the follower
+
+	first, err = p.Do(ctx, cmd, aggregate, contentType, body)
+	if err != nil || first.Kind != event.Accepted {
+		return first, last, err
+	}
+
+	if own, found := until.findEvent(ctx, first); found {
+		return first, own, nil
+	}
+
+	// A deleted stream has no owner who could see it, but the sender of the deletion knows its events anyway.
+	if hasOwnEvent(&first, aggregates.DeletedType) && hasOwnEvent(&first, until.Events...) {
+		return first, first.ForStream(first.Address()), nil
+	}
+
+	// From now on, follow only the streams that the command has changed.
+	var streams []string
+	for _, ref := range first.Events {
+		streams = append(streams, first.AddressOf(ref).String())
+	}
+
+	slices.Sort(streams)
+	p.waiters.follow(reactions, slices.Compact(streams)...)
+
+	historyTimer := &time.Timer{} // never fires
+	if first.Replayed && until.History != nil {
+		historyTimer = time.NewTimer(0)
+		defer historyTimer.Stop()
+	}
+
+	var historyErr error
+	for {
+		var outcomes []wire.Outcome
+		select {
+		case <-reactions.notify:
+			outcomes = p.waiters.take(reactions)
+		case <-historyTimer.C:
+			outcomes, historyErr = until.History(ctx, first, until.Events)
+			historyTimer.Reset(historyPollInterval)
+		case <-ctx.Done():
+			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w",
+				event.ErrOutcomeUnknown, cmd.ID, strings.Join(until.Events, " or "),
+				errors.Join(ctx.Err(), historyErr))
+			// historyErr may wrap ErrUnavailable, which would wrongly suggest that the command was not accepted.
+			return first, last, wire.OneCategory(err)
+		case <-p.lifetime.Done():
+			return first, last, fmt.Errorf("%w: command %s was accepted: %w",
+				event.ErrOutcomeUnknown, cmd.ID, context.Cause(p.lifetime))
+		}
+
+		if o, ended := until.findEnd(ctx, first, outcomes); ended {
+			return first, o, nil
+		}
+	}
+}
+
+// historyPollInterval is how often Await calls Until.History. One call is not enough, because read models can lag.
+const historyPollInterval = 250 * time.Millisecond
+
+// anyStream matches all streams. Await follows it until a transaction's outcome shows which streams have changed.
+const anyStream = ""
+
+// follower collects the outcomes whose origin is an event in one of its streams.
+type follower struct {
+	streams  []string       // guarded by waiters.mu
+	outcomes []wire.Outcome // guarded by waiters.mu
+	// notify receives a value when an outcome is added.
+	notify chan struct{}
+}
+
+// add stores an outcome, and wakes up the goroutine that waits in Await. The caller must hold waiters.mu.
+func (f *follower) add(o wire.Outcome) {
+	f.outcomes = append(f.outcomes, o)
+	select {
+	case f.notify <- struct{}{}:
+	default:
+	}
+}
+
+// follow replaces the streams that a follower follows. Without streams, it unregisters the follower.
+func (ws *waiters) follow(f *follower, streams ...string) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, stream := range f.streams {
+		rest := slices.DeleteFunc(ws.mu.followers[stream], func(other *follower) bool { return other == f })
+		ws.mu.followers[stream] = rest
+		if len(rest) == 0 {
+			delete(ws.mu.followers, stream)
+		}
+	}
+
+	for _, stream := range streams {
+		ws.mu.followers[stream] = append(ws.mu.followers[stream], f)
+	}
+
+	f.streams = streams
+}
+
+// take returns the outcomes that have arrived since the last call.
+func (ws *waiters) take(f *follower) []wire.Outcome {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	all := f.outcomes
+	f.outcomes = nil
+	return all
+}

@@ -1,0 +1,39 @@
+package wire
+
+import "strings"
+
+// MaxAssignment is the maximum length of the text form of an [Assignment], in bytes.
+const MaxAssignment = 320
+
+// Assignment records which variant of an experiment applies to a command, an event or an outcome. Its text form, such
+// as "checkout=v2@ada", is the value of the record header cqrs-variant.
+type Assignment struct {
+	// Experiment is the experiment's ID.
+	Experiment string
+	// Variant is the name of the assigned variant.
+	Variant string
+	// Unit identifies the customer or other entity that was assigned to the variant. It is empty if it was not
+	// recorded.
+	Unit string
+}
+
+// String returns the text form, "<experiment>=<variant>[@<unit>]".
+func (a Assignment) String() string {
+	s := a.Experiment + "=" + a.Variant
+	if a.Unit != "" {
+		s += "@" + a.Unit
+	}
+
+	return s
+}
+
+// ParseAssignment parses the text form. It reports false if s is not an assignment.
+func ParseAssignment(s string) (a Assignment, ok bool) {
+	if len(s) > MaxAssignment {
+		return Assignment{}, false
+	}
+
+	a.Experiment, a.Variant, ok = strings.Cut(s, "=")
+	a.Variant, a.Unit, _ = strings.Cut(a.Variant, "@")
+	return a, ok && a.Experiment != "" && a.Variant != ""
+}

@@ -1,0 +1,146 @@
+package wire
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// MaxCommandID is the maximum length of a command ID, in characters.
+const MaxCommandID = 64
+
+// Command describes a command: it has everything except the body. A command is a request to change a stream, and may
+// be rejected. The HTTP API, the publisher and the processor all use this struct. Command handlers receive a subset of
+// it, decider.CommandInfo.
+type Command struct {
+	// ID is the idempotency key: 1 to 64 printable ASCII characters. If an accepted command is repeated with the same
+	// stream, principal and ID, the repetition appends no events. Its outcome contains the original events and the
+	// current state. A command that was not accepted is decided again.
+	ID string
+	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
+	Type string
+	// Tenant, Boundary, Aggregate and Stream form the Address of the command's stream. For a transaction, this stream
+	// is the subject.
+	Tenant, Boundary, Aggregate string
+	Stream                      event.StreamID
+	// Time is when the action happened in the real world. If it is zero in a published command, the processor uses
+	// RecordedTime, so handlers always receive a time. A reactor's command has the time of the event that caused it,
+	// which may be long before RecordedTime.
+	Time time.Time
+	// RecordedTime is when the command is decided. It is zero until then. It never decreases within a stream. Within a
+	// partition, it decreases only after a clock was wrong (see MaxClockSkew).
+	RecordedTime time.Time
+	// ExpectedVersion is the version that the stream must have. Nil allows any version, and 0 requires that the stream
+	// does not exist.
+	ExpectedVersion *event.Version
+	// Deadline is set only in scheduled commands (see cqrsflow.Deadline). It is the JSON path of a timestamp in the
+	// stream's view, such as "payUntil". The command is decided only if that timestamp is set and is not later than
+	// RecordedTime.
+	Deadline string
+	// CausationID is the ID of the message that caused the command. Optional.
+	CausationID string
+	// CorrelationID is shared by a client's command and by all events and commands that result from it. The default is
+	// the ID of the client's command.
+	CorrelationID string
+	// Reactions is the length of the chain of reactors that led to the command. It is 0 for a client's command, 1 for a
+	// reaction to the events of that command, and so on.
+	Reactions int
+	// Origin is set only in commands of reactors and subscribers. It identifies the event that began the chain of
+	// reactions, as "[<tenant>/]<aggregate>/<stream>/<version>". Unlike the correlation ID, a client cannot choose it:
+	// the signature covers Origin, and the processor ignores it unless [ReactorService] or [AppService] has signed.
+	Origin string
+	// Cause is set only in commands of reactors. It allows a failed command to be dead-lettered and sent again.
+	Cause Cause
+	// After is set only in commands of reactors. It is the recorded time of the event that caused the command. The
+	// command's events get a later recorded time.
+	After time.Time
+	// SourceTime is set by cqrsflow in the commands of inbound topics, subscribers and schedules. It is the time of the
+	// record, event or occurrence from which the command is derived. After a restore, it shows whether the command's
+	// personal data is older than an erasure.
+	SourceTime time.Time
+	// Replay is set by cqrsflow if an operator has made a consumer read the command's event or record again.
+	Replay Replay
+	// TraceParent is the W3C trace context. Optional.
+	TraceParent string
+	// Metadata is copied to the command's events. The signature covers it. It is ignored when a repetition is compared
+	// with the original command. Optional.
+	Metadata event.Metadata
+	// Prepared identifies the fields of the body that cqrsflow.Prepare has filled in, or is empty. The application's
+	// process sets it, and it counts only if the signature covers it.
+	Prepared string
+	// Principal is the user or service that sent the command, or empty for an anonymous sender. The processor derives
+	// it from Auth.
+	Principal string
+	// Auth proves who sent the command. It is the header cqrs-auth, which package principal signs. It is empty if the
+	// command is unsigned, and is cleared before the command is decided.
+	Auth string
+	// Variant is the text form of the command's Assignment, or empty if the command is not part of an experiment. Do
+	// not trust it before the signature has been verified.
+	Variant string
+	// ReturnState requests that the outcome includes the stream's state.
+	ReturnState bool
+	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send in response
+	// to this command's events are also awaited, and their outcomes include the state.
+	Awaited bool
+	// Version is the stream's version before this command. The processor sets it.
+	Version event.Version
+}
+
+// Address returns the address of the command's stream.
+func (c *Command) Address() event.Address {
+	return event.Address{Tenant: c.Tenant, Boundary: c.Boundary, Aggregate: c.Aggregate, Stream: c.Stream}
+}
+
+// SendTo sets the address of the command's stream.
+func (c *Command) SendTo(a event.Address) {
+	c.Tenant = a.Tenant
+	c.Boundary = a.Boundary
+	c.Aggregate = a.Aggregate
+	c.Stream = a.Stream
+}
+
+// Cause identifies the reactor that sent a command, and the event that triggered the reactor. The zero value means that
+// the command did not come from a reactor.
+type Cause struct {
+	// Reactor is the reactor's name.
+	Reactor string
+	// Event is the event's partition and offset in its events topic.
+	Event event.Position
+	// Failures is the number of times that the command has been dead-lettered.
+	Failures int
+	// Count is the number of commands of this type that the event has caused. The ID of a command depends on the order
+	// of the commands, so the command can be derived again only while that number is the same.
+	Count int
+}
+
+// String returns the value of the header cqrs-cause: the reactor, the position of the event, the number of failures and
+// the number of commands, such as "purchases;order/3@17;0;1". It is empty for the zero value.
+func (c Cause) String() string {
+	if c.Reactor == "" {
+		return ""
+	}
+
+	return fmt.Sprintf("%s;%s;%d;%d", c.Reactor, c.Event, c.Failures, c.Count)
+}
+
+// CheckCommandID returns an error that wraps ErrInvalid if id is not a valid command ID.
+func CheckCommandID(id string) error {
+	if len(id) == 0 || len(id) > MaxCommandID {
+		return fmt.Errorf("%w: the command ID has %d characters; it needs 1 to %d", event.ErrInvalid, len(id), MaxCommandID)
+	}
+
+	for i := 0; i < len(id); i++ {
+		if id[i] < ' ' || id[i] > '~' {
+			return fmt.Errorf("%w: the command ID has a character at byte %d that is not printable ASCII",
+				event.ErrInvalid, i)
+		}
+	}
+
+	return nil
+}
+
+// MaxClockSkew is the maximum tolerated difference between the clocks of processors and brokers. If a recorded time is
+// further in the future than this, cqrsflow assumes that a clock was wrong. The wrong time does not affect the recorded
+// times of other streams, and projections order the event by the broker's time instead.
+const MaxClockSkew = time.Minute

@@ -1,0 +1,12 @@
+// Package part defines the type that [github.com/cqrsflow/cqrsflow.Part] is an alias of. It lets the packages projection,
+// reactor and subscriber return a part without linking the server. Applications need not import it.
+package part
+
+import "github.com/cqrsflow/cqrsflow/internal/base/hidden"
+
+// Part is something that an application adds to cqrsflow, such as an aggregate type, a consumer or a feature.
+// Applications call it [github.com/cqrsflow/cqrsflow.Part]. The zero value is invalid.
+type Part struct{ content }
+
+// content is the Spec of a consumer, or a value of package app.
+type content = hidden.Value[any]
