@@ -260,11 +260,6 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 	fmt.Fprintln(w, ".")
 	printPartitions(w, restored)
 
-	for _, name := range slices.Sorted(maps.Keys(restored.PendingReactions)) {
-		fmt.Fprintf(w, "The reactor %s will react to %s of them.\n",
-			name, progress.Count(restored.PendingReactions[name]))
-	}
-
 	printConsumers(w, restored)
 	if restored.Encrypted > 0 {
 		fmt.Fprintf(w, "Encrypted the personal fields of %s events. They are still clear text in the source of this "+
@@ -290,21 +285,13 @@ func printRestored(w io.Writer, restored *backup.Restored) {
 // printConsumers prints the events that subscribers and reactors will handle after a restore. No role has started yet,
 // so the operator can still prevent unwanted side effects.
 func printConsumers(w io.Writer, restored *backup.Restored) {
-	for _, name := range slices.Sorted(maps.Keys(restored.Unpublished)) {
-		if restored.Unpublished[name] == 0 {
-			fmt.Fprintf(w, "The outbound topic %s will publish 0 events.\n", name)
-			continue
-		}
-
-		fmt.Fprintf(w, "The outbound topic %s will publish %s events that it had not published at the backup. "+
-			"If the former system has published them since, they are repeats, with the same ce_id.\n",
-			name, progress.Count(restored.Unpublished[name]))
+	for _, name := range slices.Sorted(maps.Keys(restored.Pending)) {
+		fmt.Fprintf(w, "The consumer %s will handle %s events that it had not finished at the backup.\n",
+			name, progress.Count(restored.Pending[name]))
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(restored.Pending)) {
-		fmt.Fprintf(w, "The subscriber %s will be called for %s events that it had not handled at the backup. "+
-			"If the former system has handled them since, these calls are repeats.\n",
-			name, progress.Count(restored.Pending[name]))
+	if len(restored.Pending) > 0 {
+		fmt.Fprintln(w, "If the former system has handled such events since, their calls and outbound records are repeats.")
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(restored.FromStart)) {
@@ -315,7 +302,7 @@ func printConsumers(w io.Writer, restored *backup.Restored) {
 	}
 
 	for _, name := range restored.MissingConsumers {
-		fmt.Fprintf(w, "Warning: this program has no reactor or subscriber %s; its pending events are skipped.\n", name)
+		fmt.Fprintf(w, "Warning: this program has no consumer %s; its pending events are skipped.\n", name)
 	}
 }
 

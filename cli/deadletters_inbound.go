@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 )
 
 // selectsRecord reports whether the arguments select the numbered copy of a foreign record instead of a stream. The
@@ -20,7 +20,9 @@ func selectsRecord(env *subcommand.Env, consumer, selector string) bool {
 }
 
 func isInbound(env *subcommand.Env, consumer string) bool {
-	return slices.ContainsFunc(env.Program.Inbounds(), func(i app.Inbound) bool { return i.Name == consumer })
+	return slices.ContainsFunc(env.Program.Descriptions(), func(d contract.Description) bool {
+		return d.Kind == contract.Inbound && d.Name == consumer
+	})
 }
 
 // recordRequest returns the request for the record with a number.

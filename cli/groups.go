@@ -10,10 +10,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 )
 
 // consumerGroups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the
@@ -32,8 +31,10 @@ func consumerGroups(
 		}
 
 		groups := []string{deployment.CommandGroup(settings)}
-		for _, r := range program.Reactors {
-			groups = append(groups, runner.GroupID(prefix, r.Name, consumeradmin.EffectVersion))
+		for _, consumer := range program.Descriptions() {
+			if consumer.IsTransactional {
+				groups = append(groups, consumer.Group(prefix))
+			}
 		}
 
 		for _, id := range existing.Groups() {
@@ -50,7 +51,7 @@ func consumerGroups(
 func isProjectionGroup(id, prefix string, names []string) bool {
 	for _, name := range names {
 		// A group ID ends in the version number. Build the ID for version 1, and remove that number.
-		withoutVersion := strings.TrimSuffix(runner.GroupID(prefix, name, 1), "1")
+		withoutVersion := strings.TrimSuffix(contract.GroupID(prefix, name, 1), "1")
 		version, ok := strings.CutPrefix(id, withoutVersion)
 		if !ok {
 			continue

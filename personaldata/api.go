@@ -62,7 +62,7 @@ func (s service) operations() []api.Operation {
 		Summary:  "List the streams that an erasure would change",
 		About:    "This needs the permission `personal_data.erase`. The `status` is `preview` or `no_data`.",
 		Query:    targetParams,
-		Response: exampleReceipt(StatusPreview, ErasedStream{Aggregate: "booking", ID: "b-1", RemainingKeys: 2}),
+		Response: exampleReceipt(statusPreview, ErasedStream{Aggregate: "booking", ID: "b-1", RemainingKeys: 2}),
 	})
 	export := newOperation(s, s.export, apidoc.Operation{
 		Method:   http.MethodGet,

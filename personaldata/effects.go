@@ -10,100 +10,44 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// effectConsumer is a reactor, a subscriber or an outbound topic. It still gets the erased data of earlier events.
+// effectConsumer is a consumer that still gets the erased data of earlier events.
 type effectConsumer struct {
-	name string
-	// wants contains the event types that the consumer handles, by log.
-	wants map[string][]string
-	// isSubscriber is true for a subscriber, which can also get the data by reading the past states of a stream.
-	isSubscriber bool
-	// pending returns the consumer's unfinished work.
-	pending func(context.Context) (runner.Pending, error)
+	contract.Description
+	contract.Effects
 }
 
-// copyingConsumers returns the reactors.
-func (s service) copyingConsumers() (consumers []effectConsumer) {
-	for _, definition := range s.Program.Reactors {
-		if definition.Outbound == nil {
-			consumers = append(consumers, s.reactorConsumer(definition))
+// effectConsumers returns the consumers with effects that match a condition.
+func (s service) effectConsumers(matches func(contract.Description) bool) (consumers []effectConsumer) {
+	for _, consumer := range s.Effects() {
+		if description := consumer.Describe(); matches(description) {
+			consumers = append(consumers, effectConsumer{Description: description, Effects: consumer})
 		}
 	}
 
 	return consumers
 }
 
-// deliveringConsumers returns the outbound topics and the subscribers.
-func (a *attempt) deliveringConsumers() (consumers []effectConsumer) {
-	for _, definition := range a.Program.Reactors {
-		if definition.Outbound != nil {
-			consumers = append(consumers, a.reactorConsumer(definition))
-		}
+// copiesData reports whether a consumer can copy data into other streams, where an erasure must find it.
+func copiesData(consumer contract.Description) bool { return len(consumer.Targets) > 0 }
+
+// forConsumers returns the system as consumers see it.
+func (a *attempt) forConsumers() contract.System {
+	return contract.System{
+		Prefix: a.Settings.General.Prefix,
+		Logs:   a.Program.ByName(),
+		Client: a.Client,
+		Kafka:  a.Kafka,
+		Pool:   new(a.Store.Pool()),
+		LogIDs: a.recovered,
+		Logger: a.Log,
 	}
-
-	for _, stored := range a.Consumers().Stored() {
-		if stored.Kind() == consumeradmin.Subscriber {
-			consumers = append(consumers, a.subscriberConsumer(stored))
-		}
-	}
-
-	return consumers
-}
-
-func (a *attempt) subscriberConsumer(subscriber *consumeradmin.Stored) effectConsumer {
-	return effectConsumer{
-		name:         subscriber.Name(),
-		wants:        subscriber.Runner.Wants,
-		isSubscriber: true,
-		pending:      func(ctx context.Context) (runner.Pending, error) { return a.subscriberWork(ctx, subscriber) },
-	}
-}
-
-// reactorConsumer describes a reactor or an outbound topic, which need not run in this process.
-func (s service) reactorConsumer(definition program.Reactor) effectConsumer {
-	shared := reactors.Config{
-		Prefix:     s.Settings.General.Prefix,
-		Client:     s.Kafka,
-		Admin:      s.Client,
-		Aggregates: s.Program.ByName(),
-	}
-	pending := func(ctx context.Context) (runner.Pending, error) {
-		reactor, err := reactors.New(definition.Configure(shared))
-		if err != nil {
-			return runner.Pending{}, err
-		}
-
-		return reactor.Unfinished(ctx)
-	}
-
-	return effectConsumer{name: definition.Name, wants: definition.Wants, pending: pending}
-}
-
-// subscriberWork returns a subscriber's unfinished work. It reads the checkpoints before the dead letters and the
-// waiting events, because events move in that direction.
-func (a *attempt) subscriberWork(ctx context.Context, subscriber *consumeradmin.Stored) (runner.Pending, error) {
-	var work runner.Pending
-	checkpoints, err := activeCheckpoints(ctx, subscriber.Store)
-	if err != nil {
-		return work, err
-	}
-
-	for _, c := range slices.DeleteFunc(checkpoints, a.recovered.isOutdated) {
-		next := event.Position{Aggregate: c.Aggregate, Partition: c.Partition, Offset: c.Next}
-		work.Offsets = append(work.Offsets, next)
-	}
-
-	work.Events, err = a.Store.Unfinished(ctx, subscriber.Name())
-	return work, err
 }
 
 // erasedEvents describes the events whose data an attempt has erased.
@@ -164,9 +108,9 @@ func (a *attempt) addUnerasedStreams(ctx context.Context, erased erasedEvents) e
 }
 
 // areReadBy reports whether a consumer reads a log with erased events.
-func (e erasedEvents) areReadBy(consumer effectConsumer) bool {
+func (e erasedEvents) areReadBy(consumer contract.Description) bool {
 	for partition := range e.ends {
-		if len(consumer.wants[partition.log]) > 0 {
+		if consumer.ReadsAny(partition.log) {
 			return true
 		}
 	}
@@ -183,7 +127,7 @@ func (e erasedEvents) areNeededFor(consumer effectConsumer, envelope *event.Enve
 	if envelope.Offset >= e.forgottenAt[stream] {
 		return false
 	}
-	if consumer.isSubscriber {
+	if !consumer.IsTransactional { // Its handlers can also read the past states of the stream.
 		return true
 	}
 
@@ -194,14 +138,14 @@ func (e erasedEvents) areNeededFor(consumer effectConsumer, envelope *event.Enve
 }
 
 // readsPersonalData reports whether a consumer reads a log with personal data.
-func (s service) readsPersonalData(consumer effectConsumer) bool {
-	return slices.ContainsFunc(s.Program.PersonalLogs(), func(log string) bool { return len(consumer.wants[log]) > 0 })
+func (s service) readsPersonalData(consumer contract.Description) bool {
+	return consumer.ReadsAny(s.Program.PersonalLogs()...)
 }
 
 // awaitReactors waits until the reactors have handled the events with the target's data, and until their commands are
 // decided. It sets a.copying.
 func (a *attempt) awaitReactors(ctx, waitCtx context.Context) (err error) {
-	consumers := slices.DeleteFunc(a.copyingConsumers(), func(c effectConsumer) bool { return !a.readsPersonalData(c) })
+	consumers := a.effectConsumers(func(c contract.Description) bool { return copiesData(c) && a.readsPersonalData(c) })
 	if len(consumers) == 0 {
 		return nil
 	}
@@ -222,11 +166,11 @@ func (a *attempt) awaitReactors(ctx, waitCtx context.Context) (err error) {
 
 // awaitConsumers waits until consumers have finished some events, which it determines anew for each check. When waitCtx
 // ends, it returns the names of the consumers that had not finished at the last check.
-func (s service) awaitConsumers(
+func (a *attempt) awaitConsumers(
 	ctx, waitCtx context.Context, consumers []effectConsumer, events func() (erasedEvents, error),
 ) (busy []string, err error) {
 	for {
-		busy, err := s.findBusy(ctx, consumers, events)
+		busy, err := a.findBusy(ctx, consumers, events)
 		if err != nil || len(busy) == 0 || backoff.Sleep(waitCtx, pollInterval) != nil {
 			return busy, err
 		}
@@ -234,13 +178,13 @@ func (s service) awaitConsumers(
 }
 
 // findBusy is one check of awaitConsumers.
-func (s service) findBusy(
+func (a *attempt) findBusy(
 	ctx context.Context, consumers []effectConsumer, events func() (erasedEvents, error),
 ) (busy []string, err error) {
-	works := make([]runner.Pending, len(consumers))
+	works := make([]contract.Pending, len(consumers))
 	for i, consumer := range consumers {
-		if works[i], err = consumer.pending(ctx); err != nil {
-			return nil, fmt.Errorf("read the progress of %s: %w", consumer.name, err)
+		if works[i], err = consumer.Pending(ctx, a.forConsumers()); err != nil {
+			return nil, fmt.Errorf("read the progress of %s: %w", consumer.Name, err)
 		}
 	}
 
@@ -250,12 +194,12 @@ func (s service) findBusy(
 	}
 
 	for i, consumer := range consumers {
-		finished, err := s.hasFinished(ctx, consumer, works[i], erased)
+		finished, err := a.hasFinished(ctx, consumer, works[i], erased)
 		if err != nil {
-			return nil, fmt.Errorf("check the progress of %s: %w", consumer.name, err)
+			return nil, fmt.Errorf("check the progress of %s: %w", consumer.Name, err)
 		}
 		if !finished {
-			busy = append(busy, consumer.name)
+			busy = append(busy, consumer.Name)
 		}
 	}
 
@@ -267,20 +211,19 @@ var errUnfinished = errors.New("found an unfinished event")
 
 // hasFinished reports whether a consumer has no work left for the erased events. Its lag and its dead letters in other
 // streams do not matter, so the function reads the events in question.
-func (s service) hasFinished(
-	ctx context.Context, consumer effectConsumer, work runner.Pending, erased erasedEvents,
+func (a *attempt) hasFinished(
+	ctx context.Context, consumer effectConsumer, work contract.Pending, erased erasedEvents,
 ) (bool, error) {
 	for partition, end := range erased.ends {
-		wanted := consumer.wants[partition.log]
-		if len(wanted) == 0 {
+		if !consumer.ReadsAny(partition.log) {
 			continue
 		}
 
 		before := event.Position{Aggregate: partition.log, Partition: partition.number, Offset: end}
-		err := work.Read(ctx, s.Client, s.Kafka, s.Settings.General.Prefix, before, func(rec *kgo.Record) error {
+		err := work.Read(ctx, a.forConsumers(), before, func(rec *kgo.Record) error {
 			var e event.Envelope
 			isEvent := record.ParseEvent(rec, partition.log, nil, &e) == nil
-			if isEvent && slices.Contains(wanted, e.Type) && erased.areNeededFor(consumer, &e) {
+			if isEvent && consumer.Wants(partition.log, e.Type) && erased.areNeededFor(consumer, &e) {
 				return errUnfinished
 			}
 

@@ -116,7 +116,7 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 
 	receipt := newReceipt(target, streams)
 	receipt.Remains = append(receipt.Remains, s.otherScopes(target)...)
-	receipt.Status = StatusPreview
+	receipt.Status = statusPreview
 	if !indexed {
 		receipt.Pending = append(receipt.Pending, indexIsBehind)
 	} else if len(streams) == 0 {
@@ -258,7 +258,7 @@ func (a *attempt) forget(ctx, waitCtx context.Context) (err error) {
 // findCopies lists the streams again, and reports whether any has data that is newer than this attempt's commands. In a
 // program without consumers that could copy data, such data is not part of the erasure.
 func (a *attempt) findCopies(ctx context.Context) (found bool, err error) {
-	if !slices.ContainsFunc(slices.Concat(a.copyingConsumers(), a.deliveringConsumers()), a.readsPersonalData) {
+	if len(a.effectConsumers(a.readsPersonalData)) == 0 {
 		return false, nil
 	}
 
@@ -431,7 +431,7 @@ func (a *attempt) eraseListedKeys(ctx context.Context) (allApplied bool, err err
 
 // indexIsBehind is pending until the read model "personal_data" has caught up.
 var indexIsBehind = Pending{
-	Kind:     PendingReadModel,
+	Kind:     pendingReadModel,
 	Consumer: erasure.Name,
 	Description: "The read model " + erasure.Name + ", which erases keys and finds unencrypted events, is behind " +
 		"or is being rebuilt. Other read models may be behind, too. Check the role project. After `cqrsflow " +
@@ -443,7 +443,7 @@ func (a *attempt) unfinished() (pending []Pending) {
 	for _, stream := range a.streams {
 		if forget := a.sent[nameOf(stream)]; forget != nil && forget.failure != "" {
 			pending = append(pending, Pending{
-				Kind:        PendingStream,
+				Kind:        pendingStream,
 				Stream:      nameOf(stream).String(),
 				Description: fmt.Sprintf("The stream %s is not erased: %s.", nameOf(stream), forget.failure),
 			})
@@ -461,7 +461,7 @@ func (a *attempt) unfinished() (pending []Pending) {
 
 	for _, name := range a.copying {
 		pending = append(pending, Pending{
-			Kind:     PendingReactor,
+			Kind:     pendingReactor,
 			Consumer: name,
 			Description: fmt.Sprintf("The reactor %s has not finished the events of a stream with the data. It may "+
 				"still need the data or copy it, so the erasure waits. Check the roles react and command, and "+

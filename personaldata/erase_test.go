@@ -257,10 +257,10 @@ func TestListsHaveNoStatisticsOfStates(t *testing.T) {
 func TestReceiptTextIsShort(t *testing.T) {
 	receipt := personaldata.Receipt{Streams: make([]personaldata.ErasedStream, 1500)}
 	for range 1000 {
-		receipt.Pending = append(receipt.Pending, personaldata.Pending{Kind: personaldata.PendingStream})
+		receipt.Pending = append(receipt.Pending, personaldata.Pending{Kind: "stream"})
 	}
 
-	otherKind := personaldata.Pending{Kind: personaldata.PendingReadModel, Description: "last"}
+	otherKind := personaldata.Pending{Kind: "read_model", Description: "last"}
 	receipt.Pending = append(receipt.Pending, otherKind)
 	text := receipt.String()
 	assert.Less(t, strings.Count(text, "\n"), 50)

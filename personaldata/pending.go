@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -48,13 +49,13 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 	_, err := poll(waitCtx, func() (bool, error) {
 		a.behind = nil
 		for _, projection := range a.Consumers().Stored() {
-			if projection.Kind() == consumeradmin.Subscriber || projection.Runner.Name == erasure.Name {
+			if !a.isReadModel(projection.Name()) || projection.Name() == erasure.Name {
 				continue
 			}
 
 			if reason := a.whyBehind(ctx, projection, lastOffsets); reason != "" {
 				a.behind = append(a.behind, Pending{
-					Kind:        PendingReadModel,
+					Kind:        pendingReadModel,
 					Consumer:    projection.Runner.Name,
 					Description: fmt.Sprintf("The read model %s %s.", projection.Runner.Name, reason),
 				})
@@ -74,24 +75,17 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 
 // erasingConsumers returns the consumers that pass the erasures of the target's streams on to other systems: the
 // subscribers that store personal data, and the outbound topics with a handler for Forgotten.
-func (a *attempt) erasingConsumers() (consumers []effectConsumer) {
-	for _, consumer := range a.deliveringConsumers() {
-		if consumer.isSubscriber && !a.storesPersonalData(consumer.name) {
-			continue
-		}
-
-		if slices.ContainsFunc(a.streams, func(s erasure.Stream) bool { return a.wantsForgotten(consumer, s) }) {
-			consumers = append(consumers, consumer)
-		}
-	}
-
-	return consumers
+func (a *attempt) erasingConsumers() []effectConsumer {
+	return a.effectConsumers(func(consumer contract.Description) bool {
+		wantsForgotten := func(s erasure.Stream) bool { return a.wantsForgotten(consumer, s) }
+		return consumer.PassesErasures && slices.ContainsFunc(a.streams, wantsForgotten)
+	})
 }
 
 // wantsForgotten reports whether a consumer handles the Forgotten events in the log of a stream.
-func (a *attempt) wantsForgotten(consumer effectConsumer, stream erasure.Stream) bool {
+func (a *attempt) wantsForgotten(consumer contract.Description, stream erasure.Stream) bool {
 	address, known := a.addressOf(a.target.Tenant, stream)
-	return known && slices.Contains(consumer.wants[address.Log()], personal.ForgottenType)
+	return known && consumer.Wants(address.Log(), personal.ForgottenType)
 }
 
 // erasingConsumersBehind returns a step for each of the erasingConsumers that has not handled a Forgotten event yet.
@@ -99,18 +93,18 @@ func (a *attempt) erasingConsumersBehind(ctx context.Context) (behind []Pending,
 	// A subscriber that erases cannot wait for itself. It gets the Forgotten event after its current call.
 	handling, _ := personal.HandlingOf(ctx)
 	for _, consumer := range a.erasingConsumers() {
-		if consumer.name == handling.Subscriber {
+		if consumer.Name == handling.Subscriber {
 			continue
 		}
 
-		work, err := consumer.pending(ctx)
+		work, err := consumer.Pending(ctx, a.forConsumers())
 		if err != nil {
-			return nil, fmt.Errorf("read the progress of %s: %w", consumer.name, err)
+			return nil, fmt.Errorf("read the progress of %s: %w", consumer.Name, err)
 		}
 
-		isUnhandled := func(s erasure.Stream) bool { return a.isUnhandled(consumer, work, s) }
+		isUnhandled := func(s erasure.Stream) bool { return a.isUnhandled(consumer.Description, work, s) }
 		if slices.ContainsFunc(a.streams, isUnhandled) {
-			behind = append(behind, unhandledErasure(consumer))
+			behind = append(behind, unhandledErasure(consumer.Description))
 		}
 	}
 
@@ -118,40 +112,31 @@ func (a *attempt) erasingConsumersBehind(ctx context.Context) (behind []Pending,
 }
 
 // unhandledErasure returns the step that is pending while a consumer has not handled a Forgotten event.
-func unhandledErasure(consumer effectConsumer) Pending {
-	kind, format := PendingOutbound, "The outbound topic %s has not published the erasure yet, or has dropped it"
-	if consumer.isSubscriber {
-		kind, format = PendingSubscriber, "The subscriber %s has not removed the data from its store yet"
-	}
-
+func unhandledErasure(consumer contract.Description) Pending {
 	return Pending{
-		Kind:        kind,
-		Consumer:    consumer.name,
-		Description: fmt.Sprintf(format+"; `cqrsflow consumer list %[1]s` shows its state.", consumer.name),
+		Kind:     strings.ReplaceAll(consumer.Kind.Noun(), " ", "_"),
+		Consumer: consumer.Name,
+		Description: fmt.Sprintf("The %s has not passed the erasure on yet, or has dropped it; `cqrsflow consumer list "+
+			"%s` shows its state.", consumer, consumer.Name),
 	}
 }
 
-// storesPersonalData reports whether the program has a subscriber with a name and with StoresPersonalData.
-func (s service) storesPersonalData(name string) bool {
-	return slices.ContainsFunc(s.Program.Subscribers, func(subscriber program.Subscriber) bool {
-		return subscriber.Name == name && subscriber.StoresPersonalData
-	})
+// passesErasures reports whether the consumer with a name removes erased data from another system.
+func (s service) passesErasures(name string) bool {
+	return len(s.effectConsumers(func(c contract.Description) bool { return c.Name == name && c.PassesErasures })) > 0
 }
 
 // isUnhandled reports whether the Forgotten event of a stream is among the unfinished work of a consumer.
-func (a *attempt) isUnhandled(consumer effectConsumer, work runner.Pending, stream erasure.Stream) bool {
+func (a *attempt) isUnhandled(consumer contract.Description, work contract.Pending, stream erasure.Stream) bool {
 	if stream.Version == 0 || !a.wantsForgotten(consumer, stream) {
 		return false
 	}
 
 	address, _ := a.addressOf(a.target.Tenant, stream) // wantsForgotten has found the aggregate type
 	forgotten := event.Position{Aggregate: address.Log(), Partition: stream.Partition, Offset: stream.Offset}
-	isAfter := func(next event.Position) bool {
-		return next.Aggregate == forgotten.Aggregate && next.Partition == forgotten.Partition &&
-			next.Offset > stream.Offset
-	}
-	isForgotten := func(unfinished runner.PendingEvent) bool { return unfinished.Event == forgotten }
-	isUnread := !slices.ContainsFunc(work.Offsets, isAfter)
+	next, _ := work.Next(forgotten)
+	isForgotten := func(unfinished contract.PendingEvent) bool { return unfinished.Event == forgotten }
+	isUnread := next <= stream.Offset
 	return isUnread || slices.ContainsFunc(work.Events, isForgotten) || slices.Contains(work.Dropped, forgotten)
 }
 
@@ -218,7 +203,7 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 
 	add := func(consumer string, stream erasure.Stream, format string) {
 		item := Pending{
-			Kind:        PendingDeadLetter,
+			Kind:        pendingDeadLetter,
 			Consumer:    consumer,
 			Stream:      nameOf(stream).String(),
 			Description: fmt.Sprintf(format, consumer, nameOf(stream)),
@@ -255,7 +240,7 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 			add(skipped.Projection, stream, "The read model %s has not applied the erasure of %s, because that dead "+
 				"letter was dropped. Rebuild the read model.")
 		}
-		if isForgotten && a.storesPersonalData(skipped.Projection) {
+		if isForgotten && a.passesErasures(skipped.Projection) {
 			add(skipped.Projection, stream, "The subscriber %s has not handled the erasure of %s, because that dead "+
 				"letter was dropped. Let it handle the event again with `cqrsflow consumer seek`.")
 		}
@@ -292,8 +277,8 @@ func (s service) currentDeadLetters(ctx context.Context) ([]consumeradmin.DeadLe
 		current[version{consumer: p.Consumer, number: p.Version}] = true
 	}
 
-	for _, reactor := range s.Program.Reactors {
-		current[version{consumer: reactor.Name, number: consumeradmin.EffectVersion}] = true
+	for _, consumer := range s.Effects() {
+		current[version{consumer: consumer.Describe().Name, number: contract.EffectVersion}] = true
 	}
 
 	return slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool {

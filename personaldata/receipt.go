@@ -3,6 +3,7 @@ package personaldata
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -42,8 +43,8 @@ const (
 	// StatusNoData means that no stream has or had such data. The ID or the tenant may be wrong. Rejected
 	// commands are not searched, so the receipt lists the places that can contain them.
 	StatusNoData Status = "no_data"
-	// StatusPreview means that the receipt only lists the streams, and that nothing was erased.
-	StatusPreview Status = "preview"
+	// statusPreview means that the receipt only lists the streams, and that nothing was erased.
+	statusPreview Status = "preview"
 )
 
 // ErasedStream is a stream in a [Receipt]. Each key encrypts the personal fields of one subject in one event.
@@ -64,7 +65,9 @@ type ErasedStream struct {
 
 // Pending is a step that an erasure still needs.
 type Pending struct {
-	Kind PendingKind `json:"kind"`
+	// Kind identifies the step, such as "stream", "read_model" or "dead_letter". docs/reference/personal-data.md lists
+	// all kinds.
+	Kind string `json:"kind"`
 	// Consumer is the name of a consumer, such as a read model or a subscriber. Stream is a stream such as
 	// "booking/b-1". Each is empty if it does not apply.
 	Consumer string `json:"consumer,omitempty"`
@@ -73,29 +76,15 @@ type Pending struct {
 	Description string `json:"description"`
 }
 
-// PendingKind is the kind of a [Pending] step.
-type PendingKind string
-
-// The kinds of pending steps.
+// The values of Pending.Kind. A consumer that has not handled the erasure has its own kind.
 const (
-	// PendingStream means that a stream has not accepted the erasure. Repeat the erasure.
-	PendingStream PendingKind = "stream"
-	// PendingReadModel means that a read model or a search index has not applied the erasure yet.
-	PendingReadModel PendingKind = "read_model"
-	// PendingReactor means that a reactor has not finished the events of a stream with the data, so the erasure waits.
-	PendingReactor PendingKind = "reactor"
-	// PendingDelivery means that a subscriber or an outbound topic still needs erased keys for earlier events.
-	PendingDelivery PendingKind = "delivery"
-	// PendingSubscriber means that a subscriber that stores personal data has not handled the erasure yet.
-	PendingSubscriber PendingKind = "subscriber"
-	// PendingOutbound means that an outbound topic has not published its record for decider.Forgotten yet.
-	PendingOutbound PendingKind = "outbound_topic"
-	// PendingDeadLetter means that a consumer has dead-lettered an erased stream. An operator must act.
-	PendingDeadLetter PendingKind = "dead_letter"
-	// PendingUnencrypted means that events are clear text in the log until an operator migrates it.
-	PendingUnencrypted PendingKind = "unencrypted_events"
-	// PendingMarks means that a rollback has removed the marks of personal fields. Deploy a release that has them.
-	PendingMarks PendingKind = "missing_marks"
+	pendingStream      = "stream"
+	pendingReadModel   = "read_model"
+	pendingReactor     = "reactor"
+	pendingDelivery    = "delivery"
+	pendingDeadLetter  = "dead_letter"
+	pendingUnencrypted = "unencrypted_events"
+	pendingMarks       = "missing_marks"
 )
 
 // newReceipt returns a receipt that lists the streams of a target. It has no status yet.
@@ -174,7 +163,7 @@ func (s service) findLostMarks(ctx context.Context) ([]Pending, error) {
 	}
 
 	return []Pending{{
-		Kind: PendingMarks,
+		Kind: pendingMarks,
 		Description: fmt.Sprintf("Another release has marked fields as personal that this release neither encrypts "+
 			"nor clears: %s. Deploy a release with these marks.", strings.Join(fields, ", ")),
 	}}, nil
@@ -192,7 +181,7 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 	}
 
 	return []Pending{{
-		Kind: PendingUnencrypted,
+		Kind: pendingUnencrypted,
 		Description: fmt.Sprintf("Events from before their fields were marked as personal remain clear text in the "+
 			"log, the history and backups, until the log is migrated (docs/guides/personal-data.md). A field inside "+
 			"a google.protobuf.Any also needs a mark around that Any. Number of events: %d.", events),
@@ -229,9 +218,11 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 
 // unverifiedRemainders counts the dead letters of reactors whose causes may be forged. They delay no erasure.
 func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) {
-	isOtherKind := func(c consumeradmin.Consumer) bool { return c.Kind() != consumeradmin.Reactor }
-	reactors := slices.DeleteFunc(slices.Clone(s.Consumers().Consumers), isOtherKind)
-	letters, err := consumeradmin.DeadLettersOf(ctx, reactors...)
+	senders := s.effectConsumers(copiesData)
+	isNoSender := func(c consumeradmin.Consumer) bool {
+		return !slices.ContainsFunc(senders, func(sender effectConsumer) bool { return sender.Name == c.Name() })
+	}
+	letters, err := consumeradmin.DeadLettersOf(ctx, slices.DeleteFunc(slices.Clone(s.Consumers().Consumers), isNoSender)...)
 	letters = slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool { return !letter.Unverified })
 	if len(letters) == 0 {
 		return nil, err
@@ -258,8 +249,8 @@ func (a *attempt) lostStreamRemainders() (remains []Remainder) {
 
 		var names []string
 		for _, consumer := range consumers {
-			if a.wantsForgotten(consumer, stream) {
-				names = append(names, consumer.name)
+			if a.wantsForgotten(consumer.Description, stream) {
+				names = append(names, consumer.Name)
 			}
 		}
 
@@ -295,44 +286,22 @@ var keyRemainders = []Remainder{
 // consumerRemainders returns the parts of the program that may have copied data from some logs to other systems, or
 // from other systems.
 func (s service) consumerRemainders(logs []string) (remains []Remainder) {
-	readsLogs := func(wants map[string][]string) bool {
-		return slices.ContainsFunc(logs, func(log string) bool { return len(wants[log]) > 0 })
-	}
-	add := func(place string, names []string, format string) {
-		if len(names) > 0 {
-			description := fmt.Sprintf(format, strings.Join(names, ", "))
-			remains = append(remains, Remainder{Place: place, Description: description})
+	formats := map[string]string{}
+	items := map[string][]string{}
+	for _, consumer := range s.Program.Descriptions() {
+		copies := consumer.Copies
+		hadData := consumer.Reads == nil || consumer.ReadsAny(logs...)
+		if copies.Place != "" && hadData && !slices.Contains(items[copies.Place], copies.Item) {
+			formats[copies.Place] = copies.Format
+			items[copies.Place] = append(items[copies.Place], copies.Item)
 		}
 	}
 
-	var topics, reactors, subscribers, inbounds []string
-	for _, reactor := range s.Program.Reactors {
-		switch {
-		case !readsLogs(reactor.Wants):
-		case reactor.Outbound != nil:
-			topics = append(topics, reactor.Outbound.Topic)
-		default:
-			reactors = append(reactors, reactor.Name)
-		}
+	for _, place := range slices.Sorted(maps.Keys(items)) {
+		description := fmt.Sprintf(formats[place], strings.Join(items[place], ", "))
+		remains = append(remains, Remainder{Place: place, Description: description})
 	}
 
-	for _, subscriber := range s.Program.Subscribers {
-		if readsLogs(subscriber.Projection.Wants) && !subscriber.StoresPersonalData {
-			subscribers = append(subscribers, subscriber.Name)
-		}
-	}
-
-	for _, inbound := range s.Program.Inbounds() {
-		inbounds = append(inbounds, inbound.Name)
-	}
-
-	add("outbound-topics", topics, "Records in outbound topics (%s) stay until the topic's retention or compaction "+
-		"removes them. Their consumers may have copies.")
-	add("reactors", reactors, "If a reactor (%s) has put the data into a command for another aggregate type, that "+
-		"command and its outcome stay until the retention of their topics ends.")
-	add("subscribers", subscribers, "Subscribers (%s) may have passed the data to other systems, which must erase it "+
-		"themselves.")
-	add("inbound-topics", inbounds, "The topics of inbounds (%s) belong to other teams, and keep their records.")
 	return remains
 }
 
@@ -388,7 +357,7 @@ func (r Receipt) String() string {
 		text.WriteString("\nPending:\n")
 	}
 
-	listed := map[PendingKind]int{}
+	listed := map[string]int{}
 	omitted := 0
 	for _, pending := range r.Pending {
 		if listed[pending.Kind] == maxListed {
@@ -445,7 +414,7 @@ func (r Receipt) headline() string {
 		}
 
 		return "No personal data of " + target + " was found, and nothing was erased. " + advice
-	case StatusPreview:
+	case statusPreview:
 		return "This is a preview of the erasure of " + target + ". Nothing was changed."
 	default:
 		return "The erasure of " + target + " is not complete. Repeat it to continue, and to get a new receipt."

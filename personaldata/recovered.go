@@ -18,11 +18,11 @@ import (
 
 // recoveredLogs contains the current ID (topology.Recovery.LogID) of each partition with personal data that has lost
 // events. It is empty in most systems.
-type recoveredLogs map[logPartition][16]byte
+type recoveredLogs map[event.Position][16]byte
 
 // isOutdated reports whether a checkpoint is from before a loss of events.
 func (r recoveredLogs) isOutdated(checkpoint rebuild.Checkpoint) bool {
-	id, isRecovered := r[logPartition{log: checkpoint.Aggregate, number: checkpoint.Partition}]
+	id, isRecovered := r[event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}]
 	return isRecovered && checkpoint.Source == runner.Events && checkpoint.TopicID != id
 }
 
@@ -43,7 +43,8 @@ func (s service) readRecoveredLogs(ctx context.Context) (recoveredLogs, error) {
 
 		for number := range listed[topic].Partitions {
 			if recovery := recoveries.Of(log, number); recovery.LostAt(topic) > 0 {
-				recovered[logPartition{log: log, number: number}] = recovery.LogID(topic, listed[topic].ID)
+				partition := event.Position{Aggregate: log, Partition: number}
+				recovered[partition] = recovery.LogID(topic, listed[topic].ID)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -63,12 +64,12 @@ func (a *attempt) awaitDeliveries(ctx, waitCtx context.Context) (err error) {
 	}
 
 	erased := a.erasedEvents()
-	consumers := slices.DeleteFunc(a.deliveringConsumers(), func(c effectConsumer) bool { return !erased.areReadBy(c) })
+	consumers := a.effectConsumers(func(c contract.Description) bool { return !copiesData(c) && erased.areReadBy(c) })
 	events := func() (erasedEvents, error) { return erased, nil }
 
 	// A subscriber that erases cannot wait for itself. If it still needs the keys, they stay until they expire.
 	handling, _ := personal.HandlingOf(ctx)
-	isCaller := func(c effectConsumer) bool { return c.name == handling.Subscriber }
+	isCaller := func(c effectConsumer) bool { return c.Name == handling.Subscriber }
 	a.delivering, err = a.awaitConsumers(ctx, waitCtx, slices.DeleteFunc(slices.Clone(consumers), isCaller), events)
 	if err != nil || len(a.delivering) > 0 {
 		return err
@@ -122,7 +123,7 @@ func retainedRemainders(streams []erasure.Stream) []Remainder {
 func (a *attempt) pendingDeliveries() (pending []Pending) {
 	for _, name := range a.delivering {
 		pending = append(pending, Pending{
-			Kind:     PendingDelivery,
+			Kind:     pendingDelivery,
 			Consumer: name,
 			Description: fmt.Sprintf("%s has not handled some events with the data, and will still get that data. No "+
 				"query returns it. Check the consumer and its dead letters, and repeat the erasure.", name),

@@ -94,7 +94,7 @@ func findRejectedRemainders(ctx context.Context, p *app.Process) ([]Remainder, e
 
 // inboundRemainders returns the remainder for the stored records of inbound topics, if the program has inbounds.
 func inboundRemainders(p *app.Process) []Remainder {
-	if len(p.Program.Inbounds()) == 0 {
+	if !p.Program.StoresForeignRecords() {
 		return nil
 	}
 

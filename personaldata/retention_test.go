@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -153,9 +153,9 @@ func TestVersionRemainder(t *testing.T) {
 	now := time.Now()
 	projection := history.Projection() // any read model, under another name
 	current := projection.Model.SchemaVersion()
-	rows := &app.Consumer{Projection: projection, Kind: consumeradmin.Projection}
-	index := &app.Consumer{Projection: projection, Kind: consumeradmin.Index}
-	off := &app.Consumer{Projection: projection, Kind: consumeradmin.Index, Off: true}
+	rows := &app.Consumer{Projection: projection, Kind: contract.Projection}
+	index := &app.Consumer{Projection: projection, Kind: contract.Index}
+	off := &app.Consumer{Projection: projection, Kind: contract.Index, Off: true}
 	active := pgstore.Copy{State: rebuild.Active, SchemaVersion: current}
 	cases := map[string]struct {
 		version   pgstore.Copy

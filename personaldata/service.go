@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -41,7 +42,7 @@ func consumers(served []*aggregates.Type, _ []*listing.List, settings *config.Se
 	projection := erasure.Projection(namesOf(settings), served)
 	return []app.Consumer{{
 		Projection:   projection,
-		Kind:         consumeradmin.Projection,
+		Kind:         contract.Projection,
 		Unverifiable: true,
 		Off:          len(projection.Aggregates) == 0,
 	}}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -131,7 +130,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 	case consumer == nil:
 		return describe("is no longer in the program. Run `cqrsflow projection drop %s`, and delete its indexes in "+
 			"Elasticsearch if it has any.", name)
-	case consumer.Kind == consumeradmin.Subscriber:
+	case !consumer.IsReadModel():
 		return Remainder{}, false // a subscriber has no rows
 	case consumer.Off:
 		return describe("is turned off, and keeps the data until it is turned on again or its index is deleted.")
@@ -149,7 +148,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 			"until it is replaced and dropped.")
 	case version.State == rebuild.Building:
 		return describe("is being built, and can have the data until it has caught up with the log.")
-	case consumer.Kind == consumeradmin.Index:
+	case consumer.IsIndex():
 		return Remainder{
 			Place: placeSearchFiles,
 			Description: fmt.Sprintf("The search index %s loses the data when it has caught up (`cqrsflow projection "+

@@ -17,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -66,7 +66,7 @@ func (c Config) Part() cqrsflow.Part {
 			return []app.Consumer{
 				{
 					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),
-					Kind:         consumeradmin.Projection,
+					Kind:         contract.Projection,
 					Unverifiable: true,
 				},
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -118,7 +118,7 @@ func indexes(_ []*aggregates.Type, lists []*listing.List, settings *config.Setti
 
 		consumers = append(consumers, app.Consumer{
 			Projection: mirror.Index{List: list}.Projection(),
-			Kind:       consumeradmin.Index,
+			Kind:       contract.Index,
 			Off:        !settings.Has("elasticsearch.url"),
 			Sink: func(process *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
 				return mirror.NewVersions(process.Store, recorded, mirror.Index{

@@ -53,12 +53,13 @@ const (
 // is invalid, the program fails to start with an error that wraps event.ErrConfig.
 func Part(spec Spec) cqrsflow.Part {
 	return app.ItemPart(app.Feature{
-		Name:     "inbound",
-		Validate: validate,
-		Inbounds: declare,
-		Commands: subcommands,
-		Doctor:   doctor,
-		Start:    start,
+		Name:      "inbound",
+		Validate:  validate,
+		Describe:  describe,
+		Recovered: recovered,
+		Commands:  subcommands,
+		Doctor:    doctor,
+		Start:     start,
 		Backup: &app.Backup{
 			Description: "the progress and the stored records of inbound topics",
 			Save:        save,

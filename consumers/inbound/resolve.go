@@ -13,16 +13,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-var (
-	validName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
-	// validCode matches the code of an event.Rejection, which is in snake_case.
-	validCode = regexp.MustCompile(`^[a-z0-9_]+$`)
-)
+// validCode matches the code of an event.Rejection, which is in snake_case.
+var validCode = regexp.MustCompile(`^[a-z0-9_]+$`)
 
 // validate implements app.Feature.Validate.
 func validate(program *app.Program) error {
@@ -37,14 +35,11 @@ func validate(program *app.Program) error {
 
 // check validates the spec.
 func (s Spec) check(program *app.Program) error {
-	if err := cmp.Or(program.CheckConsumerName(s.Name), app.CheckBeginAt(s.BeginAt)); err != nil {
+	if err := cmp.Or(program.CheckConsumerName(s.Name), contract.CheckBeginAt(s.BeginAt)); err != nil {
 		return err
 	}
 
 	switch {
-	case !validName.MatchString(s.Name):
-		return errors.New("its Name must be a lower-case letter, followed by at most 40 lower-case letters, digits " +
-			"and underscores")
 	case foreigntopic.CheckName(s.Topic) != nil:
 		return fmt.Errorf("its Topic is %q; it must be 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
 	case s.RetryFor != 0 && s.RetryFor < time.Second:
@@ -54,7 +49,7 @@ func (s Spec) check(program *app.Program) error {
 		return fmt.Errorf("its Timeout is %v; it must be at least 1ms, such as 10 * time.Second, or 0 for the default",
 			s.Timeout)
 	case s.On.handle == nil:
-		return errors.New("it has no handler: set On with inbound.JSON, Proto, Registered or Raw")
+		return errors.New("it has no handler: set On with inbound.JSON, Protobuf, Registered or Raw")
 	case len(s.On.commands) == 0:
 		return errors.New("its handler returns commands of any type: pass an empty message of each type after the " +
 			"function")
@@ -92,17 +87,6 @@ func declaredNames(program *app.Program) (names []string) {
 
 	return names
 }
-
-// declare implements app.Feature.Inbounds.
-func declare(program *app.Program) (declared []app.Inbound) {
-	for _, spec := range app.Items[Spec](program) {
-		declared = append(declared, spec.declaration())
-	}
-
-	return declared
-}
-
-func (s Spec) declaration() app.Inbound { return app.Inbound{Name: s.Name, Commands: s.On.commands} }
 
 // targets contains the aggregate type that handles each command of an inbound, by the command's type.
 type targets map[string]*aggregates.Type

@@ -142,7 +142,7 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 		RetryOn:           spec.RetryOn,
 		Timeout:           cmp.Or(spec.Timeout, defaultTimeout),
 		Handle:            handle,
-		Commands:          process.As(spec.declaration().Service()),
+		Commands:          process.As(spec.service()),
 		RemembersCommands: window.covers,
 		CheckPause:        process.PauseCheck(spec.Name),
 		Store:             store.New(process.Store.Pool(), spec.Name),

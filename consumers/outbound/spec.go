@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -68,8 +68,8 @@ func (s Spec) findMistake() error {
 	switch {
 	case foreigntopic.CheckName(s.Topic) != nil:
 		return fmt.Errorf("its Topic is %q; use 1 to 249 letters, digits, dots, dashes and underscores", s.Topic)
-	case program.CheckBeginAt(s.BeginAt) != nil:
-		return program.CheckBeginAt(s.BeginAt)
+	case contract.CheckBeginAt(s.BeginAt) != nil:
+		return contract.CheckBeginAt(s.BeginAt)
 	case len(s.On) == 0:
 		return errors.New("it publishes nothing: On is empty")
 	case s.Encoding != "" && s.Encoding != JSON && s.Encoding != Protobuf:

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/scheduler"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
@@ -98,7 +99,7 @@ func action(
 			Problems: []string{apicore.CodeNotFound},
 		},
 		Handle: func(ctx context.Context, args map[string]string) (any, error) {
-			if !validName.MatchString(args["name"]) {
+			if contract.CheckName(args["name"]) != nil {
 				return nil, problemOf(event.ErrNotFound)
 			}
 

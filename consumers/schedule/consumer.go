@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/scheduler"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -23,7 +24,7 @@ type consumer struct {
 
 func (c consumer) Name() string { return c.name }
 
-func (consumer) Kind() consumeradmin.Kind { return consumeradmin.Schedule }
+func (consumer) Kind() contract.Kind { return contract.Schedule }
 
 func (c consumer) Groups() []consumerstate.Group {
 	return []consumerstate.Group{{ID: c.journal.Group(c.name)}}

@@ -15,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -31,14 +30,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // Spec specifies a schedule. All fields except Timeout are required.
 type Spec struct {
-	// Name identifies the schedule's progress, so it must not change (see cqrsflow.Removed). It has 1 to 64 of the
-	// characters a-z 0-9 _ -, and begins with a letter.
+	// Name identifies the schedule's progress, so it must not change (see cqrsflow.Removed). It is a lower-case letter, followed by at most 40 lower-case letters, digits and underscores.
 	Name string
 	// Cron has the five fields of crontab(5): minute, hour, day of month (L is the last day), month and day of week (0
 	// and 7 are Sunday). For example, "30 2 * * *" means every day at 02:30. If both day fields are restricted, a day
@@ -68,9 +67,6 @@ type Spec struct {
 
 const defaultTimeout = time.Hour
 
-// validName matches the name of a schedule.
-var validName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,63}$`)
-
 //go:embed routes.yaml
 var routes string
 
@@ -83,12 +79,12 @@ func Part(spec Spec) cqrsflow.Part {
 			_, err := jobsOf(program)
 			return err
 		},
-		Names: func(program *app.Program) (names []string) {
+		Describe: func(program *app.Program) (all []contract.Description) {
 			for _, spec := range app.Items[Spec](program) {
-				names = append(names, spec.Name)
+				all = append(all, contract.Description{Name: spec.Name, Kind: contract.Schedule, IsNameRecorded: true})
 			}
 
-			return names
+			return all
 		},
 		Routes: routes,
 		Commands: func(*app.Program) []app.Command {
@@ -133,9 +129,6 @@ func jobsOf(program *app.Program) ([]scheduler.Job, error) {
 // job checks the Spec, and applies its defaults.
 func (s Spec) job() (scheduler.Job, error) {
 	switch {
-	case !validName.MatchString(s.Name):
-		return scheduler.Job{}, errors.New("the Name must be 1 to 64 of the characters a-z 0-9 _ -, and begin with " +
-			"a letter")
 	case s.Run == nil:
 		return scheduler.Job{}, errors.New("the function Run is missing")
 	case s.Timeout != 0 && s.Timeout < time.Millisecond:

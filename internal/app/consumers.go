@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -20,7 +20,7 @@ import (
 // letters are in PostgreSQL, under the name of its Model.
 type Consumer struct {
 	pgmodel.Projection
-	Kind consumeradmin.Kind
+	Kind contract.Kind
 	// Unverifiable means that the rows depend on more than the events, so they cannot be compared with the log.
 	Unverifiable bool
 	// StoresPersonalData is subscriber.Spec.StoresPersonalData.
@@ -31,6 +31,12 @@ type Consumer struct {
 	// The parameter versions is the consumer's state in PostgreSQL. Sink may change runnerConfig.
 	Sink func(p *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store
 }
+
+// IsReadModel reports whether the consumer has rows or documents that are built from the log.
+func (c Consumer) IsReadModel() bool { return c.Kind != contract.Subscriber }
+
+// IsIndex reports whether the consumer keeps its documents outside of PostgreSQL.
+func (c Consumer) IsIndex() bool { return c.Kind == contract.Index }
 
 // Consumers returns all consumers of the "project" role: the consumers of the features, the built-in "history"
 // projection, and the application's projections and subscribers.
@@ -46,9 +52,9 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 		}
 	}
 
-	all = append(all, Consumer{Projection: history.Projection(), Kind: consumeradmin.Projection})
+	all = append(all, Consumer{Projection: history.Projection(), Kind: contract.Projection})
 	for _, projection := range p.ReadModels() {
-		all = append(all, Consumer{Projection: projection, Kind: consumeradmin.Projection})
+		all = append(all, Consumer{Projection: projection, Kind: contract.Projection})
 	}
 
 	for _, subscriber := range p.Subscribers {
@@ -58,7 +64,7 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 
 		all = append(all, Consumer{
 			Projection:         subscriber.Projection,
-			Kind:               consumeradmin.Subscriber,
+			Kind:               contract.Subscriber,
 			StoresPersonalData: subscriber.StoresPersonalData,
 			Sink: func(process *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store {
 				runnerConfig.Once = true
@@ -85,13 +91,13 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 }
 
 // kindOrder is the order of consumers. A search index comes after the projection whose rows it copies.
-var kindOrder = []consumeradmin.Kind{consumeradmin.Projection, consumeradmin.Subscriber, consumeradmin.Index}
+var kindOrder = []contract.Kind{contract.Projection, contract.Subscriber, contract.Index}
 
 // Verifiable returns the projections whose rows depend only on the events, so that they can be compared with the
 // log.
 func (p *Program) Verifiable(s *config.Settings) (out []pgmodel.Projection) {
 	for _, c := range p.Consumers(s) {
-		if c.Kind == consumeradmin.Projection && !c.Unverifiable {
+		if c.Kind == contract.Projection && !c.Unverifiable {
 			out = append(out, c.Projection)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -36,11 +37,8 @@ type Feature struct {
 	// Consumers returns the feature's consumers of the log. The parameter served contains the aggregate types that the
 	// HTTP API serves.
 	Consumers func(served []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
-	// Inbounds returns the feature's consumers of foreign topics.
-	Inbounds func(*Program) []Inbound
-	// Names returns the names under which the feature's items (see ItemPart) keep their progress. They are recorded, so
-	// that a rename is detected.
-	Names func(*Program) []string
+	// Describe returns the feature's other consumers, such as those of foreign topics.
+	Describe func(*Program) []contract.Description
 	// Policies are added to the built-in policies.
 	Policies []policy.Source
 	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.

@@ -104,26 +104,13 @@ func (p *Process) warnOfMissingRequests(ctx context.Context) error {
 // Described returns the program as the history of schemas records it. decides is true for the "command" role.
 func (p *Program) Described(decides bool) evolution.Program {
 	consumers := map[string][]string{}
-	for _, r := range p.Reactors {
-		kind := "reactor"
-		if r.Outbound != nil {
-			kind = "outbound topic"
-		}
-
-		consumers[kind] = append(consumers[kind], r.Name)
-	}
-
 	var personalStores []string
-	for _, s := range p.Subscribers {
-		consumers["subscriber"] = append(consumers["subscriber"], s.Name)
-		if s.StoresPersonalData {
-			personalStores = append(personalStores, s.Name)
+	for _, d := range p.Descriptions() {
+		if d.IsNameRecorded {
+			consumers[d.Kind.Noun()] = append(consumers[d.Kind.Noun()], d.Name)
 		}
-	}
-
-	for _, feature := range p.Features {
-		if feature.Names != nil {
-			consumers[feature.Name] = feature.Names(p)
+		if d.PassesErasures && !d.IsTransactional {
+			personalStores = append(personalStores, d.Name)
 		}
 	}
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,12 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
 
@@ -53,19 +50,10 @@ func BuiltInPolicies(prog *Program) []policy.Source {
 		sources = append(sources, feature.Policies...)
 	}
 
-	for _, r := range prog.Reactors {
-		if r.Outbound == nil {
-			commands := slices.Sorted(maps.Keys(r.Targets))
-			sources = append(sources, permitCommands(reactors.ServiceName, "reactor", r.Name, commands...))
+	for _, d := range prog.Descriptions() {
+		if d.Service != "" {
+			sources = append(sources, permitCommands(d.Service, string(d.Kind), d.Name, d.Commands...))
 		}
-	}
-
-	for _, d := range prog.Deadlines {
-		sources = append(sources, permitCommands(reactors.ServiceName, "deadline", d.Name(), codec.Name(d.Command)))
-	}
-
-	for _, i := range prog.Inbounds() {
-		sources = append(sources, permitCommands(i.Service(), "inbound", i.Name, i.Commands...))
 	}
 
 	if prog.HasPersonalFields() {

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/monitor"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -128,12 +129,12 @@ func (p *Process) startProjections(context.Context) error {
 			Optional: driver.Degraded,
 		}
 		switch stored.Kind() {
-		case consumeradmin.Subscriber:
+		case contract.Subscriber:
 			// No request reads from a subscriber, so its lag does not affect readiness. But a new subscriber starts at
 			// the end of the log. The process is therefore not ready until the subscriber has opened its partitions.
 			// Otherwise the subscriber would miss the events of the first commands.
 			running.Optional = driver.Opened
-		case consumeradmin.Index: // PostgreSQL can search in the meantime.
+		case contract.Index: // PostgreSQL can search in the meantime.
 			running.Ready = nil
 		}
 

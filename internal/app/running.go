@@ -2,16 +2,11 @@ package app
 
 import (
 	"context"
-	"errors"
-	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/app/supervisor"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
 // Running is a consumer of any kind that this process runs. Consumer, Run and Report are required.
@@ -95,46 +90,3 @@ func (p *Process) superviseConsumers(ctx context.Context) (err error) {
 	p.Group.Go(lifecycle.Last, "pauses of consumers", p.supervisor.Run)
 	return nil
 }
-
-// ConsumerNames returns the names of the consumers of all kinds that the program can have.
-func (p *Program) ConsumerNames(settings *config.Settings) []string {
-	names := p.StoredNames(settings)
-	for _, r := range p.Reactors {
-		names = append(names, r.Name)
-	}
-
-	for _, d := range p.Deadlines {
-		names = append(names, d.Name())
-	}
-
-	for _, inbound := range p.Inbounds() {
-		names = append(names, inbound.Name)
-	}
-
-	for _, feature := range p.Features {
-		if feature.Names != nil {
-			names = slices.Concat(names, feature.Names(p))
-		}
-	}
-
-	return names
-}
-
-// CheckConsumerName returns an error if a feature's consumer shares its name with another consumer. Operators select
-// all kinds of consumers by their names.
-func (p *Program) CheckConsumerName(name string) error {
-	defaults, err := config.Load(config.Input{Schema: p.Schema})
-	if err != nil {
-		return err
-	}
-
-	others := slices.DeleteFunc(p.ConsumerNames(defaults), func(other string) bool { return other != name })
-	if len(others) > 1 {
-		return errors.New("it needs another Name: another consumer has this one")
-	}
-
-	return nil
-}
-
-// CheckBeginAt checks the field BeginAt of a feature's consumer.
-func CheckBeginAt(first consumers.InitialPosition) error { return program.CheckBeginAt(first) }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // A transaction that is too large for the broker, or takes too long, is retried with half of the commands. So a backlog

@@ -13,10 +13,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -38,7 +38,7 @@ func Part() cqrsflow.Part {
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
 		Consumers: func(open []*aggregates.Type, _ []*listing.List, _ *config.Settings) []app.Consumer {
-			return []app.Consumer{{Projection: projection(open), Kind: consumeradmin.Projection}}
+			return []app.Consumer{{Projection: projection(open), Kind: contract.Projection}}
 		},
 		Routes: routes,
 		Commands: func(*app.Program) []app.Command {

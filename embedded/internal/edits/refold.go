@@ -12,11 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -122,7 +121,7 @@ func (d *dev) discardReadModels(ctx context.Context) error {
 	for _, consumer := range d.Program.Consumers(d.Settings) {
 		// The unverifiable projections carry out erasures, and use no code of the application.
 		isOutdated := !consumer.Unverifiable || slices.Contains(pendingReaders, consumer.Model.Name())
-		if consumer.Kind == consumeradmin.Subscriber || !isOutdated {
+		if consumer.Kind == contract.Subscriber || !isOutdated {
 			continue
 		}
 
@@ -159,7 +158,7 @@ func (d *dev) discardReadModels(ctx context.Context) error {
 func (d *dev) deleteGroupsBefore(ctx context.Context, model string, version int) error {
 	var groups []string
 	for earlier := 1; earlier < version; earlier++ {
-		groups = append(groups, runner.GroupID(d.prefix, model, earlier))
+		groups = append(groups, contract.GroupID(d.prefix, model, earlier))
 	}
 
 	deleted, err := d.admin.DeleteGroups(ctx, groups...)

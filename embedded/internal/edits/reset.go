@@ -13,9 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -139,7 +137,7 @@ func (d *dev) positionAtStart(ctx context.Context, log string) error {
 	const unknownEpoch = -1
 	starts.Each(func(s kadm.ListedOffset) { offsets.AddOffset(s.Topic, s.Partition, s.Offset, unknownEpoch) })
 	for _, name := range names {
-		group := runner.GroupID(d.prefix, name, consumeradmin.EffectVersion)
+		group := contract.GroupID(d.prefix, name, contract.EffectVersion)
 		if err := admin.CommitAllOffsets(ctx, group, offsets); err != nil {
 			return fmt.Errorf("commit the offsets of %s: %w", group, err)
 		}
@@ -148,23 +146,11 @@ func (d *dev) positionAtStart(ctx context.Context, log string) error {
 	return nil
 }
 
-// consumersToPosition returns the reactors and outbound topics of a log, and its subscribers with consumers.End.
+// consumersToPosition returns the readers of a log that would otherwise wait for an operator, or skip its first events.
 func (d *dev) consumersToPosition(log string) (names []string) {
-	if !slices.Contains(d.Program.Names(), log) {
-		return nil
-	}
-
-	for _, reactor := range d.Program.Reactors {
-		if _, reads := reactor.Wants[log]; reads {
-			names = append(names, reactor.Name)
-		}
-	}
-
-	isInLog := func(name string) bool { return aggregates.LogOf(d.Program.Logs, name).Name == log }
-	for _, subscriber := range d.Program.Subscribers {
-		read := subscriber.Projection.Aggregates // Empty means all logs.
-		if subscriber.BeginAt == consumers.End && (len(read) == 0 || slices.ContainsFunc(read, isInLog)) {
-			names = append(names, subscriber.Name)
+	for _, consumer := range d.Program.Descriptions() {
+		if consumer.ReadsAny(log) && (consumer.IsTransactional || consumer.BeginAt == consumers.End) {
+			names = append(names, consumer.Name)
 		}
 	}
 
@@ -176,14 +162,10 @@ func (d *dev) describeReset(log string) string {
 	text := fmt.Sprintf("Reset %s: its events were deleted.\n", log)
 
 	targets := map[string]bool{}
-	for _, reactor := range d.Program.Reactors {
-		if _, reads := reactor.Wants[log]; !reads {
-			continue
-		}
-
-		for _, target := range reactor.Targets {
-			if _, isReset := d.pending[target.Log()]; !isReset {
-				targets[target.Log()] = true
+	for _, consumer := range d.Program.Descriptions() {
+		for _, target := range consumer.Targets {
+			if _, isReset := d.pending[target]; !isReset && consumer.ReadsAny(log) {
+				targets[target] = true
 			}
 		}
 	}

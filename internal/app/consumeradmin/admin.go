@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
@@ -120,7 +121,7 @@ func (a *Admin) ReadModel(name string) (*Stored, error) {
 
 	var names []string
 	for _, consumer := range a.Consumers {
-		isReadModel := consumer.Kind() == Projection || consumer.Kind() == Index
+		isReadModel := consumer.Kind() == contract.Projection || consumer.Kind() == contract.Index
 		switch {
 		case consumer.Name() == name && isReadModel:
 			return consumer.(*Stored), nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
@@ -18,7 +19,7 @@ const awaitInterval = 100 * time.Millisecond
 // the call. The projections may run in other processes. If ctx ends first, the error names a read model that is behind.
 func (a *Admin) AwaitReadModels(ctx context.Context) error {
 	for _, projection := range a.Stored() {
-		if projection.Kind() != Projection {
+		if projection.Kind() != contract.Projection {
 			continue
 		}
 

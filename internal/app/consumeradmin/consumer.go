@@ -5,34 +5,12 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
-)
-
-// Kind is what a consumer does. The API and the metrics show it.
-type Kind string
-
-// The kinds of consumers.
-const (
-	// Projection writes PostgreSQL tables. Lists and the history are projections, too.
-	Projection Kind = "projection"
-	// Index is a search index that contains a copy of a list's rows.
-	Index Kind = "index"
-	// Subscriber calls functions. It is never rebuilt, because that would repeat its effects.
-	Subscriber Kind = "subscriber"
-	// Reactor sends commands for events.
-	Reactor Kind = "reactor"
-	// Outbound publishes records for events to a foreign topic.
-	Outbound Kind = "outbound"
-	// Inbound sends commands for the records of a foreign topic.
-	Inbound Kind = "inbound"
-	// Deadline sends a command when a time in a stream's state has come.
-	Deadline Kind = "deadline"
-	// Schedule calls a function at the times of a cron expression.
-	Schedule Kind = "schedule"
 )
 
 // Consumer is a consumer of any kind, as operators see it. Its methods work on the state in Kafka and PostgreSQL, so
@@ -41,7 +19,7 @@ const (
 // A method that does not apply to a kind returns an error that wraps event.ErrInvalid, and says what to do instead.
 type Consumer interface {
 	Name() string
-	Kind() Kind
+	Kind() contract.Kind
 	// Groups returns the consumer groups whose offsets must be kept during a pause, and deleted with the consumer.
 	Groups() []consumerstate.Group
 	// Status measures the progress. Admin completes the name, the kind, the state, the pause and the total lag, and the

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -96,7 +97,7 @@ func checkSelection(consumer Consumer, request DeadLetterRequest) error {
 		return fmt.Errorf("%w: --held, --unverified and --waiting need the argument all", event.ErrInvalid)
 	case (request.Hold != 0 && request.Unverified) || (request.Waiting && (request.Hold != 0 || request.Unverified)):
 		return fmt.Errorf("%w: --held, --unverified and --waiting exclude each other", event.ErrInvalid)
-	case request.Unverified && consumer.Kind() != Reactor:
+	case request.Unverified && consumer.Kind() != contract.Reactor:
 		return fmt.Errorf("%w: only a reactor can have unverified dead letters", event.ErrInvalid)
 	}
 

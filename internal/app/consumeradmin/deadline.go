@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
@@ -22,7 +23,7 @@ type Due struct {
 func (d Due) Name() string { return d.Scheduler.Deadline.Name() }
 
 // Kind implements Consumer.
-func (Due) Kind() Kind { return Deadline }
+func (Due) Kind() contract.Kind { return contract.Deadline }
 
 // Groups implements Consumer.
 func (Due) Groups() []consumerstate.Group { return nil }

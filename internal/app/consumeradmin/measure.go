@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -74,7 +74,9 @@ func (a *Admin) Measure(ctx context.Context, scope Scope) (*Measurement, error) 
 
 // readStore reads the progress before the dead letters and the waiting events, because events move in that direction.
 func (m *Measurement) readStore(ctx context.Context) (err error) {
-	isStored := func(c Consumer) bool { return c.Kind() == Projection || c.Kind() == Index || c.Kind() == Subscriber }
+	isStored := func(c Consumer) bool {
+		return c.Kind() == contract.Projection || c.Kind() == contract.Index || c.Kind() == contract.Subscriber
+	}
 	if !slices.ContainsFunc(m.Consumers, isStored) {
 		return nil
 	}
@@ -117,14 +119,14 @@ func (m *Measurement) readEnds(ctx context.Context) (err error) {
 func (m *Measurement) readGroups(ctx context.Context) (err error) {
 	withOffsets := slices.Clone(m.Groups)
 	for _, consumer := range m.Consumers {
-		if consumer.Kind() == Reactor || consumer.Kind() == Outbound {
+		if consumer.Kind() == contract.Reactor || consumer.Kind() == contract.Outbound {
 			withOffsets = append(withOffsets, consumer.Groups()[0].ID)
 		}
 	}
 
 	ids := slices.Clone(withOffsets)
 	for _, progress := range m.progress {
-		ids = append(ids, runner.GroupID(m.admin.Prefix, progress.Consumer, progress.Version))
+		ids = append(ids, contract.GroupID(m.admin.Prefix, progress.Consumer, progress.Version))
 	}
 
 	slices.Sort(ids)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
@@ -41,12 +42,12 @@ func NewTransactional(reactor *reactors.Reactor) *Transactional {
 func (t *Transactional) Name() string { return t.reactor.Name() }
 
 // Kind implements Consumer.
-func (t *Transactional) Kind() Kind {
+func (t *Transactional) Kind() contract.Kind {
 	if t.reactor.Topic() != "" {
-		return Outbound
+		return contract.Outbound
 	}
 
-	return Reactor
+	return contract.Reactor
 }
 
 // Groups implements Consumer.
@@ -162,7 +163,7 @@ func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, 
 	for _, row := range rows {
 		if !row.Dropped {
 			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
-			letter.Version = EffectVersion
+			letter.Version = contract.EffectVersion
 			letter.Hold = row.Hold
 			letter.Unverified = row.Unverified
 			letters = append(letters, letter)
@@ -203,7 +204,7 @@ func (t *Transactional) Apply(ctx context.Context, request DeadLetterRequest) (i
 func (t *Transactional) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
 	defer t.expire()
 	plan, err := t.reactor.Seek(ctx, request)
-	if plan.Repeats > 0 && t.Kind() == Outbound {
+	if plan.Repeats > 0 && t.Kind() == contract.Outbound {
 		plan.Note("The records are published again to %s, after the existing ones. CloudEvents keep their IDs, so a "+
 			"reader that removes duplicates by ID ignores the new records, even if the data has been corrected.",
 			t.reactor.Topic())

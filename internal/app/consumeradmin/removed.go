@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -31,7 +32,7 @@ func (a *Admin) findRemoved(
 
 	ids := make([]string, len(versions))
 	for i, version := range versions {
-		ids[i] = runner.GroupID(a.Prefix, version.Consumer, version.Version)
+		ids[i] = contract.GroupID(a.Prefix, version.Consumer, version.Version)
 	}
 
 	described, err := a.Kafka.DescribeGroups(ctx, ids...)
@@ -117,13 +118,13 @@ func (a *Admin) RemovedStored(ctx context.Context) (removed []Consumer, err erro
 	return removed, err
 }
 
-func removedKind(version pgstore.StoredVersion) Kind {
+func removedKind(version pgstore.StoredVersion) contract.Kind {
 	switch {
 	case version.IsSubscriber:
-		return Subscriber
+		return contract.Subscriber
 	case strings.HasSuffix(version.Consumer, pgmodel.MirrorSuffix):
-		return Index
+		return contract.Index
 	}
 
-	return Projection
+	return contract.Projection
 }

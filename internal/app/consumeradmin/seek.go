@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -27,7 +28,7 @@ func (a *Admin) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, e
 		return seek.Plan{}, err
 	}
 
-	if consumer.Kind() != Outbound {
+	if consumer.Kind() != contract.Outbound {
 		if planned.KnownSince, err = a.knownSince(ctx); err != nil {
 			return seek.Plan{}, err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -18,9 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// EffectVersion is the only version of a subscriber, a reactor or an outbound topic. They are never rebuilt.
-const EffectVersion = 1
 
 // Stored is a Consumer whose progress and dead letters are stored with package pgstore: a projection, a search index or
 // a subscriber.
@@ -38,13 +36,13 @@ type Stored struct {
 	StoresPersonalData bool
 
 	admin *Admin
-	kind  Kind
+	kind  contract.Kind
 	// removedVersions are the versions of a consumer that was removed from the program.
 	removedVersions []int
 }
 
 // NewStored returns a Stored without a Driver.
-func (a *Admin) NewStored(kind Kind, store rebuild.Store, cfg runner.Config) *Stored {
+func (a *Admin) NewStored(kind contract.Kind, store rebuild.Store, cfg runner.Config) *Stored {
 	return &Stored{Store: store, Runner: cfg, admin: a, kind: kind}
 }
 
@@ -52,13 +50,13 @@ func (a *Admin) NewStored(kind Kind, store rebuild.Store, cfg runner.Config) *St
 func (s *Stored) Name() string { return s.Runner.Name }
 
 // Kind implements Consumer.
-func (s *Stored) Kind() Kind { return s.kind }
+func (s *Stored) Kind() contract.Kind { return s.kind }
 
 // Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
 func (s *Stored) Groups() (groups []consumerstate.Group) {
 	versions := s.removedVersions
-	if s.kind == Subscriber {
-		versions = []int{EffectVersion}
+	if s.kind == contract.Subscriber {
+		versions = []int{contract.EffectVersion}
 	}
 
 	for _, version := range versions {
@@ -69,12 +67,12 @@ func (s *Stored) Groups() (groups []consumerstate.Group) {
 }
 
 func (s *Stored) groupID(version int) string {
-	return runner.GroupID(s.admin.Prefix, s.Name(), version)
+	return contract.GroupID(s.admin.Prefix, s.Name(), version)
 }
 
 // Status implements Consumer.
 func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, error) {
-	status := api.Consumer{Rebuildable: s.kind != Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()]}
+	status := api.Consumer{Rebuildable: s.kind != contract.Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()]}
 	s.addProgress(ctx, m, &status)
 	for _, stream := range m.deadLetters {
 		if stream.Consumer != s.Name() {
@@ -242,7 +240,7 @@ func (s *Stored) Drop(ctx context.Context, request DeadLetterRequest) (int, erro
 	switch {
 	case !request.All:
 		return s.admin.Store.Drop(ctx, s.selectionOf(request))
-	case s.kind != Subscriber:
+	case s.kind != contract.Subscriber:
 		return 0, fmt.Errorf("%w: %[2]s is a read model, whose rows would lack the dropped events; drop them one at a "+
 			"time, or fix the cause and run `cqrsflow dead-letters retry %[2]s`", event.ErrInvalid, s.Name())
 	case request.Hold != 0:
@@ -263,15 +261,15 @@ func (s *Stored) selectionOf(request DeadLetterRequest) pgstore.Selection {
 
 // Seek implements Consumer.
 func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
-	if s.kind != Subscriber {
+	if s.kind != contract.Subscriber {
 		return seek.Plan{}, fmt.Errorf("%w: %[2]s is a read model, whose rows would no longer match its position; to "+
 			"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
 	}
 
 	cfg := s.Runner
-	cfg.Version = EffectVersion
+	cfg.Version = contract.EffectVersion
 	var err error
-	if cfg.Sink, err = s.Store.Prepare(ctx, EffectVersion); err != nil {
+	if cfg.Sink, err = s.Store.Prepare(ctx, contract.EffectVersion); err != nil {
 		return seek.Plan{}, err
 	}
 

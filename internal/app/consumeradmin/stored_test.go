@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -28,10 +29,10 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			admin := &Admin{Prefix: "shop"}
-			stored := admin.NewStored(Projection, new(pgstore.Versions), runner.Config{Name: "orders"})
+			stored := admin.NewStored(contract.Projection, new(pgstore.Versions), runner.Config{Name: "orders"})
 			stored.SchemaVersion = ownSchemaVersion
 			if c.isRemoved {
-				stored = admin.NewStored(Projection, nil, runner.Config{Name: "orders"})
+				stored = admin.NewStored(contract.Projection, nil, runner.Config{Name: "orders"})
 			}
 
 			measured := &Measurement{

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // ProjectionVersion is a version of a projection in the API of the operations port.
@@ -55,7 +55,7 @@ type VersionResult struct {
 func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 	list := []ProjectionVersion{}
 	for _, stored := range a.Stored() {
-		if stored.Kind() == Subscriber {
+		if stored.Kind() == contract.Subscriber {
 			continue
 		}
 
@@ -99,7 +99,7 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]Projectio
 			Done:          done,
 			Total:         total,
 			Lag:           total - done,
-			Group:         runner.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
+			Group:         contract.GroupID(projection.Runner.Prefix, projection.Runner.Name, version.Number),
 			Began:         version.Began.UTC(),
 		}
 		if !version.Switched.IsZero() {
@@ -186,7 +186,7 @@ func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstor
 		return nil, err
 	}
 
-	if projection.Kind() == Index { // The table of a search index contains only the name of the index.
+	if projection.Kind() == contract.Index { // The table of a search index contains only the name of the index.
 		return nil, nil
 	}
 
@@ -217,7 +217,7 @@ func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (Versio
 
 // deleteGroup deletes the consumer group of a dropped version. If that fails, Kafka removes the group after a while.
 func (a *Admin) deleteGroup(ctx context.Context, projection string, version int) {
-	group := runner.GroupID(a.Prefix, projection, version)
+	group := contract.GroupID(a.Prefix, projection, version)
 	if _, err := a.Kafka.DeleteGroup(ctx, group); err != nil {
 		a.Log.Debug("cannot delete the consumer group of a dropped version", "group", group, "error", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 )
 
 var (
@@ -38,7 +39,7 @@ var (
 // Consumer is a consumer that this process runs. Its functions are called at each scrape, and must not do I/O.
 type Consumer struct {
 	Name     string
-	Kind     consumeradmin.Kind
+	Kind     contract.Kind
 	IsPaused func() bool
 	Report   func() consumeradmin.Report
 }

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -343,17 +343,7 @@ func checkSubscriber(spec subscriber.Spec, events []string) error {
 			"*decider.Forgotten")
 	}
 
-	return CheckBeginAt(spec.BeginAt)
-}
-
-// CheckBeginAt checks the field BeginAt of a consumer of any kind.
-func CheckBeginAt(first consumers.InitialPosition) error {
-	if first != consumers.Start && first != consumers.End {
-		return errors.New("set BeginAt to consumers.Start, to handle all that exists already, too, or to " +
-			"consumers.End, to handle only what is new")
-	}
-
-	return nil
+	return contract.CheckBeginAt(spec.BeginAt)
 }
 
 // addReactor checks and adds the part's reactor, if there is one. It finds the aggregate type that handles each of the
@@ -422,7 +412,7 @@ func (r *resolver) addReactor(part Part) error {
 		return configErrorf("the reactor %s reacts to events of the type %s", resolved.Name, missing)
 	}
 
-	if err := CheckBeginAt(resolved.BeginAt); err != nil {
+	if err := contract.CheckBeginAt(resolved.BeginAt); err != nil {
 		return configErrorf("the reactor %s: %w", resolved.Name, err)
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
@@ -134,7 +135,7 @@ func CheckModel(model ReadModel) error {
 	switch {
 	case model == nil:
 		return fmt.Errorf("%w: the read model is nil", event.ErrConfig)
-	case !identifier.MatchString(model.Name()):
+	case contract.CheckName(model.Name()) != nil:
 		return fmt.Errorf("%w: read model name %q must be lower case letters, digits and underscores",
 			event.ErrConfig, model.Name())
 	case model.SchemaVersion() < 1:

@@ -117,6 +117,12 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	return s, nil
 }
 
+// ForReading returns a Store that only reads the progress of consumers, through the pool of another Store. It must not be
+// closed.
+func ForReading(db pgschema.DB) *Store {
+	return &Store{catalog: catalog{db.Names}, pool: db, cfg: db.Pool.Config()}
+}
+
 // Run notifies waiting readers of new checkpoints until ctx ends. The sinks work without it, but then readers only
 // notice new checkpoints when they poll.
 func (s *Store) Run(ctx context.Context) error { return s.notify.run(ctx) }

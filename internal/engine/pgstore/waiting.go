@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -392,12 +393,12 @@ func (s *Store) CountWaiting(ctx context.Context) (map[string]int, error) {
 
 // Unfinished returns the waiting events and the dead letters of a subscriber. It reads both at the same moment, because
 // events move between them in both directions.
-func (s *Store) Unfinished(ctx context.Context, consumer string) ([]runner.PendingEvent, error) {
+func (s *Store) Unfinished(ctx context.Context, consumer string) ([]contract.PendingEvent, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT aggregate, partition, "offset", true FROM {meta}.waiting WHERE consumer = $1
 		UNION ALL SELECT aggregate, partition, "offset", `+isDueLetter+`
 		FROM {meta}.dead_letters WHERE consumer = $1`+ofStream+`
 		ORDER BY 1, 2, 3`, consumer)
-	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (pending runner.PendingEvent, err error) {
+	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (pending contract.PendingEvent, err error) {
 		err = row.Scan(&pending.Event.Aggregate, &pending.Event.Partition, &pending.Event.Offset, &pending.IsDue)
 		return pending, err
 	})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -152,26 +152,23 @@ func (c Config) Topic() string {
 	return c.Outbound.Topic
 }
 
-// kind returns the term by which users know the reactor.
-func (c Config) kind() string {
+// kind tells a reactor from an outbound topic.
+func (c Config) kind() contract.Kind {
 	if c.Outbound != nil {
-		return "outbound topic"
+		return contract.Outbound
 	}
 
-	return "reactor"
+	return contract.Reactor
 }
-
-// reactorName matches the valid values of Config.Name.
-var reactorName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
 
 // validate returns an error that wraps event.ErrConfig for the first invalid field.
 func (c Config) validate() error {
 	invalid := func(field string, value any, expected string) error {
 		return fmt.Errorf("%w: %s %q: %s is %v; it must be %s",
-			event.ErrConfig, c.kind(), c.Name, field, value, expected)
+			event.ErrConfig, c.kind().Noun(), c.Name, field, value, expected)
 	}
 	switch {
-	case !reactorName.MatchString(c.Name):
+	case contract.CheckName(c.Name) != nil:
 		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Outbound == nil && c.React == nil:
 		return invalid("React", "nil", "set")

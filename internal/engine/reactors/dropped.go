@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -26,7 +26,7 @@ type droppedValue struct {
 	Format    int       `json:"format"`
 	DroppedAt time.Time `json:"droppedAt"`
 	// Command is set for a command, so that a backup can translate the drop.
-	Command *runner.DeadCommand `json:"command,omitempty"`
+	Command *contract.DeadCommand `json:"command,omitempty"`
 }
 
 // droppedEvent returns the name of the event at an offset.
@@ -42,7 +42,7 @@ func (p topicPartition) dropEvent(reactor string, offset int64) *kgo.Record {
 	return p.drop(droppedKey(reactor, droppedEvent(offset)), nil)
 }
 
-func (p topicPartition) drop(key []byte, command *runner.DeadCommand) *kgo.Record {
+func (p topicPartition) drop(key []byte, command *contract.DeadCommand) *kgo.Record {
 	dropped := droppedValue{Format: format, DroppedAt: time.Now().UTC(), Command: command}
 	value, _ := json.Marshal(dropped) // the current time cannot fail
 	return p.record(key, value)
@@ -58,8 +58,8 @@ func droppedCommandRecord(prefix string, letter record.DeadLetter) *kgo.Record {
 	return partition.drop(droppedKey(letter.Cause.Reactor, name), &command)
 }
 
-// DroppedRecord returns the record which says that an operator has dropped an event for a reactor.
-func DroppedRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
+// droppedEventRecord returns the record which says that an operator has dropped an event for a reactor.
+func droppedEventRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
 	partition := topicPartition{topology.TopicsOf(prefix, e.Address().Log()).DeadLetters, e.Partition}
 	return partition.dropEvent(reactor, e.Offset)
 }
@@ -103,7 +103,7 @@ func (s droppedSet) removeLost(lostAt time.Time, firstNew int64) (names []string
 }
 
 // commands returns the dropped commands, ordered by their names.
-func (s droppedSet) commands() (commands []runner.DeadCommand) {
+func (s droppedSet) commands() (commands []contract.DeadCommand) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		if command := s[name].Command; command != nil {
 			commands = append(commands, *command)

@@ -14,31 +14,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Pending returns the reactor's unfinished work, for a backup. A backup contains a cut of the log, which means all
-// events up to a fixed offset in each partition. The cut must have been read before the call. decided maps each
-// partition (as a position with offset 0) to the offset of the first command that is not decided within the cut. The
-// reactor may be running.
+// readPending returns the reactor's unfinished work. The reactor may be running. verify is findUnverified, or does
+// nothing.
 //
-// Work moves from the events topics to the dead-letter topics, and from both to the commands topics. Pending reads them
+// Work moves from the events topics to the dead-letter topics, and from both to the commands topics. The method reads them
 // in that order, so it misses no work that moves meanwhile. It reads no old outcomes, which expire.
-func (r *Reactor) Pending(ctx context.Context, decided map[event.Position]int64) (runner.Pending, error) {
-	return r.readPending(ctx, decided, r.findUnverified)
-}
-
-// readPending implements Pending. verify is findUnverified, or does nothing.
 func (r *Reactor) readPending(
 	ctx context.Context,
-	decided map[event.Position]int64,
+	decided contract.Cut,
 	verify func(context.Context, event.Position, []record.DeadLetter) error,
-) (pending runner.Pending, err error) {
-	partitions := slices.SortedFunc(maps.Keys(decided), comparePositions)
+) (pending contract.Pending, err error) {
+	partitions := decided.Partitions()
 	keepWaiting := func(context.Context) error { return nil }
 	for _, position := range partitions {
 		if r.wants[position.Aggregate] == nil {
@@ -57,7 +50,7 @@ func (r *Reactor) readPending(
 		}
 	}
 
-	work := pendingWork{events: map[event.Position]*runner.PendingEvent{}}
+	work := pendingWork{events: map[event.Position]*contract.PendingEvent{}}
 	addEvents := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
 		at := func(offset int64) event.Position {
 			return event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: offset}
@@ -118,12 +111,12 @@ func (r *Reactor) readPending(
 
 // pendingWork collects the events and commands that a reactor has not finished.
 type pendingWork struct {
-	events map[event.Position]*runner.PendingEvent
-	dead   []runner.DeadCommand
+	events map[event.Position]*contract.PendingEvent
+	dead   []contract.DeadCommand
 }
 
 func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
-	w.events[at] = &runner.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.replay != 0}
+	w.events[at] = &contract.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.replay != 0}
 }
 
 // addCommand adds a dead-lettered or undecided command.
@@ -137,7 +130,7 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 	known := w.events[c.Cause.Event]
 	switch {
 	case known == nil:
-		known = &runner.PendingEvent{Event: c.Cause.Event, Commands: []runner.PendingCommand{command}}
+		known = &contract.PendingEvent{Event: c.Cause.Event, Commands: []contract.PendingCommand{command}}
 		w.events[c.Cause.Event] = known
 	case known.Commands != nil && !slices.Contains(known.Commands, command):
 		known.Commands = append(known.Commands, command)
@@ -146,9 +139,9 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 	known.IsReplay = known.IsReplay || c.Replay != 0
 }
 
-// Unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
+// unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
 // events of DeadCommands are among the result's Events, unless the command is unverified or dropped.
-func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
+func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
 	logs := map[string]string{} // by commands topic
 	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
 		logs[topology.TopicsOf(r.cfg.Prefix, log).Commands] = log
@@ -159,12 +152,12 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 		err = topics.Error()
 	}
 	if err != nil {
-		return runner.Pending{}, fmt.Errorf("%w: %s: list the commands topics: %w", event.ErrUnavailable, r, err)
+		return contract.Pending{}, fmt.Errorf("%w: %s: list the commands topics: %w", event.ErrUnavailable, r, err)
 	}
 
 	committed, err := r.admin.FetchOffsets(ctx, topology.ProcessorGroup(r.cfg.Prefix))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return runner.Pending{}, fmt.Errorf("%w: %s: read the processors' offsets: %w", event.ErrUnavailable, r, err)
+		return contract.Pending{}, fmt.Errorf("%w: %s: read the processors' offsets: %w", event.ErrUnavailable, r, err)
 	}
 
 	decided := map[event.Position]int64{}
@@ -177,7 +170,7 @@ func (r *Reactor) Unfinished(ctx context.Context) (runner.Pending, error) {
 	pending, err := r.readPending(ctx, decided, withoutOutcomes)
 	for _, command := range pending.DeadCommands {
 		if !command.Unverified && !command.Dropped {
-			pending.Events = append(pending.Events, runner.PendingEvent{Event: command.Event})
+			pending.Events = append(pending.Events, contract.PendingEvent{Event: command.Event})
 		}
 	}
 
@@ -259,10 +252,10 @@ func (r *Reactor) findUnverified(ctx context.Context, partition event.Position, 
 	})
 }
 
-func deadCommandOf(c record.DeadLetter) runner.DeadCommand {
+func deadCommandOf(c record.DeadLetter) contract.DeadCommand {
 	to := c.Stream.In(c.Aggregate)
-	command := runner.PendingCommand{ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count}
-	return runner.DeadCommand{
+	command := contract.PendingCommand{ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count}
+	return contract.DeadCommand{
 		Event:          c.Cause.Event,
 		PendingCommand: command,
 		Tenant:         to.Tenant,
@@ -273,14 +266,14 @@ func deadCommandOf(c record.DeadLetter) runner.DeadCommand {
 	}
 }
 
-func pendingFormOf(c *wire.Command) runner.PendingCommand {
-	return runner.PendingCommand{ID: c.ID, Type: c.Type, Stream: c.Stream, Count: c.Cause.Count}
+func pendingFormOf(c *wire.Command) contract.PendingCommand {
+	return contract.PendingCommand{ID: c.ID, Type: c.Type, Stream: c.Stream, Count: c.Cause.Count}
 }
 
 // selectPending returns the commands of a restored event that were pending in the backup. It fails if the event no
 // longer causes one of them, because another command at its position may have been decided already.
-func selectPending(caused []outgoing, pending []runner.PendingCommand, e *event.Recorded) ([]outgoing, error) {
-	missing := map[runner.PendingCommand]bool{}
+func selectPending(caused []outgoing, pending []contract.PendingCommand, e *event.Recorded) ([]outgoing, error) {
+	missing := map[contract.PendingCommand]bool{}
 	for _, command := range pending {
 		missing[command] = true
 	}

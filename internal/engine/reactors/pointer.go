@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -25,7 +26,7 @@ type pointer struct {
 	version event.Version
 	// commands contains the commands that remain to be sent. It is set after a backup was restored in
 	// which the event's other commands had been decided. nil means all commands.
-	commands []runner.PendingCommand
+	commands []contract.PendingCommand
 	// replay is the mark for the event's commands.
 	replay wire.Replay
 }
@@ -54,15 +55,15 @@ const format = 1
 
 // pointerValue is the JSON value of a pointer's record.
 type pointerValue struct {
-	Format         int                     `json:"format"`
-	Stream         event.StreamKey         `json:"stream"`
-	Version        event.Version           `json:"version"`
-	Reason         string                  `json:"reason"`
-	Attempts       int                     `json:"attempts"`
-	Retry          bool                    `json:"retry,omitempty"`
-	DeadLetteredAt time.Time               `json:"deadLetteredAt"`
-	Commands       []runner.PendingCommand `json:"commands,omitempty"`
-	Replay         wire.Replay             `json:"replay,omitempty"`
+	Format         int                       `json:"format"`
+	Stream         event.StreamKey           `json:"stream"`
+	Version        event.Version             `json:"version"`
+	Reason         string                    `json:"reason"`
+	Attempts       int                       `json:"attempts"`
+	Retry          bool                      `json:"retry,omitempty"`
+	DeadLetteredAt time.Time                 `json:"deadLetteredAt"`
+	Commands       []contract.PendingCommand `json:"commands,omitempty"`
+	Replay         wire.Replay               `json:"replay,omitempty"`
 }
 
 // markValue is the JSON value of a mark's record.

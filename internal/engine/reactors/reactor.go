@@ -110,7 +110,7 @@ func New(cfg Config) (*Reactor, error) {
 func (r *Reactor) Topic() string { return r.cfg.Topic() }
 
 // String describes the reactor for messages, such as "reactor purchases" or "outbound topic billing".
-func (r *Reactor) String() string { return r.cfg.kind() + " " + r.cfg.Name }
+func (r *Reactor) String() string { return r.cfg.kind().Noun() + " " + r.cfg.Name }
 
 func setOf(types []string) map[string]bool {
 	set := make(map[string]bool, len(types))
@@ -197,7 +197,7 @@ func (r *Reactor) pause(ctx context.Context, attempt int, err error) error {
 
 	r.recordFailure(err)
 	r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err),
-		"the "+r.cfg.kind()+" failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
+		"the "+r.cfg.kind().Noun()+" failed; restarting from the committed offsets", "error", err, "attempt", attempt+1)
 	return backoff.Wait(ctx, r.cfg.RetryMin, r.cfg.RetryMax, attempt)
 }
 
@@ -394,7 +394,7 @@ func (r *Reactor) Ready() (bool, string) {
 	case s.Blocked:
 		return false, "the outbound topic cannot be written: " + s.Reason
 	case !s.Failing.IsZero() && time.Since(s.Failing) > r.cfg.UnreadyAfter:
-		return false, "the " + r.cfg.kind() + " is failing: " + s.Reason
+		return false, "the " + r.cfg.kind().Noun() + " is failing: " + s.Reason
 	case !s.Joined && s.Reason != "":
 		return false, "the consumer group is not joined: " + s.Reason
 	case !s.Joined:

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -34,9 +35,9 @@ const (
 	stateSuffix = "=state"
 )
 
-// StateRecord returns a record which shows that a reactor has read a log, so that Config.BeginAt no longer applies.
+// stateRecord returns a record which shows that a reactor has read a log, so that Config.BeginAt no longer applies.
 // outboundTopic is empty for a reactor that sends commands.
-func StateRecord(prefix, name, outboundTopic, log string) *kgo.Record {
+func stateRecord(prefix, name, outboundTopic, log string) *kgo.Record {
 	value, _ := json.Marshal(reactorState{Format: format, Topic: outboundTopic}) // a number and a string cannot fail
 	partition := topicPartition{topology.TopicsOf(prefix, log).DeadLetters, statePartition}
 	return partition.record([]byte(name+stateSuffix), value)
@@ -50,7 +51,7 @@ func (r *Reactor) writeStates(ctx context.Context, stored map[string]reactorStat
 		current, exists := stored[topic]
 		isCurrent := exists && current.Topic == r.Topic()
 		if !isCurrent && len(r.uncommittedStarts[topic]) == 0 {
-			records = append(records, StateRecord(r.cfg.Prefix, r.cfg.Name, r.Topic(), log))
+			records = append(records, stateRecord(r.cfg.Prefix, r.cfg.Name, r.Topic(), log))
 		}
 	}
 
@@ -72,9 +73,9 @@ func (r *Reactor) warnIfTopicChanged(states map[string]reactorState) {
 	}
 }
 
-// HasLostPosition reports whether the reactor lacks committed offsets in a log that it has read before. The reactor
+// hasLostPosition reports whether the reactor lacks committed offsets in a log that it has read before. The reactor
 // need not be running. Errors wrap event.ErrUnavailable.
-func (r *Reactor) HasLostPosition(ctx context.Context) (bool, error) {
+func (r *Reactor) hasLostPosition(ctx context.Context) (bool, error) {
 	states, err := r.readStates(ctx)
 	if err != nil || len(states) == 0 {
 		return false, err
@@ -130,7 +131,7 @@ func readLogStates(ctx context.Context, cfg Config, log string) (map[string]reac
 	err = partitionlog.Read(ctx, cfg.Admin, span, nil, func(rec *kgo.Record) error {
 		// The key of an operator's request ends with a stream's ID, which can end like the key of a state record.
 		name, isState := strings.CutSuffix(string(rec.Key), stateSuffix)
-		if !isState || !reactorName.MatchString(name) {
+		if !isState || contract.CheckName(name) != nil {
 			return nil
 		}
 

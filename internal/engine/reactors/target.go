@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -34,7 +34,7 @@ type target interface {
 // selection says which commands of an event are sent, and how.
 type selection struct {
 	// only contains the commands to send. nil means all commands.
-	only []runner.PendingCommand
+	only []contract.PendingCommand
 	// replay is the mark of the commands.
 	replay wire.Replay
 	// dropped contains the commands that an operator has dropped.

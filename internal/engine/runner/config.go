@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -147,9 +147,6 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// consumerName matches the valid values of Config.Name.
-var consumerName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,40}$`)
-
 // validate returns an error that wraps event.ErrConfig for the first invalid field.
 func (c Config) validate() error {
 	invalid := func(field string, value any, requirement string) error {
@@ -159,7 +156,7 @@ func (c Config) validate() error {
 
 	_, isJoint := c.Sink.(JointSink)
 	switch {
-	case !consumerName.MatchString(c.Name):
+	case contract.CheckName(c.Name) != nil:
 		return invalid("Name", strconv.Quote(c.Name), "lower case letters, digits and underscores")
 	case c.Version < 1:
 		return invalid("Version", c.Version, "1 or more")
@@ -208,13 +205,4 @@ func (c Config) validate() error {
 }
 
 // group returns the name of the consumer group.
-func (c Config) group() string { return GroupID(c.Prefix, c.Name, c.Version) }
-
-// GroupID returns the name of a projection's consumer group. An empty prefix means topology.DefaultPrefix.
-func GroupID(prefix, name string, version int) string {
-	if prefix == "" {
-		prefix = topology.DefaultPrefix
-	}
-
-	return fmt.Sprintf("%s.%s.v%d", prefix, name, version)
-}
+func (c Config) group() string { return contract.GroupID(c.Prefix, c.Name, c.Version) }

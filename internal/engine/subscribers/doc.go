@@ -8,5 +8,5 @@
 // (dispatcher.go). So no call holds up the partition. pgstore/waiting.go has the invariants, and docs/adr/0065 the
 // reasons.
 //
-// Both call the handlers in the same way (handler.go).
+// Both call the handlers in the same way (handler.go). effects.go and resume.go serve backup, restore and erasure.
 package subscribers

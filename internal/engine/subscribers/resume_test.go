@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
@@ -169,7 +170,7 @@ func TestCopiedLogWaitsForAnOperator(t *testing.T) {
 		end.Metadata = topology.SubscriberState{Checkpoint: end.At, Copied: true}.Metadata()
 		offsets.Add(end)
 	})
-	require.NoError(t, admin.CommitAllOffsets(t.Context(), runner.GroupID("", "mails", 1), offsets))
+	require.NoError(t, admin.CommitAllOffsets(t.Context(), contract.GroupID("", "mails", 1), offsets))
 	f.requireWaiting(w, "copied by a mirror, so it is not known which events")
 
 	plan := f.seek(seek.Target{Time: failure})

@@ -168,7 +168,7 @@ func TestPendingReactionsHappenOnce(t *testing.T) {
 			Path:      dir,
 			Tenant:    "acme",
 			Increment: increment + 1,
-		}); r.PendingReactions["credits"] != 4 {
+		}); r.Pending["credits"] != 4 {
 			t.Errorf("got %+v, want 4 pending reactions of credits", r)
 		}
 

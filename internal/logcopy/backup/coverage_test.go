@@ -85,7 +85,7 @@ func TestBackupByAnotherRelease(t *testing.T) {
 		require.Contains(t, taken.Elsewhere, "the events in cqrsflow.ticket.events (--without-aggregate)")
 
 		restored := newFixture(t, 1, saga.Parts(false)).restore(Options{Path: dir})
-		require.Equal(t, map[string]int64{"credits": 1}, restored.PendingReactions)
+		require.Equal(t, map[string]int64{"credits": 1}, restored.Pending)
 		require.Empty(t, restored.FromStart)
 	})
 
@@ -113,7 +113,7 @@ func TestBackupByAnotherRelease(t *testing.T) {
 		r := NewRestorer(live.System, Options{Path: dir})
 		require.NoError(t, r.Check(t.Context()))
 		require.Empty(t, r.FromStart)
-		require.True(t, r.hasLostPosition("credits"))
+		require.Equal(t, []string{"credits"}, r.lastManifest.LostPositions)
 	})
 
 	t.Run("a reactor without progress is announced", func(t *testing.T) {

@@ -17,13 +17,14 @@
 // that were still pending. The order of the steps guarantees consistency, without pausing the system and without a
 // common clock:
 //
-//  1. Save the state of features (features.go) and the progress of subscribers (consumers.go). The commands that they
+//  1. Save the state of features (features.go) and the progress of the consumers that are not transactional
+//     (consumers.go). The commands that they
 //     count as done are therefore in the cut. Then record which commands the processors have decided.
 //  2. Copy the events up to the ends of all partitions. T is the latest recorded time among these events.
 //  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
-//  4. Record the pending work of each reactor for these events: its unread events, its dead letters, and its commands
-//     that were not decided within the cut (reactors.Reactor.Pending).
+//  4. Record the pending work of each transactional consumer for these events, such as the commands of a reactor that
+//     were not decided within the cut (contract.Effects).
 //  5. If the application has personal data, replace the key file (keys.go). Warn if pending work needs keys that the
 //     file omits (withheld.go).
 //
@@ -36,8 +37,8 @@
 //
 // A [Restorer] then reads its source twice, as one sequence of commands in the order of their recorded times
 // (merge.go). The first pass only checks the commands and computes a checksum for each new partition (place.go). The
-// second pass writes them, in Kafka transactions that also contain the progress of the restore (write.go). Pending
-// reactions become dead letters that are due for a retry, so the reactors derive and sign the commands themselves.
+// second pass writes them, in Kafka transactions that also contain the progress of the restore (write.go). Each
+// consumer restores its own pending work (resume.go).
 // Finally, the Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No
 // role starts before the restore is complete.
 //

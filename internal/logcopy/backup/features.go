@@ -33,7 +33,7 @@ func (s System) checkStateCanBeSaved() error {
 		}
 	}
 
-	if len(s.Program.Subscribers) > 0 {
+	if s.hasProgressInPostgres() {
 		return s.requirePostgres("the checkpoints and dead letters of subscribers")
 	}
 

@@ -2,9 +2,7 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,16 +10,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // noLeaderEpoch is Kafka's value for an offset whose leader epoch is unknown.
@@ -38,74 +29,16 @@ func (w *writer) finish(ctx context.Context) error {
 		return err
 	}
 
-	for _, reactor := range w.reactors {
-		next := kadm.Offsets{}
-		for log := range reactor.wants {
-			topic := w.topics(log).Events
-			next[topic] = ends.Offsets()[topic]
-		}
-
-		if err := w.commitOffsets(ctx, runner.GroupID(w.prefix, reactor.name, consumerVersion), next); err != nil {
-			return err
-		}
-	}
-
-	for _, subscriber := range w.Program.Subscribers {
-		if err := w.resumeSubscriber(ctx, subscriber, ends); err != nil {
-			return fmt.Errorf("resume the subscriber %s: %w", subscriber.Name, err)
-		}
+	if err := w.finishConsumers(ctx, ends); err != nil {
+		return err
 	}
 
 	if err := w.restoreFeatures(ctx); err != nil {
 		return err
 	}
 
-	w.addReactorStates()
-	for name, pause := range w.pauses() {
-		w.records = append(w.records, consumerstate.PauseRecord(w.prefix, name, pause))
-	}
-
 	w.state.Done = true
 	return w.commit(ctx)
-}
-
-// pauses returns the consumers that were paused in the source.
-func (r *Restorer) pauses() map[string]consumerstate.Pause {
-	if r.lastManifest == nil {
-		return nil
-	}
-
-	return r.lastManifest.Pauses
-}
-
-// addReactorStates adds the records which show that reactors and outbound topics are not new. Without these records,
-// they would begin at their BeginAt if their offsets expired before the restored system is started.
-func (w *writer) addReactorStates() {
-	for _, consumer := range w.Program.Reactors {
-		hasOffsets := slices.ContainsFunc(w.reactors, func(p *consumerProgress) bool { return p.name == consumer.Name })
-		if !hasOffsets && !w.hasLostPosition(consumer.Name) {
-			continue
-		}
-
-		topic := consumer.Configure(reactors.Config{}).Topic()
-		for log := range consumer.Wants {
-			w.records = append(w.records, reactors.StateRecord(w.prefix, consumer.Name, topic, log))
-		}
-	}
-}
-
-// commitOffsets sets the offsets at which a consumer group continues.
-func (w *writer) commitOffsets(ctx context.Context, group string, next kadm.Offsets) error {
-	for _, o := range next.Sorted() {
-		o.LeaderEpoch = noLeaderEpoch
-		next[o.Topic][o.Partition] = o
-	}
-
-	if err := w.admin.CommitAllOffsets(ctx, group, next); err != nil {
-		return fmt.Errorf("%w: set the offsets of the group %s: %w", event.ErrUnavailable, group, err)
-	}
-
-	return nil
 }
 
 // fillerBatchSize is the number of empty records that skipCommands writes at a time.
@@ -146,7 +79,7 @@ func (w *writer) skipCommands(ctx context.Context) error {
 	var deleteBefore kadm.Offsets
 	next.Each(func(o kadm.Offset) { deleteBefore.AddOffset(o.Topic, o.Partition, max(0, o.At-1), noLeaderEpoch) })
 	_, _ = w.admin.DeleteRecords(ctx, deleteBefore) // without the permission to delete them, the records expire later
-	return w.commitOffsets(ctx, w.processorGroup(), next)
+	return w.forConsumers().CommitOffsets(ctx, w.processorGroup(), next)
 }
 
 // writeFillers writes empty records until each commands partition is as long as its number of restored commands.
@@ -239,8 +172,8 @@ func (w *writer) verifyPartition(ctx context.Context, log string, partition int3
 	span := partitionlog.Span{Topic: topic, Partition: partition, To: ends.of(topic, partition)}
 	err := partitionlog.Read(ctx, w.client, span, nil, func(r *kgo.Record) error {
 		err := record.ParseEvent(r, log, &names, &envelope)
-		for _, b := range w.backlogs {
-			b.locate(&envelope)
+		for _, consumer := range w.consumers {
+			consumer.Locate(&envelope)
 		}
 
 		buf = got.add(&envelope, buf)
@@ -263,71 +196,4 @@ func (w *writer) verifyPartition(ctx context.Context, log string, partition int3
 	}
 
 	return got.Events, nil
-}
-
-// resumeSubscriber stores a subscriber's checkpoints and dead letters. If the subscriber had never run in the source
-// system, resumeSubscriber only removes its old checkpoints and dead letters.
-func (w *writer) resumeSubscriber(ctx context.Context, subscriber program.Subscriber, ends offsets) error {
-	model := subscriber.Projection.Model
-	if err := pgstore.Migrate(ctx, deployment.StoreConfig(w.Settings, w.Logger), model); err != nil {
-		return err
-	}
-
-	ids, err := w.topology.RecordedTopicIDs(ctx)
-	if err != nil {
-		return err
-	}
-
-	return w.withStore(ctx, func(store *pgstore.Store) error {
-		if err := store.Reset(ctx, model, consumerVersion); err != nil {
-			return err
-		}
-
-		backlogIndex := slices.IndexFunc(w.backlogs, func(b *backlog) bool { return b.name == subscriber.Name })
-		if backlogIndex < 0 {
-			return nil
-		}
-
-		sink, err := store.Sink(model, consumerVersion)
-		if err != nil {
-			return err
-		}
-
-		next := kadm.Offsets{}
-		for log := range subscriber.Projection.Wants {
-			for partition := range w.partitions[log] {
-				topic := w.topics(log).Events
-				batch := &runner.Batch{
-					Partition: runner.Partition{
-						Aggregate: log,
-						Source:    runner.Events,
-						Topic:     topic,
-						Number:    partition,
-						TopicID:   ids[topic],
-					},
-					To: runner.Checkpoint{TopicID: ids[topic], Next: ends.of(topic, partition), CommandOffset: -1},
-				}
-				w.backlogs[backlogIndex].fillBatch(batch)
-
-				session, err := sink.Open(ctx, batch.Partition)
-				if err != nil {
-					return err
-				}
-
-				if err := errors.Join(session.Apply(ctx, batch), session.Close()); err != nil {
-					return err
-				}
-
-				state := topology.SubscriberState{Checkpoint: batch.To.Next, Seek: batch.To.Seek}
-				for _, letter := range batch.AddDeadLetters {
-					state.AddDeadLetter(letter.Offset)
-				}
-
-				next.Add(kadm.Offset{Topic: topic, Partition: partition, At: batch.To.Next, Metadata: state.Metadata()})
-			}
-		}
-
-		// A backup that is taken before the subscriber runs again needs these offsets.
-		return w.commitOffsets(ctx, runner.GroupID(w.prefix, subscriber.Name, consumerVersion), next)
-	})
 }

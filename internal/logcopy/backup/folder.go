@@ -18,7 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -41,12 +41,12 @@ type manifest struct {
 	Taken      time.Time         `json:"taken"`
 	Partitions []*partitionState `json:"partitions"`
 	Schemas    file              `json:"schemas"`
-	// Reactors and Subscribers contain the pending work of each consumer, by name.
-	Reactors    map[string]runner.Pending `json:"reactors"`
-	Subscribers map[string]runner.Pending `json:"subscribers"`
+	// AfterCut and BeforeCut contain the pending work of each consumer, by name. See sectionOf.
+	AfterCut  map[string]contract.Pending `json:"reactors"`
+	BeforeCut map[string]contract.Pending `json:"subscribers"`
 	// Others contains the pending work of consumers that existed in Kafka but not in the application that took the
 	// backup. They can be reactors, subscribers or projections.
-	Others map[string]runner.Pending `json:"others,omitempty"`
+	Others map[string]contract.Pending `json:"others,omitempty"`
 	// LostPositions contains the names of the reactors and outbound topics that had run, but had lost their offsets.
 	LostPositions []string `json:"lostPositions,omitempty"`
 	// Pauses contains the paused consumers, by name.
@@ -62,6 +62,15 @@ type manifest struct {
 
 	// dir is the increment's folder, and sum is the checksum of its manifest file.
 	dir, sum string
+}
+
+// sectionOf returns the map in which the manifest has the pending work of consumers like the given one.
+func (m *manifest) sectionOf(consumer contract.Description) map[string]contract.Pending {
+	if consumer.IsTransactional {
+		return m.AfterCut
+	}
+
+	return m.BeforeCut
 }
 
 // partitionState describes a partition of a log in an increment.

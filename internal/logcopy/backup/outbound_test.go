@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -99,9 +100,7 @@ func TestRestoreRepeatsOnlyUnpublishedEvents(t *testing.T) {
 	fixed.Store(true)
 	restored := newSystem(2)
 	result := restored.restore(Options{Path: dir})
-	if got := result.Unpublished["addresses"]; got != 4 || len(result.PendingReactions) > 0 {
-		t.Errorf("the restore announces %d events and the reactions %v, want 4 and none", got, result.PendingReactions)
-	}
+	require.Equal(t, map[string]int64{"addresses": 4}, result.Pending)
 
 	restored.startProcessor(t.TempDir())
 	change(restored, "a5", "b9") // b9 gets the version of b3

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -24,13 +23,15 @@ func (r *Restorer) checkPersonalStores() error {
 		return nil
 	}
 
-	handlesErasures := func(h subscriber.Handler) bool { return h.Event == personal.ForgottenType }
-	for _, subscriber := range r.Program.Subscribers {
-		storesData := slices.Contains(r.lastManifest.PersonalStores, subscriber.Name)
-		if storesData && !slices.ContainsFunc(subscriber.On, handlesErasures) {
-			return fmt.Errorf("%w: the subscriber %s has stored personal data, but would skip erasures in this "+
+	for _, consumer := range r.Program.Descriptions() {
+		storesData := slices.Contains(r.lastManifest.PersonalStores, consumer.Name)
+		handlesErasures := slices.ContainsFunc(r.Program.Names(), func(log string) bool {
+			return consumer.Wants(log, personal.ForgottenType)
+		})
+		if storesData && !handlesErasures {
+			return fmt.Errorf("%w: the %s has stored personal data, but would skip erasures in this "+
 				"release: restore with a release in which it has a handler for *decider.Forgotten",
-				event.ErrConfig, subscriber.Name)
+				event.ErrConfig, consumer)
 		}
 	}
 

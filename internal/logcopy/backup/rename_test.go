@@ -40,7 +40,7 @@ func TestAggregateTypeIsRenamed(t *testing.T) {
 	renamed.assertRestoreFails(rename("purse", "ticket"), event.ErrConfig, "cannot be merged")
 
 	restored := renamed.restore(rename("purse", "wallet"))
-	require.Equal(t, map[string]int64{"credits": 1}, restored.PendingReactions)
+	require.Equal(t, map[string]int64{"credits": 1}, restored.Pending)
 	renamed.startProcessor(t.TempDir())
 	renamed.startReactor()
 	renamed.awaitEvents(2, &schoolv1.Credited{})

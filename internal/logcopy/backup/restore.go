@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 )
@@ -45,12 +45,7 @@ type Restored struct {
 	Partitions map[string]int32 `json:"partitions"`
 	// FormerPartitions is the same for the source system. It is empty for another store's events.
 	FormerPartitions map[string]int32 `json:"formerPartitions,omitempty"`
-	// PendingReactions is the number of events that each reactor still has to react to.
-	PendingReactions map[string]int64 `json:"owed"`
-	// Unpublished is the number of events that each outbound topic had not published at the time of the backup, and
-	// will publish. It is the upper bound of the events that its consumers receive twice.
-	Unpublished map[string]int64 `json:"unpublished,omitempty"`
-	// Pending is the number of events that each subscriber had not read, and will be called for.
+	// Pending is the number of events that each consumer had not finished, and will handle.
 	Pending map[string]int64 `json:"pending,omitempty"`
 	// FromStart lists the reactors and subscribers that have no progress in the backup and therefore begin with the
 	// first event. Each value is the number of events that the consumer will handle.
@@ -73,9 +68,8 @@ type restoreState struct {
 	Done bool `json:"done"`
 	// Plan is a checksum of the data to write. It ensures that only the same restore can continue after an
 	// interruption. Commands is the number of commands that have been written.
-	Plan             string           `json:"plan"`
-	Commands         int64            `json:"commands"`
-	PendingReactions map[string]int64 `json:"owed"`
+	Plan     string `json:"plan"`
+	Commands int64  `json:"commands"`
 	// Written contains the tallies of the written events, but only if the restore encrypts events. The new keys are
 	// random, so the first pass cannot predict these tallies.
 	Written map[event.Position]tally `json:"written,omitempty"`
@@ -116,8 +110,8 @@ type Restorer struct {
 	planChecksum string
 	// state is the progress of the restore, which is also stored in Kafka.
 	state restoreState
-	// backlogs contains an entry for each subscriber that gets checkpoints.
-	backlogs []*backlog
+	// consumers is nil before Check.
+	consumers []resumedConsumer
 	// keys is nil before Check, and in a program without personal data.
 	keys app.KeyRestorer
 }
@@ -180,6 +174,7 @@ func (r *Restorer) Check(ctx context.Context) error {
 		return err
 	}
 
+	r.consumers = r.resumeConsumers()
 	if err := r.checkReplacedConsumers(); err != nil {
 		return err
 	}
@@ -209,7 +204,7 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 		return nil, err
 	}
 	defer r.client.Close()
-	if len(r.Program.Subscribers) > 0 || r.Program.KeyBackup() != nil || r.EmptyReadModels {
+	if r.hasProgressInPostgres() || r.Program.KeyBackup() != nil || r.EmptyReadModels {
 		const purpose = "a restore of subscribers or personal data, or with --empty-read-models,"
 		if err := r.Settings.RequireKeys(purpose, "postgres.url"); err != nil {
 			return nil, err
@@ -228,30 +223,8 @@ func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
 		}
 	}
 
-	r.reportPendingReactions()
+	r.noteWaitingConsumers()
 	return &r.Restored, nil
-}
-
-// reportPendingReactions sets PendingReactions and Unpublished, and adds notes about lost positions. The restore itself
-// treats outbound topics as reactors.
-func (r *Restorer) reportPendingReactions() {
-	r.PendingReactions = maps.Clone(r.state.PendingReactions)
-	r.Unpublished = map[string]int64{}
-	for _, consumer := range r.Program.Reactors {
-		if events, ok := r.PendingReactions[consumer.Name]; ok && consumer.Outbound != nil {
-			r.Unpublished[consumer.Name] = events
-			delete(r.PendingReactions, consumer.Name)
-		}
-
-		if r.hasLostPosition(consumer.Name) {
-			r.Notes = append(r.Notes, "Warning: "+consumer.Name+" had lost its position at the backup. It waits for "+
-				"`cqrsflow consumer seek`.")
-		}
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(r.pauses())) {
-		r.Notes = append(r.Notes, name+" was paused at the backup, and stays paused until `cqrsflow consumer resume`.")
-	}
 }
 
 // prepare checks the source and the target. It then begins a new restore, or verifies that the restore recorded in
@@ -322,15 +295,19 @@ func (r *Restorer) checkEmpty(ctx context.Context) error {
 		return err
 	}
 
-	return r.withStore(ctx, func(store *pgstore.Store) error {
-		filled, err := store.Topics(ctx)
-		if len(filled) > 0 {
-			return fmt.Errorf("%w: PostgreSQL has read models with the prefix %s, from another log: if no system "+
-				"uses them any more, add --empty-read-models", event.ErrConfig, r.prefix)
-		}
-
+	store, err := pgstore.Open(ctx, deployment.StoreConfig(r.Settings, r.Logger))
+	if err != nil {
 		return err
-	})
+	}
+	defer store.Close()
+
+	filled, err := store.Topics(ctx)
+	if len(filled) > 0 {
+		return fmt.Errorf("%w: PostgreSQL has read models with the prefix %s, from another log: if no system uses them "+
+			"any more, add --empty-read-models", event.ErrConfig, r.prefix)
+	}
+
+	return err
 }
 
 // openSource checks the files at r.Path, and sets r.runs to the sequences of commands in them.
@@ -439,9 +416,9 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 		excluded.foundAggregates[name] = true
 	}
 
-	effects := r.newForecast()
+	r.Pending = map[string]int64{}
+	r.FromStart = map[string]int64{}
 	err := r.eachRestoredCommand(ctx, excluded, func(cmd *command, placed []event.Envelope) error {
-		effects.add(cmd, placed)
 		r.total++
 		if r.total%progressInterval == 0 {
 			r.Progress("checking", r.total, 0)
@@ -457,6 +434,7 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 			for i := range placed {
 				buf = want.add(&placed[i], buf)
 				r.Events++
+				r.planConsumers(contract.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: &placed[i]})
 			}
 		}
 
@@ -486,10 +464,6 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	}
 
 	r.Exclusions = excluded.Exclusions
-	r.backlogs = effects.backlogs
-	r.Pending = effects.pending
-	r.FromStart = effects.fromStart
-	r.MissingConsumers = r.missingConsumers()
 	if r.Import != nil {
 		survey.complete(r.Import)
 	}
@@ -525,7 +499,7 @@ func (r *Restorer) begin(ctx context.Context) error {
 		}
 	}
 
-	r.state = restoreState{Plan: r.planChecksum, PendingReactions: map[string]int64{}}
+	r.state = restoreState{Plan: r.planChecksum}
 	return r.topology.BeginRestore(ctx, r.state.marshal())
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
@@ -65,7 +65,7 @@ func testBackupAfterAFailover(t *testing.T, server *postgres.Server, db *pgx.Con
 
 func (m *mailFixture) awaitNoLag() {
 	logtest.Until(m.t, "the subscriber has committed all events", func() bool {
-		lags, _ := m.admin.Lag(m.t.Context(), runner.GroupID("", "mails", 1))
+		lags, _ := m.admin.Lag(m.t.Context(), contract.GroupID("", "mails", 1))
 		return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0
 	})
 }

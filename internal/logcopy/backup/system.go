@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -67,6 +68,27 @@ func (s System) connect() (*system, error) {
 
 func (s *system) topics(log string) topology.Topics { return topology.TopicsOf(s.prefix, log) }
 
+// forConsumers returns the system as consumers see it.
+func (s *system) forConsumers() contract.System {
+	system := contract.System{
+		Prefix: s.prefix,
+		Logs:   s.Program.ByName(),
+		Client: s.client,
+		Kafka:  s.kafka,
+		Logger: s.Logger,
+	}
+	if s.Settings.Has("postgres.url") {
+		system.Database = new(deployment.Database(s.Settings))
+	}
+
+	return system
+}
+
+// hasProgressInPostgres reports whether any consumer of events keeps its progress in PostgreSQL.
+func (s System) hasProgressInPostgres() bool {
+	return slices.ContainsFunc(s.Program.Effects(), func(c contract.Effects) bool { return !c.Describe().IsTransactional })
+}
+
 // processorGroup returns the ID of the command processors' consumer group.
 func (s *system) processorGroup() string { return topology.ProcessorGroup(s.prefix) }
 
@@ -110,13 +132,3 @@ func requireAll[T interface{ Error() error }](responses T, err error) (T, error)
 // dedupWindowStart returns the start of the deduplication window. Processors do not recognize repeats of earlier
 // commands.
 func (s *system) dedupWindowStart() time.Time { return time.Now().Add(-s.Settings.Processor.DedupAge) }
-
-// withStore opens the PostgreSQL store, calls f, and closes the store.
-func (s *system) withStore(ctx context.Context, f func(*pgstore.Store) error) error {
-	store, err := pgstore.Open(ctx, deployment.StoreConfig(s.Settings, s.Logger))
-	if err != nil {
-		return err
-	}
-	defer store.Close()
-	return f(store)
-}

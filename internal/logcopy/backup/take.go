@@ -122,10 +122,10 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 		func(ctx context.Context) error { return increment.begin(ctx, earlier) },
 		increment.closeCommands,
 		increment.saveFeatures,
-		increment.recordSubscribers,
+		increment.recordBeforeCut,
 		increment.copyCut,
 		increment.checkCoverage, // again, because a release may have added a log during the cut
-		increment.recordConsumers,
+		increment.recordAfterCut,
 		increment.recordPersonalStores,
 		increment.saveKeys,
 		increment.warnOfWithheldKeys,

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 )
 
 // maxManifestBytes is enough for a manifest that lists about two million dead letters.
@@ -153,7 +153,7 @@ func (m *manifest) checkUnlistedPartitions(partitions map[event.Position]*partit
 // work. An offset may be beyond the partition's last event in the backup, because consumers keep running during a
 // backup.
 func (m *manifest) checkProgress(partitions map[event.Position]*partitionState) error {
-	for _, consumers := range []map[string]runner.Pending{m.Reactors, m.Subscribers, m.Others} {
+	for _, consumers := range []map[string]contract.Pending{m.AfterCut, m.BeforeCut, m.Others} {
 		for name, progress := range consumers {
 			seen := map[*partitionState]bool{}
 			for _, at := range progress.Offsets {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 )
 
 // forgery is a copy of the sample backup that a test changes. seal gives it valid checksums again.
@@ -151,10 +151,10 @@ func TestForgedBackupsAreRejected(t *testing.T) {
 		{"other topic", first(func(m *manifest) { m.Partitions[0].TopicID = "00" }), "from another topic"},
 		{"impossible recorded time", replace(0, `"recordedtime":"2026`, `"recordedtime":"2999`), "before 2262"},
 		{"progress in an unknown partition", first(func(m *manifest) {
-			m.Subscribers["mail"] = runner.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
+			m.BeforeCut["mail"] = contract.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
 		}), "mail has an offset in school/77"},
 		{"two offsets in one partition", first(func(m *manifest) {
-			m.Reactors["pay"] = runner.Pending{Offsets: []event.Position{m.Partitions[0].at(9), m.Partitions[0].at(0)}}
+			m.AfterCut["pay"] = contract.Pending{Offsets: []event.Position{m.Partitions[0].at(9), m.Partitions[0].at(0)}}
 		}), "pay has two offsets in school/0"},
 		{"huge window", func(f *forgery) {
 			f.replace(1, 0, compress(f.t, strings.Repeat(" ", 1<<20), zstd.WithWindowSize(2*maxWindow)))

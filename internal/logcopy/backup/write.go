@@ -1,24 +1,19 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -39,173 +34,11 @@ const (
 	kafkaBatchHeadroom = 64 << 10
 )
 
-// consumerProgress is a consumer's progress in the source system, indexed for looking up events.
-type consumerProgress struct {
-	name string
-	// offsets contains the next offset to read, by partition.
-	offsets map[event.Position]int64
-	// defaultOffset applies to the partitions that the consumer had never read.
-	defaultOffset int64
-	// deadLetters contains the events that were read but not completely handled, with their pending commands.
-	deadLetters map[event.Position][]runner.PendingCommand
-	// due contains the events that were read, but count as unread, because they needed no operator.
-	due map[event.Position]bool
-	// dropped, deadCommands and replays are those of runner.Pending. replayedLetters contains the deadLetters that
-	// belong to a replay, even if they are outside these ranges.
-	dropped         map[event.Position]bool
-	deadCommands    map[event.Position][]runner.DeadCommand
-	replays         []runner.ReplayRange
-	replayedLetters map[event.Position]bool
-	// wants contains the event types that the consumer needs, by log.
-	wants map[string][]string
-}
-
-// hasNeverRun reports whether a backup has no progress for a consumer.
-func hasNeverRun(pending runner.Pending) bool {
-	return len(pending.Offsets) == 0 && len(pending.Events) == 0
-}
-
-// newConsumerProgress indexes the recorded progress of a consumer. In a partition without a recorded offset, all events
-// count as unread if fromStart is true, and as handled otherwise.
-func newConsumerProgress(
-	name string,
-	pending runner.Pending,
-	fromStart bool,
-	wants map[string][]string,
-) *consumerProgress {
-	progress := &consumerProgress{
-		name:            name,
-		offsets:         map[event.Position]int64{},
-		deadLetters:     map[event.Position][]runner.PendingCommand{},
-		due:             map[event.Position]bool{},
-		dropped:         map[event.Position]bool{},
-		deadCommands:    map[event.Position][]runner.DeadCommand{},
-		replays:         pending.Replays,
-		replayedLetters: map[event.Position]bool{},
-		wants:           wants,
-	}
-	if !fromStart {
-		progress.defaultOffset = math.MaxInt64
-	}
-
-	for _, at := range pending.Offsets {
-		progress.offsets[event.Position{Aggregate: at.Aggregate, Partition: at.Partition}] = at.Offset
-	}
-
-	for _, at := range pending.Dropped {
-		progress.dropped[at] = true
-	}
-
-	for _, command := range pending.DeadCommands {
-		progress.deadCommands[command.Event] = append(progress.deadCommands[command.Event], command)
-	}
-
-	for _, e := range pending.Events {
-		progress.replayedLetters[e.Event] = e.IsReplay
-		if e.IsDue {
-			progress.due[e.Event] = true
-		} else {
-			progress.deadLetters[e.Event] = e.Commands
-		}
-	}
-
-	return progress
-}
-
-// isReplayed reports whether the commands for an event of the source system are marked as a replay.
-func (p *consumerProgress) isReplayed(at event.Position) bool {
-	isInRange := func(r runner.ReplayRange) bool { return r.Contains(at) }
-	return p.replayedLetters[at] || slices.ContainsFunc(p.replays, isInRange)
-}
-
-// positionOf returns the position of an event in its former log.
-func positionOf(log string, original *event.Envelope) event.Position {
-	return event.Position{Aggregate: log, Partition: original.Partition, Offset: original.Offset}
-}
-
-// wantsEvent reports whether the consumer needs events of this type.
-func (p *consumerProgress) wantsEvent(placed *event.Envelope) bool {
-	return slices.Contains(p.wants[placed.Address().Log()], placed.Type)
-}
-
-// statusOf reports whether the consumer had not read an event yet, or had dead-lettered it. log and original describe
-// the event in the source system, and placed is its restored form. For a dead-lettered event, it also returns the
-// pending commands.
-func (p *consumerProgress) statusOf(
-	log string,
-	original, placed *event.Envelope,
-) (unread, deadLettered bool, commands []runner.PendingCommand) {
-	if !p.wantsEvent(placed) {
-		return false, false, nil
-	}
-
-	at := event.Position{Aggregate: log, Partition: original.Partition}
-	next, known := p.offsets[at]
-	if !known {
-		next = p.defaultOffset
-	}
-
-	at.Offset = original.Offset
-	if p.dropped[at] {
-		// A dropped erasure becomes a dead letter again. If it counted as handled, its receipt would be complete.
-		return false, placed.Type == personal.ForgottenType, nil
-	}
-
-	if original.Offset >= next || p.due[at] {
-		return true, false, nil
-	}
-
-	commands, deadLettered = p.deadLetters[at]
-	return false, deadLettered, commands
-}
-
-// consumerProgresses returns the progress of the reactors and subscribers whose offsets the restore sets. For a backup,
-// these are the consumers that had run in the source system. For an import from another event store, these are all
-// consumers, and they treat every imported event as handled.
-func (r *Restorer) consumerProgresses() (ofReactors, ofSubscribers []*consumerProgress) {
-	recorded := cmp.Or(r.lastManifest, &manifest{})
-	add := func(
-		list []*consumerProgress,
-		name string,
-		pending runner.Pending,
-		fromStart bool,
-		wants map[string][]string,
-	) []*consumerProgress {
-		if hasNeverRun(pending) { // The consumer may have been unknown to the release that took the backup.
-			pending = recorded.Others[name]
-		}
-
-		// A consumer that had never run gets no offsets, so it starts as it does in a new system.
-		if r.lastManifest != nil && hasNeverRun(pending) {
-			return list
-		}
-
-		return append(list, newConsumerProgress(name, pending, fromStart && r.lastManifest != nil, wants))
-	}
-	for _, consumer := range r.Program.Reactors {
-		if r.hasLostPosition(consumer.Name) { // It gets no offsets, so an operator has to set where it continues.
-			continue
-		}
-
-		pending := recorded.Reactors[consumer.Name]
-		ofReactors = add(ofReactors, consumer.Name, pending, consumer.BeginAt == consumers.Start, consumer.Wants)
-	}
-
-	for _, consumer := range r.Program.Subscribers {
-		pending := recorded.Subscribers[consumer.Name]
-		fromStart := consumer.BeginAt == consumers.Start
-		ofSubscribers = add(ofSubscribers, consumer.Name, pending, fromStart, consumer.Projection.Wants)
-	}
-
-	return ofReactors, ofSubscribers
-}
-
 // writer writes the restored commands to Kafka, in Kafka transactions.
 type writer struct {
 	*Restorer
 	producer *kgo.Client
 	enc      record.Encoder
-	reactors []*consumerProgress
 	// batch contains the commands of the next transaction.
 	batch []placedCommand
 	// records contains the records of the next transaction, and batchEvents contains its events.
@@ -221,11 +54,10 @@ type placedCommand struct {
 	placed []event.Envelope
 }
 
-// batchEvent is an event of the next transaction, in its original and restored forms. log is its former log.
+// batchEvent is an event of the next transaction, with its record.
 type batchEvent struct {
-	log              string
-	original, placed *event.Envelope
-	record           *kgo.Record
+	contract.RestoredEvent
+	record *kgo.Record
 }
 
 // writeAll creates the topics, writes the commands that have not been written yet, and finishes the restore.
@@ -243,7 +75,6 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 	}
 
 	w := &writer{Restorer: r}
-	w.reactors, _ = r.consumerProgresses()
 	var err error
 	if w.enc.Format, err = deployment.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
 		return err
@@ -297,10 +128,6 @@ func (w *writer) writeCommands(ctx context.Context) error {
 	var count int64
 	windowStart := w.dedupWindowStart()
 	return w.eachRestoredCommand(ctx, newExcluder(w.Options), func(c *command, placed []event.Envelope) error {
-		for _, b := range w.backlogs {
-			b.mark(c, placed)
-		}
-
 		count++
 		if count <= w.state.Commands {
 			return nil
@@ -385,10 +212,8 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 		rec := w.enc.Event(envelope, topics.Events)
 		w.records = append(w.records, rec)
 		w.batchEvents = append(w.batchEvents, batchEvent{
-			log:      cmd.log,
-			original: &cmd.events[i],
-			placed:   envelope,
-			record:   rec,
+			RestoredEvent: contract.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: envelope},
+			record:        rec,
 		})
 		outcome.Events = append(outcome.Events, envelope.Ref())
 		outcome.Position = event.Position{
@@ -435,48 +260,19 @@ func (w *writer) produce(ctx context.Context) error {
 		return err
 	}
 
-	records := w.pendingReactionRecords() // this also updates w.state
+	records := w.consumerRecords()
 	records = append(records, topology.RestoreRecord(w.prefix, w.state.marshal()))
 	return w.producer.ProduceSync(ctx, records...).FirstErr()
 }
 
-// pendingReactionRecords returns the dead letters for the written events that reactors had not handled.
-func (w *writer) pendingReactionRecords() (records []*kgo.Record) {
+// consumerRecords returns the records, such as dead letters, that consumers need for the written events.
+func (w *writer) consumerRecords() (records []*kgo.Record) {
+	log := w.restoredLog()
 	for _, e := range w.batchEvents {
-		e.placed.Offset = e.record.Offset
-		for _, progress := range w.reactors {
-			records = append(records, w.reactionRecords(progress, e)...)
+		e.Restored.Offset = e.record.Offset
+		for _, consumer := range w.consumers {
+			records = append(records, consumer.Records(log, e.RestoredEvent)...)
 		}
-	}
-
-	return records
-}
-
-// reactionRecords returns the records that restore what a reactor had not finished for an event, or had dropped.
-func (w *writer) reactionRecords(progress *consumerProgress, e batchEvent) (records []*kgo.Record) {
-	at := positionOf(e.log, e.original)
-	restored := reactors.RestoredEvent{
-		Prefix: w.prefix, Reactor: progress.name, Original: e.original, Restored: e.placed,
-	}
-	if progress.dropped[at] {
-		return []*kgo.Record{reactors.DroppedRecord(w.prefix, progress.name, e.placed)}
-	}
-
-	unread, deadLettered, commands := progress.statusOf(e.log, e.original, e.placed)
-	if unread || deadLettered {
-		records = append(records, restored.PendingRecord(commands, progress.isReplayed(at)))
-		w.state.PendingReactions[progress.name]++
-	}
-
-	for _, command := range progress.deadCommands[at] {
-		former := event.Address{Tenant: command.Tenant, Aggregate: command.Aggregate, Stream: command.Stream}
-		to, err := w.address(former)
-		if err != nil { // The application has no such stream, but the operator must still see the dead letter.
-			to = e.placed.Address()
-		}
-
-		partition := topology.PartitionOf(to.RecordKey(), w.partitions[to.Log()])
-		records = append(records, restored.DeadCommandRecord(command, to, partition))
 	}
 
 	return records

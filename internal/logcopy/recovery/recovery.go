@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -125,7 +125,7 @@ func EmptyReadModels(
 	log *slog.Logger,
 ) ([]string, error) {
 	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
-		return c.Off || c.Kind == consumeradmin.Subscriber
+		return c.Off || c.Kind == contract.Subscriber
 	})
 	database := deployment.StoreConfig(settings, log)
 	if err := pgstore.Migrate(ctx, database, app.ModelsOf(consumers)...); err != nil {

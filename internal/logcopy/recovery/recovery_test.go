@@ -24,7 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -64,7 +64,7 @@ func newSystem(t *testing.T) app.BackupSystem {
 	for _, name := range []string{"purchases", "mails"} {
 		var offsets kadm.Offsets
 		offsets.AddOffset("cqrsflow.order.events", 0, first.Offset+1, -1)
-		require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), runner.GroupID("", name, 1), offsets))
+		require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), contract.GroupID("", name, 1), offsets))
 	}
 
 	return app.BackupSystem{Program: program, Settings: settings, Client: client}
@@ -94,7 +94,7 @@ func TestRecoverCopyLeavesNoConsumerToChance(t *testing.T) {
 	assert.Contains(t, notes, "The subscriber mails waits for `consumer seek mails --to`")
 	assert.Contains(t, notes, "The schedule fees has no progress in this database, so it continues at the last copied")
 
-	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), runner.GroupID("", "mails", 1))
+	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), contract.GroupID("", "mails", 1))
 	require.NoError(t, err)
 	state, _ := topology.ParseSubscriberState(offsets["cqrsflow.order.events"][0].Metadata)
 	assert.True(t, state.Copied, "the subscriber's offset is marked as that of a copy")

@@ -7,13 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// mirrorLag is how far before the last copied event the report suggests to continue. It covers a mirror and consumers
-// that were behind, and is well within the deduplication window.
-const mirrorLag = time.Hour
 
 // report lets the features adapt to the losses, and returns sentences that tell the operator what each consumer skips,
 // repeats or waits for.
@@ -29,10 +25,6 @@ func (s *survey) report(ctx context.Context, losses []topology.Loss) (notes []st
 	}
 
 	notes = append(notes, s.describeLostWork(losses)...)
-	for _, inbound := range s.Program.Inbounds() {
-		notes = append(notes, s.describeInbound(inbound.Name))
-	}
-
 	for _, feature := range s.Program.Features {
 		if feature.Recovered == nil {
 			continue
@@ -51,28 +43,23 @@ func (s *survey) report(ctx context.Context, losses []topology.Loss) (notes []st
 
 // describe says where a consumer continues.
 func (s *survey) describe(c *consumer) string {
-	seek := "`consumer seek " + c.name + " --to`"
+	seek := "`consumer seek " + c.Name + " --to`"
 	switch {
 	case s.loss.Copied && c.events == 0:
-		return fmt.Sprintf("The copy has no events for the %s %s. If it waits, use %s start.", c.kind, c.name, seek)
+		return fmt.Sprintf("The copy has no events for the %s. If it waits, use %s start.", c, seek)
 	case s.loss.Copied:
-		since := s.suggestedTime()
-		return fmt.Sprintf("The %s %s waits for %s, because it is not known which of its %d copied events it has "+
+		since := s.loss.RepeatFrom()
+		return fmt.Sprintf("The %s waits for %s, because it is not known which of its %d copied events it has "+
 			"handled. start handles them all again, end skips those that it had not handled, and %s handles the last "+
 			"%d again. Its dead letters are lost.",
-			c.kind, c.name, seek, c.events, formatTime(since), c.eventsSince(since))
-	case c.kind == subscriberKind:
-		return fmt.Sprintf("The subscriber %s continues with the %d remaining events of these partitions that it had "+
-			"not read. Its calls for lost events are not undone.", c.name, c.unread)
+			c, seek, c.events, formatTime(since), c.eventsSince(since))
+	case !c.IsTransactional:
+		return fmt.Sprintf("The %s continues with the %d remaining events of these partitions that it had "+
+			"not read. Its calls for lost events are not undone.", c, c.unread)
 	}
 
-	return fmt.Sprintf("The %s %s waits for %s. start handles all %d remaining events of these partitions, and end "+
-		"skips the %d of them that it had not read.", c.kind, c.name, seek, c.events, c.unread)
-}
-
-// suggestedTime returns a full hour from which a repetition should cover all work that is missing from a copy.
-func (s *survey) suggestedTime() time.Time {
-	return s.loss.LastEvent.Add(-mirrorLag).Truncate(time.Hour)
+	return fmt.Sprintf("The %s waits for %s. start handles all %d remaining events of these partitions, and end "+
+		"skips the %d of them that it had not read.", c, seek, c.events, c.unread)
 }
 
 // describeLostWork names the work that was lost although its consumer has kept its position.
@@ -82,36 +69,30 @@ func (s *survey) describeLostWork(losses []topology.Loss) (notes []string) {
 			"again after a seek to a time before them.", s.undecided)}
 	}
 
-	for _, r := range s.Program.Reactors {
-		notes = append(notes, s.describeLostReactions(r, losses)...)
-	}
-
-	for _, subscriber := range s.Program.Subscribers {
-		notes = append(notes, fmt.Sprintf("If the subscriber %s sends commands, those whose events were lost are not "+
-			"sent again.", subscriber.Name))
-	}
-
-	if len(s.Program.Deadlines) > 0 {
-		notes = append(notes, "Deadlines of the affected streams wait until their lists are rebuilt.")
+	for _, consumer := range s.Program.Descriptions() {
+		if consumer.IsTransactional {
+			notes = append(notes, s.describeLostReactions(consumer, losses)...)
+		}
+		if consumer.AfterLoss != "" && !slices.Contains(notes, consumer.AfterLoss) {
+			notes = append(notes, consumer.AfterLoss)
+		}
 	}
 
 	return notes
 }
 
-// describeLostReactions warns if the losses include a reactor's dead letters, its commands or their events.
-func (s *survey) describeLostReactions(r program.Reactor, losses []topology.Loss) (notes []string) {
+// describeLostReactions warns if the losses include a consumer's dead letters, its commands or their events.
+func (s *survey) describeLostReactions(r contract.Description, losses []topology.Loss) (notes []string) {
 	var lostTargets []string
 	for _, loss := range losses {
 		topics := s.topics(loss.Aggregate)
-		if loss.Topic == topics.DeadLetters && len(r.Wants[loss.Aggregate]) > 0 {
+		if loss.Topic == topics.DeadLetters && r.ReadsAny(loss.Aggregate) {
 			notes = append(notes, fmt.Sprintf("Warning: the dead letters of %s in %s are lost, and are not retried.",
 				r.Name, loss.Topic))
 		}
 
-		for _, target := range r.Targets {
-			if target.Log() == loss.Aggregate && loss.Topic != topics.Outcomes {
-				lostTargets = append(lostTargets, loss.Topic)
-			}
+		if slices.Contains(r.Targets, loss.Aggregate) && loss.Topic != topics.Outcomes {
+			lostTargets = append(lostTargets, loss.Topic)
 		}
 	}
 
@@ -134,21 +115,6 @@ func (s *survey) lastIntactEvent(losses []topology.Loss) string {
 	}
 
 	return "; no event before " + formatTime(s.loss.Since) + " is lost"
-}
-
-// describeInbound says what an operator has to do about an inbound topic.
-func (s *survey) describeInbound(name string) string {
-	from := "TIME" // Records from before the first start may never have been meant to count, so "start" is no default.
-	if s.loss.Copied && !s.loss.LastEvent.IsZero() {
-		from = formatTime(s.suggestedTime())
-	} else if !s.loss.Copied && !s.loss.Since.IsZero() {
-		from = formatTime(s.loss.Since.Add(-mirrorLag))
-	}
-
-	return fmt.Sprintf("The inbound %s may have processed records whose events are lost, and `consumer list` shows "+
-		"whether it waits. To read these records again, use `consumer seek %s --all --to %s`, but with no time "+
-		"before its first start. Records whose events remain are recognized as duplicates, but only within the "+
-		"deduplication window.", name, name, from)
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -13,22 +13,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// consumerVersion is the version in the groups of all reactors, outbound topics and subscribers.
-const consumerVersion = 1
-
 // survey counts the remaining events of the partitions that a recovery affects, for the report.
 type survey struct {
 	app.BackupSystem
-	admin *kadm.Client
-	loss  app.LogLoss
-	// consumers are the reactors, outbound topics and subscribers.
+	admin     *kadm.Client
+	loss      app.LogLoss
 	consumers []*consumer
 	// ends contains the end offsets of the events topics.
 	ends kadm.ListedOffsets
@@ -38,9 +34,7 @@ type survey struct {
 
 // consumer is a consumer whose effects cannot be rebuilt from the log.
 type consumer struct {
-	kind, name string
-	// wants contains the event types that the consumer reads, by log.
-	wants map[string][]string
+	contract.Description
 	// committed contains the offsets of its group before the recovery.
 	committed kadm.OffsetResponses
 
@@ -52,13 +46,6 @@ type consumer struct {
 	// eventsByHour divides events by the Unix time at which their hour began.
 	eventsByHour map[int64]int64
 }
-
-// The kinds of consumers.
-const (
-	reactorKind    = "reactor"
-	outboundKind   = "outbound topic"
-	subscriberKind = "subscriber"
-)
 
 // eventsSince returns the number of wanted events from a full hour on.
 func (c *consumer) eventsSince(hour time.Time) (events int64) {
@@ -74,37 +61,18 @@ func (c *consumer) eventsSince(hour time.Time) (events int64) {
 // newSurvey reads the offsets of the consumers. It must be called before the recovery, which removes offsets.
 func newSurvey(ctx context.Context, system app.BackupSystem) (*survey, error) {
 	s := &survey{BackupSystem: system, admin: kadm.NewClient(system.Client)}
-	for _, r := range s.Program.Reactors {
-		next := &consumer{kind: reactorKind, name: r.Name, wants: r.Wants}
-		if r.Outbound != nil {
-			next.kind = outboundKind
-		}
-
-		s.consumers = append(s.consumers, next)
-	}
-
-	for _, subscriber := range s.Program.Subscribers {
-		s.consumers = append(s.consumers, &consumer{
-			kind:  subscriberKind,
-			name:  subscriber.Name,
-			wants: subscriber.Projection.Wants,
-		})
-	}
-
-	for _, c := range s.consumers {
-		var err error
-		c.eventsByHour = map[int64]int64{}
-		c.committed, err = s.admin.FetchOffsets(ctx, s.group(c))
+	for _, effects := range s.Program.Effects() {
+		c := &consumer{Description: effects.Describe(), eventsByHour: map[int64]int64{}}
+		committed, err := s.admin.FetchOffsets(ctx, c.Group(s.Settings.General.Prefix))
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-			return nil, fmt.Errorf("%w: read the offsets of the %s %s: %w", event.ErrUnavailable, c.kind, c.name, err)
+			return nil, fmt.Errorf("%w: read the offsets of the %s: %w", event.ErrUnavailable, c, err)
 		}
+
+		c.committed = committed
+		s.consumers = append(s.consumers, c)
 	}
 
 	return s, nil
-}
-
-func (s *survey) group(c *consumer) string {
-	return runner.GroupID(s.Settings.General.Prefix, c.name, consumerVersion)
 }
 
 func (s *survey) topics(log string) topology.Topics {
@@ -162,7 +130,7 @@ func (s *survey) countPartition(ctx context.Context, loss topology.Loss, end kad
 	}
 
 	readers := slices.DeleteFunc(slices.Clone(s.consumers), func(c *consumer) bool {
-		return len(c.wants[loss.Aggregate]) == 0
+		return len(c.Reads[loss.Aggregate]) == 0
 	})
 	for _, c := range readers {
 		c.isAffected = true
@@ -182,7 +150,7 @@ func (s *survey) countPartition(ctx context.Context, loss topology.Loss, end kad
 		}
 
 		for _, c := range readers {
-			if !slices.Contains(c.wants[loss.Aggregate], eventType) {
+			if !slices.Contains(c.Reads[loss.Aggregate], eventType) {
 				continue
 			}
 
@@ -267,12 +235,12 @@ func (s *survey) holdSubscribers(ctx context.Context) error {
 	}
 
 	for _, c := range s.consumers {
-		if c.kind != subscriberKind {
+		if c.IsTransactional {
 			continue
 		}
 
 		var offsets kadm.Offsets
-		for log := range c.wants {
+		for log := range c.Reads {
 			for _, end := range s.ends[s.topics(log).Events] {
 				offsets.Add(kadm.Offset{
 					Topic:       end.Topic,
@@ -284,8 +252,8 @@ func (s *survey) holdSubscribers(ctx context.Context) error {
 			}
 		}
 
-		if err := s.admin.CommitAllOffsets(ctx, s.group(c), offsets); err != nil {
-			return fmt.Errorf("%w: set the offsets of the subscriber %s: %w", event.ErrUnavailable, c.name, err)
+		if err := s.admin.CommitAllOffsets(ctx, c.Group(s.Settings.General.Prefix), offsets); err != nil {
+			return fmt.Errorf("%w: set the offsets of the %s: %w", event.ErrUnavailable, c, err)
 		}
 	}
 

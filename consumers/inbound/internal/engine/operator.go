@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
@@ -25,7 +26,7 @@ const (
 )
 
 // Kind implements consumeradmin.Consumer.
-func (e *Engine) Kind() consumeradmin.Kind { return consumeradmin.Inbound }
+func (e *Engine) Kind() contract.Kind { return contract.Inbound }
 
 // Groups implements consumeradmin.Consumer.
 func (e *Engine) Groups() []consumerstate.Group {

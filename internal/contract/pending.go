@@ -1,12 +1,19 @@
-package runner
+package contract
 
 import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Pending is the unfinished work of a reactor or subscriber, as a backup records it. Its positions refer to the events
+// Pending is the unfinished work of a consumer. A backup stores it as JSON. Its positions refer to the events
 // topics, not to commands.
 type Pending struct {
 	// Offsets contains the first unread event of each partition. It is empty if the consumer has never run.
@@ -20,6 +27,30 @@ type Pending struct {
 	// DeadCommands are the dead-lettered commands of a reactor that only an operator may send again, or has
 	// dropped.
 	DeadCommands []DeadCommand `json:"deadCommands,omitempty"`
+
+	// HasLostPosition is true if the consumer has run, but has lost its offsets, and waits for an operator.
+	HasLostPosition bool `json:"-"`
+	// Omissions describes the work that could not be determined, as phrases such as "the position of X".
+	Omissions []string `json:"-"`
+}
+
+// HasNeverRun reports whether the consumer has no progress at all.
+func (p Pending) HasNeverRun() bool { return len(p.Offsets) == 0 && len(p.Events) == 0 }
+
+// Next returns the offset of the first unread event in the partition of a position. ok is false if there is none.
+func (p Pending) Next(partition event.Position) (offset int64, ok bool) {
+	for _, next := range p.Offsets {
+		if PartitionOf(next) == PartitionOf(partition) {
+			return next.Offset, true
+		}
+	}
+
+	return 0, false
+}
+
+// PartitionOf returns the position with the offset 0, which stands for the whole partition in the keys of maps.
+func PartitionOf(at event.Position) event.Position {
+	return event.Position{Aggregate: at.Aggregate, Partition: at.Partition}
 }
 
 // ReplayRange contains the events of a partition from the position First up to, but not including, the offset End.
@@ -38,8 +69,7 @@ func (p *Pending) AddReplay(log string, partition int32, last topology.Seek) {
 
 // Contains reports whether the range contains an event.
 func (r ReplayRange) Contains(at event.Position) bool {
-	isInPartition := at.Aggregate == r.First.Aggregate && at.Partition == r.First.Partition
-	return isInPartition && r.First.Offset <= at.Offset && at.Offset < r.End
+	return PartitionOf(at) == PartitionOf(r.First) && r.First.Offset <= at.Offset && at.Offset < r.End
 }
 
 // DeadCommand is a dead-lettered command of a reactor. Replay, Hold and Unverified are those of record.DeadLetter.
@@ -77,4 +107,40 @@ type PendingCommand struct {
 	Stream event.StreamID `json:"stream"`
 	// Count is the number of commands of this type that the event has caused.
 	Count int `json:"count"`
+}
+
+// Read calls visit once for each record of the unfinished work that is before end, in the same partition. If the
+// consumer has no offset there, all records count.
+func (p Pending) Read(ctx context.Context, system System, end event.Position, visit func(*kgo.Record) error) error {
+	topic := system.Topics(end.Aggregate).Events
+	unread := partitionlog.Span{Topic: topic, Partition: end.Partition, To: end.Offset}
+	unread.From, _ = p.Next(end)
+	if err := partitionlog.Read(ctx, system.Client, unread, nil, visit); err != nil {
+		return err
+	}
+
+	var offsets []int64
+	for _, pending := range p.Events {
+		if PartitionOf(pending.Event) == PartitionOf(end) && pending.Event.Offset < min(unread.From, unread.To) {
+			offsets = append(offsets, pending.Event.Offset)
+		}
+	}
+
+	if len(offsets) == 0 {
+		return nil
+	}
+
+	slices.Sort(offsets)
+	records, err := partitionlog.Existing(ctx, system.Admin(), system.Kafka, topic, end.Partition, offsets)
+	if err != nil {
+		return err
+	}
+
+	for _, offset := range slices.Sorted(maps.Keys(records)) {
+		if err := visit(records[offset]); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }

@@ -1,0 +1,50 @@
+package inbound
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+)
+
+// describe implements app.Feature.Describe.
+func describe(program *app.Program) (all []contract.Description) {
+	for _, spec := range app.Items[Spec](program) {
+		all = append(all, contract.Description{
+			Name:                 spec.Name,
+			Kind:                 contract.Inbound,
+			Service:              spec.service(),
+			Commands:             spec.On.commands,
+			StoresForeignRecords: true,
+			Copies: contract.Copies{
+				Place:  "inbound-topics",
+				Item:   spec.Name,
+				Format: "The topics of inbounds (%s) belong to other teams, and keep their records.",
+			},
+		})
+	}
+
+	return all
+}
+
+// service returns the name of the service as which the commands are sent.
+func (s Spec) service() string { return "inbound." + s.Name }
+
+// recovered implements app.Feature.Recovered. It only tells the operator what to do.
+func recovered(_ context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, _ error) {
+	from := "TIME" // Records from before the first start may never have been meant to count, so "start" is no default.
+	if suggested := loss.RepeatFrom(); !suggested.IsZero() {
+		from = suggested.UTC().Format(time.RFC3339)
+	}
+
+	for _, spec := range app.Items[Spec](system.Program) {
+		notes = append(notes, fmt.Sprintf("The inbound %s may have processed records whose events are lost, and "+
+			"`consumer list` shows whether it waits. To read these records again, use `consumer seek %[1]s --all --to "+
+			"%s`, but with no time before its first start. Records whose events remain are recognized as duplicates, "+
+			"but only within the deduplication window.", spec.Name, from))
+	}
+
+	return notes, nil
+}
