@@ -7,7 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// HandlerCommand is the part of an wire.Command that handlers receive. It has the same fields as decider.CommandInfo,
+// HandlerCommand is the part of a wire.Command that handlers receive. It has the same fields as decider.CommandInfo,
 // which documents them, so that each type can be converted to the other.
 type HandlerCommand struct {
 	ID           string
@@ -34,7 +34,7 @@ func HandlerCommandOf(c *wire.Command) HandlerCommand {
 	}
 }
 
-// Command returns an wire.Command with these fields. Its other fields are zero.
+// Command returns a wire.Command with these fields. Its other fields are zero.
 func (c HandlerCommand) Command() wire.Command {
 	return wire.Command{
 		ID:           c.ID,

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -31,7 +31,7 @@ type step struct {
 	// emit adds a record to the current Kafka transaction.
 	emit emit
 	// reportPanic reports a decider that panicked. variant is the variant that decided, or empty for the default.
-	reportPanic func(p *partition, c *wire.Command, variant string, reason any, stack []byte)
+	reportPanic func(p *partition, c *wire.Command, variant string, recovered error)
 	// reportFailure reports a decision that failed because of a bug in the aggregate, not because of the caller.
 	// variant is as for reportPanic.
 	reportFailure func(p *partition, c *wire.Command, variant string, err error)
@@ -502,24 +502,18 @@ func (s *step) decodeBody(
 	contentType string,
 	data []byte,
 ) (body any, fields []event.FieldError, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			if s.reportPanic != nil {
-				s.reportPanic(part, cmd, "", reason, debug.Stack())
-			}
-
-			body = nil
-			fields = nil
-			err = fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
+	err = usercode.Catch(func() (err error) {
+		if body, err = typ.Codec.DecodeCommand(cmd.Type, contentType, data); err == nil {
+			fields = typ.Codec.ValidateCommand(body)
 		}
-	}()
 
-	body, err = typ.Codec.DecodeCommand(cmd.Type, contentType, data)
-	if err != nil {
-		return nil, nil, err
+		return err
+	})
+	if s.reportIfPanic(part, cmd, "", err) {
+		return nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 	}
 
-	return body, typ.Codec.ValidateCommand(body), nil
+	return body, fields, err
 }
 
 // attachState sets the outcome's version, and its state if the command requests the state.

@@ -3,10 +3,10 @@ package processor
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -78,22 +78,26 @@ const bodySize = 256
 
 // run calls the application's handlers, and leaves the decision in s.scratch.decision. It returns a rejection if the
 // handlers reject the command, panic or fail. Any other error means that the store has failed.
-func (s *step) run(part *partition, att *attempt) (err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			stack := debug.Stack()
-			if inner, ok := reason.(trialPanic); ok {
-				reason = inner.reason
-				stack = inner.stack
-			}
+func (s *step) run(part *partition, att *attempt) error {
+	err := usercode.Catch(func() error { return s.runUnprotected(part, att) })
+	if s.reportIfPanic(part, att.cmd, att.trial, err) {
+		return event.Reject(wire.CodeInternal, "the command could not be decided")
+	}
 
-			if s.reportPanic != nil {
-				s.reportPanic(part, att.cmd, att.trial, reason, stack)
-			}
+	return err
+}
 
-			err = event.Reject(wire.CodeInternal, "the command could not be decided")
-		}
-	}()
+// reportIfPanic reports err if it is a panic of the application's code, and returns whether it is.
+func (s *step) reportIfPanic(part *partition, cmd *wire.Command, variant string, err error) bool {
+	isPanic := usercode.IsPanic(err)
+	if isPanic && s.reportPanic != nil {
+		s.reportPanic(part, cmd, variant, err)
+	}
+
+	return isPanic
+}
+
+func (s *step) runUnprotected(part *partition, att *attempt) (err error) {
 	result := &s.scratch.decision
 	result.reset()
 	if att.transaction {

@@ -225,7 +225,7 @@ func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPa
 
 		var events int64
 		w.mu.Lock()
-		errChanged := owned.err == nil || err == nil || owned.err.Error() != err.Error()
+		wasStopped := owned.state == stopped
 		owned.err = err
 		switch {
 		case err == nil:
@@ -252,7 +252,7 @@ func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPa
 
 			return
 		case stopped:
-			if errChanged {
+			if !wasStopped {
 				w.log.Error("partition stopped", "topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
 			}
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -244,14 +245,8 @@ func isUnreadable(err error) bool {
 }
 
 // encodeState calls the codec and turns a panic into an error.
-func (p *partition) encodeState(stream *loadedStream) (data []byte, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			data = nil
-			err = fmt.Errorf("encode a state of %s: panic: %v", p.typ.Name, reason)
-		}
-	}()
-	return stream.typ.Codec.EncodeState(nil, stream.State)
+func (p *partition) encodeState(stream *loadedStream) ([]byte, error) {
+	return usercode.CatchResult(func() ([]byte, error) { return stream.typ.Codec.EncodeState(nil, stream.State) })
 }
 
 // encoded returns the encoded state of a stream. Without an error it is not nil, even if it has zero bytes.

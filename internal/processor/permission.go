@@ -3,7 +3,6 @@ package processor
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
@@ -298,27 +298,23 @@ func (s *step) callAuthorizer(
 	body any,
 	stream *loadedStream,
 ) (decision Decision) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			if s.reportPanic != nil {
-				s.reportPanic(part, cmd, "", reason, debug.Stack())
-			}
-
-			decision = Decision{}
-		}
-	}()
-	return s.auth.authorize.Authorize(&AuthorizationRequest{
-		Principal:  caller,
-		Command:    cmd.Type,
-		Tenant:     cmd.Tenant,
-		Aggregate:  cmd.Aggregate,
-		Stream:     cmd.Stream,
-		Exists:     stream.Version > 0,
-		Attributes: stream.typ.Attributes(stream.State),
-		Members:    stream.typ.MembersOf(cmd.Stream, stream.State),
-		Assigned:   stream.typ.Assigned(body),
-		Backdated:  !cmd.Time.IsZero(),
+	err := usercode.Catch(func() error {
+		decision = s.auth.authorize.Authorize(&AuthorizationRequest{
+			Principal:  caller,
+			Command:    cmd.Type,
+			Tenant:     cmd.Tenant,
+			Aggregate:  cmd.Aggregate,
+			Stream:     cmd.Stream,
+			Exists:     stream.Version > 0,
+			Attributes: stream.typ.Attributes(stream.State),
+			Members:    stream.typ.MembersOf(cmd.Stream, stream.State),
+			Assigned:   stream.typ.Assigned(body),
+			Backdated:  !cmd.Time.IsZero(),
+		})
+		return nil
 	})
+	s.reportIfPanic(part, cmd, "", err)
+	return decision
 }
 
 // logAppendTime is the type of timestamps that the broker sets.

@@ -2,12 +2,11 @@ package processor
 
 import (
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -15,7 +14,7 @@ import (
 const (
 	variantUsed     = "used"
 	variantUnsigned = "unsigned" // no signature covers the command's variant header
-	variantUnknown  = "unknown"  // the header is not an wire.Assignment, or the variant is not registered
+	variantUnknown  = "unknown"  // the header is not a wire.Assignment, or the variant is not registered
 	variantFailed   = "failed"   // the variant panicked, timed out, or returned an error other than a rejection
 )
 
@@ -84,27 +83,14 @@ type trials struct {
 	stuck func(aggregate, variant string, c *wire.Command)
 	// running holds the variants that timed out and have not returned, by aggregate type and name. Such a variant is
 	// not used until it returns.
-	running map[[2]string]<-chan trialResult
-}
-
-// trialResult is the result of a decision.
-type trialResult struct {
-	events []any
-	err    error
-	panic  *trialPanic
-}
-
-// trialPanic carries a panic and its stack to the goroutine that called trials.decide.
-type trialPanic struct {
-	reason any
-	stack  []byte
+	running map[[2]string]<-chan error
 }
 
 // errStuck reports that a variant did not return in time.
 var errStuck = errors.New("the variant does not return")
 
-// decide calls runVariant in a separate goroutine, and returns its results. If runVariant panics, decide panics with a
-// trialPanic. It returns errStuck if runVariant exceeds the timeout, or if an earlier call of the same variant is still
+// decide calls runVariant in a separate goroutine, and returns its results. If runVariant panics, decide panics with
+// the error of usercode.Go. It returns errStuck if runVariant exceeds the timeout, or if an earlier call of the same variant is still
 // running.
 func (t *trials) decide(cmd *wire.Command, variant string, runVariant func() ([]any, error)) ([]any, error) {
 	key := [2]string{cmd.Aggregate, variant}
@@ -117,31 +103,24 @@ func (t *trials) decide(cmd *wire.Command, variant string, runVariant func() ([]
 		}
 	}
 
-	done := make(chan trialResult, 1)
-	go func() {
-		// This error remains if the variant calls runtime.Goexit.
-		result := trialResult{err: fmt.Errorf("the variant %s ended its goroutine", variant)}
-		defer func() {
-			if reason := recover(); reason != nil {
-				result.panic = &trialPanic{reason, debug.Stack()}
-			}
+	var events []any
+	done := usercode.Go(func() (err error) {
+		events, err = runVariant()
+		return err
+	})
 
-			done <- result
-		}()
-		result.events, result.err = runVariant()
-	}()
 	timer := time.NewTimer(t.timeout)
 	defer timer.Stop()
 	select {
-	case result := <-done:
-		if result.panic != nil {
-			panic(*result.panic)
+	case err := <-done:
+		if usercode.IsPanic(err) {
+			panic(err)
 		}
 
-		return result.events, result.err
+		return events, err
 	case <-timer.C:
 		if t.running == nil {
-			t.running = map[[2]string]<-chan trialResult{}
+			t.running = map[[2]string]<-chan error{}
 		}
 
 		t.running[key] = done

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -82,8 +82,8 @@ func newWorker(p *Processor, index int) *worker {
 		}
 		w.log.Error(message, append(attrs, extraAttrs...)...)
 	}
-	w.step.reportPanic = func(part *partition, cmd *wire.Command, variant string, reason any, stack []byte) {
-		logFailure(part, cmd, variant, "panicked", "panic", redact.Panic(reason), "stack", string(stack))
+	w.step.reportPanic = func(part *partition, cmd *wire.Command, variant string, recovered error) {
+		logFailure(part, cmd, variant, "panicked", "error", recovered, usercode.Stack(recovered))
 		if hook := p.cfg.Hooks.Panicked; hook != nil {
 			hook(part.typ.Name)
 		}

@@ -161,16 +161,15 @@ func (f *function) run(ctx context.Context, stream event.StreamID, input proto.M
 	}
 
 	output := proto.Clone(input)
-	done := make(chan error, 1)
-	go func() {
+	returned := usercode.Go(func() error {
 		defer endCall()
-		f.call(ctx, stream, output, done)
-	}()
+		return f.Call(ctx, stream, output)
+	})
 
 	select {
-	case err := <-done:
+	case err := <-returned:
 		if err != nil {
-			return nil, err
+			return nil, redact.Error(err)
 		}
 	case <-ctx.Done():
 		return nil, fmt.Errorf("the function did not return in time: %w", ctx.Err())
@@ -199,14 +198,6 @@ func checkPreparedFields(command proto.Message) error {
 	}
 
 	return nil
-}
-
-// call calls the function, and sends its error to done, without quoted values. It converts a panic to an error.
-func (f *function) call(ctx context.Context, stream event.StreamID, command proto.Message, done chan<- error) {
-	err := errors.New("the function has called runtime.Goexit")
-	defer func() { done <- redact.Error(err) }()
-
-	err = usercode.Catch(func() error { return f.Call(ctx, stream, command) })
 }
 
 // report logs the error of a function, and returns the error for the sender. Apart from a rejection, the result does

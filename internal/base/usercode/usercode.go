@@ -22,17 +22,44 @@ type panicError struct {
 func (e *panicError) Error() string { return "the function panicked: " + redact.Panic(e.value) }
 
 // Catch calls f and returns its error. If f panics, Catch returns an error with the value of the panic, without the
-// parts in quotes.
+// parts in quotes. If f panics with such an error, Catch returns that error, which keeps the original stack.
 func Catch(f func() error) (err error) {
 	defer func() {
-		if value := recover(); value != nil {
+		switch value := recover().(type) {
+		case nil:
+		case *panicError:
+			err = value
+		default:
 			err = &panicError{value: value, stack: debug.Stack()}
 		}
 	}()
 	return f()
 }
 
-// IsPanic reports whether err is or wraps a panic that Catch or Call has recovered.
+// CatchResult is [Catch] for a function with a result, which is the zero value after a panic.
+func CatchResult[T any](f func() (T, error)) (result T, err error) {
+	err = Catch(func() (err error) {
+		result, err = f()
+		return err
+	})
+	return result, err
+}
+
+// Go calls f in a separate goroutine, and recovers a panic like [Catch]. The channel receives one error, even if f calls
+// runtime.Goexit. A caller that stops waiting leaves the goroutine behind, so f must not use memory that the caller
+// changes afterwards.
+func Go(f func() error) <-chan error {
+	returned := make(chan error, 1)
+	go func() {
+		var err error = &panicError{value: "runtime.Goexit was called"}
+		defer func() { returned <- err }()
+		err = Catch(f)
+	}()
+
+	return returned
+}
+
+// IsPanic reports whether err is or wraps a panic that this package has recovered.
 func IsPanic(err error) bool {
 	_, found := errors.AsType[*panicError](err)
 	return found
@@ -65,10 +92,10 @@ func (e *HangError) Error() string {
 	return fmt.Sprintf("the function has not returned within its timeout of %v", e.timeout)
 }
 
-// Call calls f in a separate goroutine, with a context that ends after the timeout. It recovers a panic like Catch.
+// Call calls f like [Go], with a context that ends after the timeout, and waits for it.
 //
 // If f does not return soon after its context has ended, Call returns a *HangError, or the error of ctx if that has
-// ended. So f must not use memory that the caller changes afterwards.
+// ended.
 func Call[T any](ctx context.Context, timeout time.Duration, f func(context.Context) (T, error)) (T, error) {
 	var zero, result T
 	if err := ctx.Err(); err != nil {
@@ -77,15 +104,10 @@ func Call[T any](ctx context.Context, timeout time.Duration, f func(context.Cont
 
 	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	returned := make(chan error, 1)
-	go func() {
-		var err error = &panicError{value: "runtime.Goexit was called"}
-		defer func() { returned <- err }()
-		err = Catch(func() (err error) {
-			result, err = f(callCtx)
-			return err
-		})
-	}()
+	returned := Go(func() (err error) {
+		result, err = f(callCtx)
+		return err
+	})
 
 	select {
 	case err := <-returned:

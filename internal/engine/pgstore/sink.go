@@ -122,16 +122,16 @@ func (s *session) Close() error { return nil }
 // DeadLetters returns the partition's dead letters, including the dropped ones that still permit a gap.
 func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
-		SELECT stream, "offset", reason, attempts, dead_lettered_at, retry, false FROM {meta}.dead_letters
+		SELECT stream, "offset", reason, attempts, dead_lettered_at, retry, false, dependent FROM {meta}.dead_letters
 		WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 		UNION ALL
-		SELECT stream, "offset", reason, attempts, dropped_at, false, true FROM {meta}.dropped
+		SELECT stream, "offset", reason, attempts, dropped_at, false, true, false FROM {meta}.dropped
 		WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND NOT passed
 		ORDER BY 2`, s.key()...)
 	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.DeadLetter, error) {
 		var letter runner.DeadLetter
 		err := row.Scan(&letter.Stream, &letter.Offset, &letter.Reason, &letter.Attempts, &letter.DeadLetteredAt,
-			&letter.Retry, &letter.Dropped)
+			&letter.Retry, &letter.Dropped, &letter.IsDependent)
 		return letter, err
 	})
 	if err != nil {
@@ -381,6 +381,7 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []ru
 	attempts := make([]int32, n)
 	retries := make([]bool, n)
 	times := make([]time.Time, n)
+	dependent := make([]bool, n)
 	for i, letter := range letters {
 		offsets[i] = letter.Offset
 		streams[i] = projection.Text(string(letter.Stream))
@@ -388,14 +389,16 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []ru
 		attempts[i] = int32(letter.Attempts)
 		retries[i] = letter.Retry
 		times[i] = letter.DeadLetteredAt
+		dependent[i] = letter.IsDependent
 	}
 
 	statements.Queue(s.SQL(`INSERT INTO {meta}.dead_letters
-			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, dead_lettered_at)
+			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, dead_lettered_at,
+			dependent)
 		SELECT $1, $2, $3, $4, $5, u.*
-		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[]) AS u
+		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[], $12::bool[]) AS u
 		ON CONFLICT (consumer, version, aggregate, source, partition, "offset") DO UPDATE SET
-			reason = excluded.reason, attempts = excluded.attempts,
+			reason = excluded.reason, attempts = excluded.attempts, dependent = excluded.dependent,
 			retry = excluded.retry, dead_lettered_at = excluded.dead_lettered_at`),
-		append(key, offsets, streams, reasons, attempts, retries, times)...)
+		append(key, offsets, streams, reasons, attempts, retries, times, dependent)...)
 }

@@ -352,6 +352,7 @@ func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts in
 		Offset:         offset,
 		Reason:         reason,
 		Attempts:       attempts,
+		IsDependent:    errors.Is(err, ErrDependent),
 		DeadLetteredAt: time.Now(),
 	}
 }

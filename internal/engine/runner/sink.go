@@ -147,7 +147,13 @@ type DeadLetter struct {
 	// Dropped is set by an operator to skip the event permanently. The dead letter no longer blocks its stream, but
 	// remains until the stream's next event has been applied across the gap (Batch.Gaps).
 	Dropped bool
+	// IsDependent is true if the sink has rejected the event with ErrDependent.
+	IsDependent bool
 }
+
+// ErrDependent is a sink's reason for rejecting an event that another consumer has dead-lettered. The sink must mark the
+// dead letter for a retry when that consumer has caught up.
+var ErrDependent = errors.New("its row is dead-lettered, and has to be updated first")
 
 // RejectionError is a sink's error for an event that it rejects. The runner dead-letters the event and all later events
 // of its stream.

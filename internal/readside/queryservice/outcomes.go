@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -198,7 +198,7 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, perm
 		return false
 	}
 
-	isVisible, _ := CatchPanic(func() (bool, error) {
+	isVisible, _ := usercode.CatchResult(func() (bool, error) {
 		if outcome.State == nil {
 			ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
 			defer cancel()
@@ -345,14 +345,4 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 func (s *Service) waitForHistory(ctx context.Context, position event.Position) error {
 	_, err := s.cfg.Progress[readstore.HistoryModel.Name].Wait(ctx, []event.Position{position})
 	return err
-}
-
-// CatchPanic calls f, and turns a panic into an error. Use it around code that calls the functions of an aggregate.
-func CatchPanic[T any](f func() (T, error)) (result T, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the aggregate panicked: %s", redact.Panic(reason))
-		}
-	}()
-	return f()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
@@ -103,7 +104,7 @@ func (s *Service) CanSendTo(
 	}
 
 	// If a function of the aggregate panics, the processor denies the command, too.
-	decision, _ := CatchPanic(func() (policy.Decision, error) {
+	decision, _ := usercode.CatchResult(func() (policy.Decision, error) {
 		return s.cfg.Access.Command(&policy.Request{
 			Principal:  caller,
 			Command:    command.Type,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
 // Scope is the set of a read model's rows that a principal may see. A row is in the scope if it matches at least one of
@@ -63,12 +63,7 @@ func (s Scope) ContainsStream(typ *aggregates.Type, id event.StreamID, state any
 		return s.IsAll(), nil
 	}
 
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("a relation of %s/%s panicked: %s", typ.Name, id, redact.Panic(reason))
-		}
-	}()
-	return s.Contains(typ.MembersOf(id, state)), nil
+	return usercode.CatchResult(func() (bool, error) { return s.Contains(typ.MembersOf(id, state)), nil })
 }
 
 // ContainsInEveryState reports whether the ID of a stream is enough to know that the scope contains the stream. The

@@ -115,8 +115,7 @@ func (r *run) execute(ctx context.Context) error {
 	renewals := time.NewTicker(r.timing.renew)
 	defer renewals.Stop()
 
-	returned := make(chan error, 1)
-	go func() { returned <- r.call(runCtx) }()
+	returned := usercode.Go(func() error { return r.call(runCtx) })
 
 	stopping := ctx.Done()
 	var graceOver <-chan time.Time

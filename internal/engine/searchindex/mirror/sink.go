@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -56,10 +55,6 @@ type session struct {
 	partition runner.Partition
 }
 
-// staleRowReason is the reason of a dead letter for a stream whose row does not include its latest events. The text is
-// stored with dead letters and identifies them later, so it must not change.
-const staleRowReason = "its row is dead-lettered, and has to be updated first"
-
 // DeadLetters implements runner.Session. Streams that were dead-lettered because of their rows are retried once the
 // rows are up to date.
 func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
@@ -70,7 +65,7 @@ func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 
 	var waiting []string
 	for _, letter := range letters {
-		if strings.Contains(letter.Reason, staleRowReason) {
+		if letter.IsDependent {
 			waiting = append(waiting, string(letter.Stream))
 		}
 	}
@@ -82,7 +77,7 @@ func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	staleRows, err := s.deadLetteredRows(ctx, waiting)
 	for i := range letters {
 		_, stillStale := staleRows[letters[i].Stream]
-		if !stillStale && strings.Contains(letters[i].Reason, staleRowReason) {
+		if !stillStale && letters[i].IsDependent {
 			letters[i].Retry = true
 		}
 	}
@@ -106,7 +101,7 @@ func (s session) rejectStale(ctx context.Context, batch *runner.Batch) error {
 	for i := range batch.Events {
 		from, isStale := staleFrom[batch.Events[i].Key()]
 		if isStale && batch.Events[i].Offset >= from {
-			rejections = append(rejections, runner.Reject(&batch.Events[i], errors.New(staleRowReason)))
+			rejections = append(rejections, runner.Reject(&batch.Events[i], runner.ErrDependent))
 		}
 	}
 

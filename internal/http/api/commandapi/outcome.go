@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -177,7 +178,7 @@ func (h *Handler) renderState(
 	outcome wire.Outcome,
 	load func() (any, error),
 ) []byte {
-	text, err := queryservice.CatchPanic(func() ([]byte, error) {
+	text, err := usercode.CatchResult(func() ([]byte, error) {
 		state, err := load()
 		if err != nil || state == nil {
 			return apicore.Null, err

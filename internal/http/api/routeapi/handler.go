@@ -148,8 +148,7 @@ func (h *Handler) run(call *apicore.Call, request *http.Request, body bufferedBo
 	ctx := request.Context()
 	request.Body = io.NopCloser(bytes.NewReader(body.data))
 	response := &bufferedResponse{header: http.Header{}}
-	returned := make(chan error, 1)
-	go func() {
+	returned := usercode.Go(func() error {
 		defer endCall()
 		defer body.release()
 		err := usercode.Catch(func() error { return h.route.Handle(response, request) })
@@ -163,8 +162,8 @@ func (h *Handler) run(call *apicore.Call, request *http.Request, body bufferedBo
 			h.log.Error("the handler of a route panicked", "traceId", traceID, "error", err, stack)
 		}
 
-		returned <- err
-	}()
+		return err
+	})
 
 	select {
 	case err := <-returned:

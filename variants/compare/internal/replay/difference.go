@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
 // The kinds of differences.
@@ -139,13 +140,8 @@ func describeResult(res *result, render func(body any) json.RawMessage) ExampleD
 }
 
 // asJSON renders a body, or returns nil if it cannot be rendered.
-func asJSON(codec aggregates.Codec, body any) (data json.RawMessage) {
-	defer func() {
-		if recover() != nil {
-			data = nil
-		}
-	}()
-	b, err := codec.JSON(body)
+func asJSON(codec aggregates.Codec, body any) json.RawMessage {
+	b, err := usercode.CatchResult(func() ([]byte, error) { return codec.JSON(body) })
 	if err != nil || !json.Valid(b) {
 		return nil
 	}
