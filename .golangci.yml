@@ -84,7 +84,7 @@ linters:
         1-event:
           list-mode: strict
           files: ["**/event/*.go", "**/internal/security/secret/*.go", "!$test"]
-          allow: [$gostd]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/internal/base/hidden, github.com/cqrsflow/cqrsflow/internal/wire/maxsize]
         1-principal:
           list-mode: strict
           files: ["**/event/principal/*.go", "!$test"]

@@ -395,7 +395,9 @@ func TestInvalidDevTenantIsRejected(t *testing.T) {
 
 func TestDevTenantNeedsTenants(t *testing.T) {
 	t.Parallel()
-	cfg := cqrsflow.Config{Authenticate: login, DataDir: t.TempDir(), OpsAddr: free, Logger: slog.New(slog.DiscardHandler)}
+	cfg := cqrsflow.Config{
+		Authenticate: login, DataDir: t.TempDir(), OpsAddr: free, Logger: slog.New(slog.DiscardHandler),
+	}
 	app, err := cqrsflow.New(cfg, cqrsflow.Aggregate(order.Aggregate), accounts.Config{DevTenant: "acme"}.Part(),
 		embedded.Config{Kafka: free}.Part())
 	if err != nil {

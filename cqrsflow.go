@@ -137,9 +137,9 @@ func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}
 // Connect token. A service selects a tenant with principal.WithTenant or with the header Cqrs-Tenant. A caller without
 // a tenant gets event.ErrNoTenant, which is 403 over HTTP.
 //
-// Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see projection.Spec) stay within the
-// tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics already
-// exist. See docs/guides/tenants.md for details.
+// Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see projection.Spec) stay within
+// the tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics
+// already exist. See docs/guides/tenants.md for details.
 func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 
 // Removed declares that the aggregate types, reactors, subscribers, outbound topics or schedules with these names are

@@ -481,7 +481,9 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 	}
 
 	t.Run("without policies and keys, anyone could forge the signature", func(t *testing.T) {
-		cfg := cqrsflow.Config{Kafka: []kgo.Opt{kgo.SeedBrokers(free)}, PolicyMode: "off", ProcessRoles: []string{"command"}}
+		cfg := cqrsflow.Config{
+			Kafka: []kgo.Opt{kgo.SeedBrokers(free)}, PolicyMode: "off", ProcessRoles: []string{"command"},
+		}
 		_, err := cqrsflow.New(cfg, complete()...)
 		require.ErrorIs(t, err, event.ErrConfig)
 		require.ErrorContains(t, err, "even without policies")

@@ -81,9 +81,9 @@ func (r Reader[S]) Events(
 		})
 }
 
-// List iterates over the streams in the aggregate's [List] that match all filters (such as [query.Equal]) and query.Search, in
-// the order of query.Sort. It fetches one page at a time, so you can stop whenever you have enough. An error ends the
-// iteration. For an aggregate with a decider.View, use [ListViews].
+// List iterates over the streams in the aggregate's [List] that match all filters (such as [query.Equal]) and
+// query.Search, in the order of query.Sort. It fetches one page at a time, so you can stop whenever you have enough. An
+// error ends the iteration. For an aggregate with a decider.View, use [ListViews].
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
 	return ListViews[S](ctx, r, options...)
 }

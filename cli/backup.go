@@ -291,7 +291,8 @@ func printConsumers(w io.Writer, restored *backup.Restored) {
 	}
 
 	if len(restored.Pending) > 0 {
-		fmt.Fprintln(w, "If the former system has handled such events since, their calls and outbound records are repeats.")
+		fmt.Fprintln(w, "If the former system has handled such events since, their calls and outbound records are "+
+			"repeats.")
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(restored.FromStart)) {

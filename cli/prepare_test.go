@@ -58,7 +58,9 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 	parts := append(freight.Parts(quoteByQuery),
 		app.PartOf(program.Part{Import: &program.Import{Name: "booking", Read: readBooking}}),
 		compare.Part(), embedded.Config{Kafka: freePort}.Part())
-	cfg := cqrsflow.Config{DataDir: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler)}
+	cfg := cqrsflow.Config{
+		DataDir: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler),
+	}
 	server, err := cqrsflow.New(cfg, parts...)
 	require.NoError(t, err)
 

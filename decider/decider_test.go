@@ -57,7 +57,8 @@ func TestDecideAndEvolve(t *testing.T) {
 		t.Error(err)
 	}
 
-	if _, err := account.Decide(decider.CommandInfo{}, before, &orderv1.PayOrder{}); !errors.Is(err, event.ErrUnknownType) {
+	if _, err := account.Decide(decider.CommandInfo{}, before, &orderv1.PayOrder{}); !errors.Is(err,
+		event.ErrUnknownType) {
 		t.Errorf("a command without a handler: got %v, want ErrUnknownType", err)
 	}
 }

@@ -29,7 +29,8 @@ func ExampleNew() {
 
 	state := customer.Fold()
 	for _, order := range []string{"o-1", "o-1"} {
-		events, err := customer.Decide(decider.CommandInfo{Stream: "ada"}, state, &customerv1.RecordPurchase{Order: order})
+		events, err := customer.Decide(decider.CommandInfo{Stream: "ada"}, state,
+			&customerv1.RecordPurchase{Order: order})
 		state = customer.Evolve(state, events...)
 		fmt.Println(state.OrderIds, err)
 	}

@@ -78,10 +78,17 @@ func (e *Envelope) Target() Address {
 func (e *Envelope) Key() StreamKey { return e.Address().Key() }
 
 // ID returns the event's ID, "<stream>/<version>", which is unique within an aggregate type and a tenant. For an ID
-// that is unique in the whole system, use [Address.Origin].
+// that is unique in the whole system, use [Envelope.IdempotencyKey].
 func (e *Envelope) ID() string { return eventID(string(e.Stream), e.Version) }
 
 func eventID(stream string, v Version) string { return stream + "/" + strconv.FormatInt(int64(v), 10) }
+
+// IdempotencyKey returns a key with which another system can recognize repeated calls for the event, such as
+// "acme/order/o-1/3@1790000000123456". It is unique in the whole system. Unlike the version, it is not used again for
+// another event after a restore or a recovery has lost this one, because it contains the recorded time.
+func (e *Envelope) IdempotencyKey() string {
+	return e.Address().Origin(e.Version) + "@" + strconv.FormatInt(e.RecordedTime.UnixMicro(), 10)
+}
 
 // Position returns the position of the command that appended the event.
 func (e *Envelope) Position() Position {

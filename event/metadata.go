@@ -26,7 +26,8 @@ type Metadata map[string]string
 // Check returns an error that wraps [ErrInvalid] if m exceeds a limit or contains an invalid key or value.
 func (m Metadata) Check() error {
 	if len(m) > maxsize.MetadataPairs {
-		return fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed", ErrInvalid, len(m), maxsize.MetadataPairs)
+		return fmt.Errorf("%w: the metadata has %d pairs; at most %d are allowed", ErrInvalid, len(m),
+			maxsize.MetadataPairs)
 	}
 
 	for key, value := range m {

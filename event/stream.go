@@ -19,7 +19,8 @@ func CheckStreamID[T ~string | ~[]byte](s T) error {
 		return fmt.Errorf("%w: the stream ID is empty; it needs 1 to %d characters", ErrInvalid, maxsize.StreamID)
 	}
 	if len(s) > maxsize.StreamID {
-		return fmt.Errorf("%w: the stream ID has %d bytes; at most %d are allowed", ErrInvalid, len(s), maxsize.StreamID)
+		return fmt.Errorf("%w: the stream ID has %d bytes; at most %d are allowed", ErrInvalid, len(s),
+			maxsize.StreamID)
 	}
 
 	dots := 0

@@ -1,5 +1,5 @@
-// Package part defines the type that [github.com/cqrsflow/cqrsflow.Part] is an alias of. It lets the packages projection,
-// reactor and subscriber return a part without linking the server. Applications need not import it.
+// Package part defines the type that [github.com/cqrsflow/cqrsflow.Part] is an alias of. It lets the packages
+// projection, reactor and subscriber return a part without linking the server. Applications need not import it.
 package part
 
 import "github.com/cqrsflow/cqrsflow/internal/base/hidden"

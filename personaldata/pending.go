@@ -116,8 +116,8 @@ func unhandledErasure(consumer contract.Description) Pending {
 	return Pending{
 		Kind:     strings.ReplaceAll(consumer.Kind.Noun(), " ", "_"),
 		Consumer: consumer.Name,
-		Description: fmt.Sprintf("The %s has not passed the erasure on yet, or has dropped it; `cqrsflow consumer list "+
-			"%s` shows its state.", consumer, consumer.Name),
+		Description: fmt.Sprintf("The %s has not passed the erasure on yet, or has dropped it; `cqrsflow consumer "+
+			"list %s` shows its state.", consumer, consumer.Name),
 	}
 }
 

@@ -222,7 +222,8 @@ func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) 
 	isNoSender := func(c consumeradmin.Consumer) bool {
 		return !slices.ContainsFunc(senders, func(sender effectConsumer) bool { return sender.Name == c.Name() })
 	}
-	letters, err := consumeradmin.DeadLettersOf(ctx, slices.DeleteFunc(slices.Clone(s.Consumers().Consumers), isNoSender)...)
+	selected := slices.DeleteFunc(slices.Clone(s.Consumers().Consumers), isNoSender)
+	letters, err := consumeradmin.DeadLettersOf(ctx, selected...)
 	letters = slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool { return !letter.Unverified })
 	if len(letters) == 0 {
 		return nil, err

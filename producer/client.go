@@ -119,7 +119,8 @@ func WithMetadata(m event.Metadata) CommandOption {
 // command was decided. The rejection's code comes from the handler, such as "ticket_not_open", or from the processor,
 // such as [CodeVersionConflict].
 //
-// After [event.ErrInvalid] or [event.ErrUnavailable], the command was not stored. After [event.ErrOutcomeUnknown], it may have been stored: retry with the same ID, which is in the Result's CommandID.
+// After [event.ErrInvalid] or [event.ErrUnavailable], the command was not stored. After [event.ErrOutcomeUnknown], it
+// may have been stored: retry with the same ID, which is in the Result's CommandID.
 //
 // If ctx is the context of a subscriber's handler, the command is a consequence of the handler's event, like the
 // command of a reactor: it continues the event's correlation ID, metadata and trace, and a caller who awaits an event
@@ -131,8 +132,8 @@ func WithMetadata(m event.Metadata) CommandOption {
 //   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
 //
 // If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
-// docs/concepts/consumers.md). Do then returns an error that is no rejection, and so do all further calls for the event. The event
-// becomes a dead letter, whatever the handler returns.
+// docs/concepts/consumers.md). Do then returns an error that is no rejection, and so do all further calls for the
+// event. The event becomes a dead letter, whatever the handler returns.
 //
 // If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
 // becomes a dead letter. Unless the subscriber has RetryFor, that includes all rejections by aggregates and policies.
@@ -385,12 +386,12 @@ func isFinal(err error, canWait bool) bool {
 	}
 
 	switch rejection.Code {
-	case wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed, wire.CodeCommandIDReused,
-		wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary, wire.CodeStepOnly, wire.CodeTenantRequired,
-		wire.CodeRejectedByOperator:
+	case wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed,
+		wire.CodeCommandIDReused, wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary,
+		wire.CodeStepOnly, wire.CodeTenantRequired, wire.CodeRejectedByOperator:
 		return true
-	case wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand, wire.CodeNotPrepared,
-		wire.CodeStreamUndecodable:
+	case wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand,
+		wire.CodeNotPrepared, wire.CodeStreamUndecodable:
 		// The next call reads another version, or a rolling update or the rotation of a key ends.
 		return false
 	default:

@@ -14,8 +14,8 @@
 //
 // # Filters
 //
-// The filters are [Equal], [In], [AllOf], [AtLeast], [AtMost], [EarlierThan] and [Not]. A row must match all filters of a
-// read.
+// The filters are [Equal], [In], [AllOf], [AtLeast], [AtMost], [EarlierThan] and [Not]. A row must match all filters of
+// a read.
 //
 // The field must be one of those passed to cqrsflow.List. Use its JSON name, such as "serialNumber" or "address.city".
 //

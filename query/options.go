@@ -9,8 +9,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 )
 
-// Option configures a typed read. If an option does not apply to the read, the read returns [event.ErrInvalid]. The zero
-// value changes nothing.
+// Option configures a typed read. If an option does not apply to the read, the read returns [event.ErrInvalid]. The
+// zero value changes nothing.
 type Option struct{ option }
 
 type option = hidden.Value[readoptions.Option]

@@ -27,14 +27,15 @@ import (
 // If m cannot be encoded, for example because its text is not valid UTF-8, the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) { return codec.JSON(m) }
 
-// ParseJSON resets m and decodes JSON into it, as the HTTP API does. Unknown and duplicate fields are errors, and an enum
-// value can be given by its word, its name or its number. Errors wrap [event.ErrMalformed], and are fit for clients.
+// ParseJSON resets m and decodes JSON into it, as the HTTP API does. Unknown and duplicate fields are errors, and an
+// enum value can be given by its word, its name or its number. Errors wrap [event.ErrMalformed], and are fit for
+// clients.
 func ParseJSON(data []byte, m proto.Message) error {
 	return codec.Unmarshal(codec.ContentTypeJSON, data, m)
 }
 
-// Validate checks a message against the protovalidate rules in its schema, as the command processor does. It returns nil
-// if m is valid, and otherwise at most 100 errors, in schema order.
+// Validate checks a message against the protovalidate rules in its schema, as the command processor does. It returns
+// nil if m is valid, and otherwise at most 100 errors, in schema order.
 func Validate(m proto.Message) []event.FieldError { return codec.Validate(m) }
 
 // Word returns the form of an enum value that cqrsflow uses in JSON, such as "placed" for ORDER_STATUS_PLACED. Use it

@@ -31,9 +31,9 @@ type Spec struct {
 	SchemaVersion int
 	// Migrations contains the numbered SQL files that create the tables, in the format of goose.
 	Migrations fs.FS
-	// SQLViews defines the views that readers use, in the schema <prefix>_views. Each key is the name of such a view. The
-	// key's value names the read model's table or view from which that view selects. If SQLViews is nil, there is one
-	// view, which shows the table or view that is named after the projection.
+	// SQLViews defines the views that readers use, in the schema <prefix>_views. Each key is the name of such a view.
+	// The key's value names the read model's table or view from which that view selects. If SQLViews is nil, there is
+	// one view, which shows the table or view that is named after the projection.
 	SQLViews map[string]string
 
 	// On contains the handlers for event types. Events of other types are ignored. If one of the types has personal
@@ -90,7 +90,9 @@ type Spec struct {
 	CopyRetained func(ctx context.Context, tx pgx.Tx, fromSchema string) error
 }
 
-// Part adds a projection to an application. It runs in the process role "project". Like the built-in projections, it has migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After. If the Spec is invalid, the application fails to start with an error that wraps [event.ErrConfig].
+// Part adds a projection to an application. It runs in the process role "project". Like the built-in projections, it
+// has migrations, rebuilds, a dead-letter queue and metrics, and it supports the header Cqrs-After. If the Spec is
+// invalid, the application fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) (p part.Part) {
 	hidden.Set[any](&p, spec)
 	return p

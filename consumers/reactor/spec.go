@@ -38,7 +38,8 @@ type Spec struct {
 	On []Handler
 }
 
-// Part adds a reactor to an application. It runs in the process role "react". If the Spec is invalid, the application fails to start with an error that wraps [event.ErrConfig].
+// Part adds a reactor to an application. It runs in the process role "react". If the Spec is invalid, the application
+// fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) (p part.Part) {
 	hidden.Set[any](&p, spec)
 	return p

@@ -37,7 +37,8 @@ import (
 
 // Spec specifies a schedule. All fields except Timeout are required.
 type Spec struct {
-	// Name identifies the schedule's progress, so it must not change (see cqrsflow.Removed). It is a lower-case letter, followed by at most 40 lower-case letters, digits and underscores.
+	// Name identifies the schedule's progress, so it must not change (see cqrsflow.Removed). It is a lower-case letter,
+	// followed by at most 40 lower-case letters, digits and underscores.
 	Name string
 	// Cron has the five fields of crontab(5): minute, hour, day of month (L is the last day), month and day of week (0
 	// and 7 are Sunday). For example, "30 2 * * *" means every day at 02:30. If both day fields are restricted, a day

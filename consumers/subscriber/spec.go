@@ -38,13 +38,13 @@ type Spec struct {
 	// If RetryFor is 0, a failing event is retried until it succeeds, and the other events of its partition wait. That
 	// needs fewer writes to PostgreSQL.
 	RetryFor time.Duration
-	// RetryKey names what the handlers depend on for an event, such as the customer whose webhook they call. While an event
-	// fails, the other events of its key wait without a call, and an endpoint that hangs gets only a few calls. Events
-	// with the same key are not ordered, unless they have the same stream.
+	// RetryKey names what the handlers depend on for an event, such as the customer whose webhook they call. While an
+	// event fails, the other events of its key wait without a call, and an endpoint that hangs gets only a few calls.
+	// Events with the same key are not ordered, unless they have the same stream.
 	//
 	// RetryKey needs RetryFor, and must be a pure function. The result can have any length. Operators see its first 200
-	// bytes, so it must not be personal data. Each tenant has separate keys. If RetryKey is nil or returns "", the key is
-	// the event's stream.
+	// bytes, so it must not be personal data. Each tenant has separate keys. If RetryKey is nil or returns "", the key
+	// is the event's stream.
 	RetryKey func(*event.Recorded) string
 	// MaxWaiting is the number of waiting events in one partition at which the subscriber stops reading that partition,
 	// so that a general outage does not copy the log to PostgreSQL. It needs RetryFor. The default is 100,000.
@@ -62,7 +62,8 @@ type Spec struct {
 	On []Handler
 }
 
-// Part adds a subscriber to an application. It runs in the process role "project". If the Spec is invalid, the application fails to start with an error that wraps [event.ErrConfig].
+// Part adds a subscriber to an application. It runs in the process role "project". If the Spec is invalid, the
+// application fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) (p part.Part) {
 	hidden.Set[any](&p, spec)
 	return p

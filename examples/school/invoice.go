@@ -19,7 +19,9 @@ var Counters = decider.New[*schoolv1.Counter]("counter", boundary,
 // Invoices belong to their students.
 var Invoices = decider.New[*schoolv1.Invoice]("invoice", boundary,
 	decider.Relation("owner", (*schoolv1.Invoice).GetStudent),
-	decider.Handle(func(_ decider.CommandInfo, _ *schoolv1.Invoice, cmd *schoolv1.IssueInvoice) (decider.Events, error) {
+	decider.Handle(func(
+		_ decider.CommandInfo, _ *schoolv1.Invoice, cmd *schoolv1.IssueInvoice,
+	) (decider.Events, error) {
 		return decider.Events{&schoolv1.InvoiceIssued{Invoice: cmd.Invoice}}, nil
 	}, decider.Step),
 	decider.Apply(func(s *schoolv1.Invoice, e *schoolv1.InvoiceIssued) {

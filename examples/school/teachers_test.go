@@ -104,7 +104,8 @@ func TestTeachersSeeTheirOwnCourses(t *testing.T) {
 		}
 
 		for teacher, want := range map[string]int{"teacher-grace": 1, "teacher-eve": 0} {
-			seats, err := cqrsflow.RunQuery(cqrsflowtest.AsUser(t, "staff/"+teacher, "teacher"), cqrsflowtest.Start(t).App,
+			seats, err := cqrsflow.RunQuery(cqrsflowtest.AsUser(t, "staff/"+teacher, "teacher"),
+				cqrsflowtest.Start(t).App,
 				school.RosterOfCourse, query.Param("id", "go"))
 			if err != nil || len(seats) != want {
 				t.Errorf("%s gets the roster %v, %v; want %d seats", teacher, seats, err, want)

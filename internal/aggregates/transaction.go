@@ -194,7 +194,8 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	}
 
 	if len(tx.Events)+len(bodies) > MaxTxEvents {
-		return nil, tx.Fail(event.Reject(wire.CodeTransactionTooLarge, "the transaction would append more than %d events",
+		return nil, tx.Fail(event.Reject(wire.CodeTransactionTooLarge,
+			"the transaction would append more than %d events",
 			MaxTxEvents))
 	}
 

@@ -13,8 +13,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-// Effects returns the program's consumers whose work cannot be rebuilt from the log. personalStores names the subscribers
-// that store personal data in another release, and therefore skip no erasure in this one.
+// Effects returns the program's consumers whose work cannot be rebuilt from the log. personalStores names the
+// subscribers that store personal data in another release, and therefore skip no erasure in this one.
 func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
 	for _, r := range p.Reactors {
 		commands := slices.Sorted(maps.Keys(r.Targets))
@@ -35,8 +35,8 @@ func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
 // Effects is Program.Effects with the subscribers as this process runs them.
 func (p *Process) Effects() []contract.Effects { return p.Program.Effects(p.personalStores...) }
 
-// UnknownEffects returns a consumer of each kind that another release may run under a name. Those of the wrong kinds have
-// no pending work, except that the last one accepts the offsets of any kind.
+// UnknownEffects returns a consumer of each kind that another release may run under a name. Those of the wrong kinds
+// have no pending work, except that the last one accepts the offsets of any kind.
 func UnknownEffects(name string) []contract.Effects {
 	return []contract.Effects{
 		subscribers.Effects{Spec: subscriber.Spec{Name: name}},
@@ -89,8 +89,8 @@ func (p *Program) ConsumerNames(settings *config.Settings) (names []string) {
 	return names
 }
 
-// CheckConsumerName returns an error if a feature's consumer has an invalid name, or shares its name with another consumer. Operators select
-// all kinds of consumers by their names.
+// CheckConsumerName returns an error if a feature's consumer has an invalid name, or shares its name with another
+// consumer. Operators select all kinds of consumers by their names.
 func (p *Program) CheckConsumerName(name string) error {
 	if err := contract.CheckName(name); err != nil {
 		return err

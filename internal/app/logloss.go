@@ -12,12 +12,12 @@ type LogLoss struct {
 	LastEvent time.Time
 }
 
-// mirrorLag is how far a repetition should begin before the last intact event. It covers a mirror and consumers that were
-// behind, and is well within the deduplication window.
+// mirrorLag is how far a repetition should begin before the last intact event. It covers a mirror and consumers that
+// were behind, and is well within the deduplication window.
 const mirrorLag = time.Hour
 
-// RepeatFrom returns a time from which a repetition should cover all lost work, or the zero time if none is known. For a
-// copy, it is a full hour.
+// RepeatFrom returns a time from which a repetition should cover all lost work, or the zero time if none is known. For
+// a copy, it is a full hour.
 func (l LogLoss) RepeatFrom() time.Time {
 	switch {
 	case l.Copied && !l.LastEvent.IsZero():

@@ -34,8 +34,8 @@ type Description struct {
 	// and its dead letters in a Kafka transaction. A backup reads the pending work of such a consumer after its cut.
 	//
 	// Otherwise the consumer's handlers may do anything, such as read earlier states or send commands, and its progress
-	// is in PostgreSQL. A backup reads that progress before its cut. An event would otherwise count as handled, although
-	// the cut lacks the command that its handler has sent.
+	// is in PostgreSQL. A backup reads that progress before its cut. An event would otherwise count as handled,
+	// although the cut lacks the command that its handler has sent.
 	IsTransactional bool
 	// Targets are the logs to which a transactional consumer sends commands.
 	Targets []string
@@ -74,7 +74,8 @@ func (d Description) ReadsAny(logs ...string) bool {
 }
 
 // Effects is a consumer of events whose work cannot be rebuilt from the log: a reactor, an outbound topic or a
-// subscriber. Its methods work on the state in Kafka and PostgreSQL, so the consumer may run in any process, or nowhere.
+// subscriber. Its methods work on the state in Kafka and PostgreSQL, so the consumer may run in any process, or
+// nowhere.
 type Effects interface {
 	Describe() Description
 	// Pending returns the events that the consumer has not finished now. In case of doubt, it includes an event.

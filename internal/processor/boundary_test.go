@@ -36,7 +36,9 @@ var (
 		) (decider.Events, error) {
 			return decider.Events{&schoolv1.EmailChanged{Email: cmd.Email}}, nil
 		}),
-		decider.Handle(func(_ decider.CommandInfo, _ *schoolv1.Student, cmd *schoolv1.JoinCourse) (decider.Events, error) {
+		decider.Handle(func(
+			_ decider.CommandInfo, _ *schoolv1.Student, cmd *schoolv1.JoinCourse,
+		) (decider.Events, error) {
 			return decider.Events{&schoolv1.EmailChanged{Email: cmd.Course}}, nil // any text
 		}, decider.Step),
 		decider.Apply(func(s *schoolv1.Student, e *schoolv1.EmailChanged) { s.Email = e.Email }))
@@ -46,7 +48,9 @@ var (
 
 func tally(name string, options ...decider.Option) *decider.Aggregate[*schoolv1.Counter] {
 	return decider.New[*schoolv1.Counter](name, append(options,
-		decider.Handle(func(_ decider.CommandInfo, s *schoolv1.Counter, _ *schoolv1.DrawNumber) (decider.Events, error) {
+		decider.Handle(func(
+			_ decider.CommandInfo, s *schoolv1.Counter, _ *schoolv1.DrawNumber,
+		) (decider.Events, error) {
 			return decider.Events{&schoolv1.NumberDrawn{Number: s.Last + 1}}, nil
 		}),
 		decider.Apply(func(s *schoolv1.Counter, e *schoolv1.NumberDrawn) { s.Last = e.Number }))...)

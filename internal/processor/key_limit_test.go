@@ -23,7 +23,9 @@ import (
 // crowds derives many subjects from a small command. The name is the number of events, and the country is the number
 // of subjects in each event.
 var crowds = aggregates.MustTypeOf(decider.New[*hotelv1.Guest]("account",
-	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Register) (events decider.Events, _ error) {
+	decider.Handle(func(
+		_ decider.CommandInfo, _ *hotelv1.Guest, cmd *hotelv1.Register,
+	) (events decider.Events, _ error) {
 		eventCount, _ := strconv.Atoi(cmd.Name)
 		subjectCount, _ := strconv.Atoi(cmd.Country)
 		booked := &hotelv1.Booked{}

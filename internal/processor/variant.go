@@ -90,8 +90,8 @@ type trials struct {
 var errStuck = errors.New("the variant does not return")
 
 // decide calls runVariant in a separate goroutine, and returns its results. If runVariant panics, decide panics with
-// the error of usercode.Go. It returns errStuck if runVariant exceeds the timeout, or if an earlier call of the same variant is still
-// running.
+// the error of usercode.Go. It returns errStuck if runVariant exceeds the timeout, or if an earlier call of the same
+// variant is still running.
 func (t *trials) decide(cmd *wire.Command, variant string, runVariant func() ([]any, error)) ([]any, error) {
 	key := [2]string{cmd.Aggregate, variant}
 	if finished, ok := t.running[key]; ok {

@@ -21,12 +21,12 @@ var categories = []error{
 	event.ErrUnavailable, event.ErrOutcomeUnknown, ErrFenced, event.ErrCorrupt, event.ErrConfig,
 }
 
-// OneCategory returns an error that matches only the outermost category in err, such as [event.ErrUnavailable]. Use it when
-// an error wraps a cause of a different category, so that callers do not react to the wrong category.
+// OneCategory returns an error that matches only the outermost category in err, such as [event.ErrUnavailable]. Use it
+// when an error wraps a cause of a different category, so that callers do not react to the wrong category.
 //
 // The result has the same text as err. errors.Is and errors.As still find the causes of err, except for the other
-// categories and the error variables that wrap them, such as [event.ErrNoTenant]. If err is nil or has at most one category,
-// OneCategory returns it unchanged.
+// categories and the error variables that wrap them, such as [event.ErrNoTenant]. If err is nil or has at most one
+// category, OneCategory returns it unchanged.
 func OneCategory(err error) error {
 	first := firstCategory(err)
 	for _, other := range categories {

@@ -127,7 +127,8 @@ func (c Cause) String() string {
 // CheckCommandID returns an error that wraps ErrInvalid if id is not a valid command ID.
 func CheckCommandID(id string) error {
 	if len(id) == 0 || len(id) > MaxCommandID {
-		return fmt.Errorf("%w: the command ID has %d characters; it needs 1 to %d", event.ErrInvalid, len(id), MaxCommandID)
+		return fmt.Errorf("%w: the command ID has %d characters; it needs 1 to %d", event.ErrInvalid, len(id),
+			MaxCommandID)
 	}
 
 	for i := 0; i < len(id); i++ {

@@ -168,8 +168,8 @@ func (o *Outcome) ForStream(a event.Address) Outcome {
 	return out
 }
 
-// Origins returns the [event.Address.Origin] of each event in the outcome. If a reactor sends a command because of such an
-// event, the Origin of that command's outcome is one of the returned values.
+// Origins returns the [event.Address.Origin] of each event in the outcome. If a reactor sends a command because of such
+// an event, the Origin of that command's outcome is one of the returned values.
 func (o *Outcome) Origins() []string {
 	out := make([]string, len(o.Events))
 	for i, e := range o.Events {

@@ -43,9 +43,9 @@ func FormatPositions(positions []event.Position) string {
 	return strings.Join(parts, ", ")
 }
 
-// ParseMetadata parses and checks the text form (see [event.Metadata.String]). The pairs may be in any order, and spaces
-// around keys and values are ignored. In a value, only "," and "%" have to be percent-encoded. An empty text yields
-// nil. Errors wrap [event.ErrInvalid].
+// ParseMetadata parses and checks the text form (see [event.Metadata.String]). The pairs may be in any order, and
+// spaces around keys and values are ignored. In a value, only "," and "%" have to be percent-encoded. An empty text
+// yields nil. Errors wrap [event.ErrInvalid].
 func ParseMetadata(text string) (event.Metadata, error) {
 	if text == "" {
 		return nil, nil

@@ -19,7 +19,8 @@ import (
 // deposits turns the records of the inbound topic into credits.
 func deposits() cqrsflow.Part {
 	return inbound.Part(inbound.Spec{
-		Name: bank.Inbound, Topic: os.Getenv(bank.InboundTopicEnv), BeginAt: consumers.Start, On: inbound.JSON(onDeposit),
+		Name: bank.Inbound, Topic: os.Getenv(bank.InboundTopicEnv), BeginAt: consumers.Start,
+		On: inbound.JSON(onDeposit),
 	})
 }
 

@@ -72,7 +72,9 @@ func (s *Stored) groupID(version int) string {
 
 // Status implements Consumer.
 func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, error) {
-	status := api.Consumer{Rebuildable: s.kind != contract.Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()]}
+	status := api.Consumer{
+		Rebuildable: s.kind != contract.Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()],
+	}
 	s.addProgress(ctx, m, &status)
 	for _, stream := range m.deadLetters {
 		if stream.Consumer != s.Name() {

@@ -95,8 +95,8 @@ func checkRouteOptions(route routeapi.Route) error {
 	case route.Service == "":
 		return nil
 	case !route.Public:
-		return configErrorf("the route %s has cqrsflow.AsService without cqrsflow.Public, so every user could act as %q: "+
-			"add Public and let the handler authenticate requests, or remove As", route.Pattern(), route.Service)
+		return configErrorf("the route %s has cqrsflow.AsService without cqrsflow.Public, so every user could act as "+
+			"%q: add Public and let the handler authenticate requests, or remove As", route.Pattern(), route.Service)
 	}
 
 	if err := wire.CheckServiceName(route.Service); err != nil {

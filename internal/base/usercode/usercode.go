@@ -45,9 +45,9 @@ func CatchResult[T any](f func() (T, error)) (result T, err error) {
 	return result, err
 }
 
-// Go calls f in a separate goroutine, and recovers a panic like [Catch]. The channel receives one error, even if f calls
-// runtime.Goexit. A caller that stops waiting leaves the goroutine behind, so f must not use memory that the caller
-// changes afterwards.
+// Go calls f in a separate goroutine, and recovers a panic like [Catch]. The channel receives one error, even if f
+// calls runtime.Goexit. A caller that stops waiting leaves the goroutine behind, so f must not use memory that the
+// caller changes afterwards.
 func Go(f func() error) <-chan error {
 	returned := make(chan error, 1)
 	go func() {

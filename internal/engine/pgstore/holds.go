@@ -49,7 +49,8 @@ func (q Queue) Verdict(ctx context.Context, offset int64) (verdict Verdict, err 
 		FROM (SELECT) one LEFT JOIN {meta}.holds ON` + inPartition + `AND "offset" = $6`
 
 	err = q.session.sink.store.pool.QueryRow(ctx, read, append(q.session.key(), offset)...).Scan(
-		&verdict.IsDropped, &verdict.HasHoldState, (*uint8)(&verdict.Hold), (*uint8)(&verdict.Released), &verdict.Applied,
+		&verdict.IsDropped, &verdict.HasHoldState, (*uint8)(&verdict.Hold), (*uint8)(&verdict.Released),
+		&verdict.Applied,
 		(*uint8)(&verdict.Dismissed))
 	if err != nil {
 		return verdict, q.session.sink.wrapError(ctx, "read the state of a replayed event", err)

@@ -393,8 +393,8 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []ru
 	}
 
 	statements.Queue(s.SQL(`INSERT INTO {meta}.dead_letters
-			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, dead_lettered_at,
-			dependent)
+			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry,
+			dead_lettered_at, dependent)
 		SELECT $1, $2, $3, $4, $5, u.*
 		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[], $12::bool[]) AS u
 		ON CONFLICT (consumer, version, aggregate, source, partition, "offset") DO UPDATE SET

@@ -117,8 +117,8 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// ForReading returns a Store that only reads the progress of consumers, through the pool of another Store. It must not be
-// closed.
+// ForReading returns a Store that only reads the progress of consumers, through the pool of another Store. It must not
+// be closed.
 func ForReading(db pgschema.DB) *Store {
 	return &Store{catalog: catalog{db.Names}, pool: db, cfg: db.Pool.Config()}
 }

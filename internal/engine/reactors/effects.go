@@ -68,8 +68,8 @@ func (e Effects) Pending(ctx context.Context, system contract.System) (contract.
 	return reactor.unfinished(ctx)
 }
 
-// PendingAt implements contract.Effects. It checks all logs, because the running release may read events from more logs,
-// and send commands to more logs, than this release does.
+// PendingAt implements contract.Effects. It checks all logs, because the running release may read events from more
+// logs, and send commands to more logs, than this release does.
 func (e Effects) PendingAt(ctx context.Context, system contract.System, cut contract.Cut) (contract.Pending, error) {
 	isLost, err := e.hasLostPosition(ctx, system)
 	if err != nil {

@@ -24,8 +24,8 @@ import (
 // readPending returns the reactor's unfinished work. The reactor may be running. verify is findUnverified, or does
 // nothing.
 //
-// Work moves from the events topics to the dead-letter topics, and from both to the commands topics. The method reads them
-// in that order, so it misses no work that moves meanwhile. It reads no old outcomes, which expire.
+// Work moves from the events topics to the dead-letter topics, and from both to the commands topics. The method reads
+// them in that order, so it misses no work that moves meanwhile. It reads no old outcomes, which expire.
 func (r *Reactor) readPending(
 	ctx context.Context,
 	decided contract.Cut,

@@ -355,7 +355,9 @@ func (r *Reactor) chooseStartOffsets(
 
 // startingPoint returns where to start in the partitions of a topic that have no committed offset. It returns ""
 // if an operator has to decide.
-func (r *Reactor) startingPoint(state logState, committed kadm.OffsetResponses, topic string) consumers.InitialPosition {
+func (r *Reactor) startingPoint(
+	state logState, committed kadm.OffsetResponses, topic string,
+) consumers.InitialPosition {
 	// After a recovery, or if the offsets have expired, missing offsets do not mean that the reactor is new.
 	_, hasRun := state.started[topic]
 	if state.recovered || hasRun {

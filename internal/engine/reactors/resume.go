@@ -17,8 +17,8 @@ import (
 )
 
 // resumption implements contract.Resumption. The reactor's offsets are set to the end of the restored log. The events
-// that it had not finished become dead letters that are due for a retry, so the reactor derives and signs their commands
-// itself.
+// that it had not finished become dead letters that are due for a retry, so the reactor derives and signs their
+// commands itself.
 type resumption struct {
 	*contract.Progress
 	// topic is the outbound topic, or "".

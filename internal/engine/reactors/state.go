@@ -43,8 +43,8 @@ func stateRecord(prefix, name, outboundTopic, log string) *kgo.Record {
 	return partition.record([]byte(name+stateSuffix), value)
 }
 
-// writeStates writes the state records that are missing or outdated, except for logs that still depend on Config.BeginAt.
-// stored contains the current records, by events topic.
+// writeStates writes the state records that are missing or outdated, except for logs that still depend on
+// Config.BeginAt. stored contains the current records, by events topic.
 func (r *Reactor) writeStates(ctx context.Context, stored map[string]reactorState) error {
 	var records []*kgo.Record
 	for topic, log := range r.topics {

@@ -151,8 +151,8 @@ type DeadLetter struct {
 	IsDependent bool
 }
 
-// ErrDependent is a sink's reason for rejecting an event that another consumer has dead-lettered. The sink must mark the
-// dead letter for a retry when that consumer has caught up.
+// ErrDependent is a sink's reason for rejecting an event that another consumer has dead-lettered. The sink must mark
+// the dead letter for a retry when that consumer has caught up.
 var ErrDependent = errors.New("its row is dead-lettered, and has to be updated first")
 
 // RejectionError is a sink's error for an event that it rejects. The runner dead-letters the event and all later events

@@ -155,7 +155,9 @@ func (l Log) countEvents(ctx context.Context, plan *Plan, position Position, fro
 		return end - from - countBetween(position.Dropped, from, end), nil
 	}
 
-	return l.countWanted(ctx, position, from, end, func(offset int64) bool { return !contains(position.Dropped, offset) })
+	return l.countWanted(ctx, position, from, end, func(offset int64) bool {
+		return !contains(position.Dropped, offset)
+	})
 }
 
 // countWaiting is like countEvents for the waiting events before an offset.
@@ -170,7 +172,9 @@ func (l Log) countWaiting(ctx context.Context, plan *Plan, position Position, en
 		return countBetween(position.Waiting, from, end), nil
 	}
 
-	return l.countWanted(ctx, position, from, end, func(offset int64) bool { return contains(position.Waiting, offset) })
+	return l.countWanted(ctx, position, from, end, func(offset int64) bool {
+		return contains(position.Waiting, offset)
+	})
 }
 
 func (l Log) countWanted(

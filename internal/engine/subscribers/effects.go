@@ -34,7 +34,8 @@ func (e Effects) Describe() contract.Description {
 		Reads:          e.Reads,
 		BeginAt:        e.BeginAt,
 		PassesErasures: e.StoresPersonalData,
-		AfterLoss:      "If the subscriber " + e.Name + " sends commands, those whose events were lost are not sent again.",
+		AfterLoss: "If the subscriber " + e.Name + " sends commands, those whose events were lost are not sent " +
+			"again.",
 	}
 	if !e.StoresPersonalData {
 		description.Copies = contract.Copies{

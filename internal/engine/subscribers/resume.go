@@ -80,7 +80,9 @@ func (r *resumption) Plan(e contract.RestoredEvent) bool {
 	partition := contract.PartitionOf(e.Restored.Position())
 	b := r.backlogs[partition]
 	if b == nil {
-		b = &backlog{unreadRuns: map[eventKey]eventKey{}, deadLetters: map[eventKey]bool{}, dropped: map[eventKey]bool{}}
+		b = &backlog{
+			unreadRuns: map[eventKey]eventKey{}, deadLetters: map[eventKey]bool{}, dropped: map[eventKey]bool{},
+		}
 		r.backlogs[partition] = b
 	}
 
@@ -189,7 +191,8 @@ func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32
 	b := cmp.Or(r.backlogs[event.Position{Aggregate: name, Partition: number}], &backlog{})
 
 	batch := b.batch
-	batch.Partition = runner.Partition{Aggregate: name, Source: runner.Events, Topic: topic, Number: number, TopicID: id}
+	batch.Partition = runner.Partition{Aggregate: name, Source: runner.Events, Topic: topic, Number: number,
+		TopicID: id}
 	batch.To.TopicID = id
 	batch.To.CommandOffset = -1
 	if b.lastRun == nil {

@@ -96,8 +96,8 @@ func (t *incrementWriter) pendingOf(ctx context.Context, consumer contract.Effec
 	return pending, err
 }
 
-// recordLostPosition records that a consumer has lost its offsets. A restore would otherwise treat it as new, and repeat
-// or skip its events.
+// recordLostPosition records that a consumer has lost its offsets. A restore would otherwise treat it as new, and
+// repeat or skip its events.
 func (t *incrementWriter) recordLostPosition(consumer contract.Description) {
 	pending := t.AfterCut[consumer.Name]
 	missing := t.partitionsWithoutOffset(consumer, pending)
@@ -109,8 +109,8 @@ func (t *incrementWriter) recordLostPosition(consumer contract.Description) {
 	}
 }
 
-// recordNewPartitions adds the partitions that a consumer has begun to read during the cut. After a restore, the consumer
-// would otherwise begin at the end, and skip the events since its first start.
+// recordNewPartitions adds the partitions that a consumer has begun to read during the cut. After a restore, the
+// consumer would otherwise begin at the end, and skip the events since its first start.
 func (t *incrementWriter) recordNewPartitions(ctx context.Context, consumer contract.Effects) error {
 	description := consumer.Describe()
 	pending := t.BeforeCut[description.Name]

@@ -303,8 +303,8 @@ func (r *Restorer) checkEmpty(ctx context.Context) error {
 
 	filled, err := store.Topics(ctx)
 	if len(filled) > 0 {
-		return fmt.Errorf("%w: PostgreSQL has read models with the prefix %s, from another log: if no system uses them "+
-			"any more, add --empty-read-models", event.ErrConfig, r.prefix)
+		return fmt.Errorf("%w: PostgreSQL has read models with the prefix %s, from another log: if no system uses "+
+			"them any more, add --empty-read-models", event.ErrConfig, r.prefix)
 	}
 
 	return err

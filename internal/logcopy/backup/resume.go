@@ -18,8 +18,8 @@ type resumedConsumer struct {
 	contract.Resumption
 }
 
-// resumeConsumers returns the application's consumers with effects. After an import from another event store, they treat
-// every imported event as handled.
+// resumeConsumers returns the application's consumers with effects. After an import from another event store, they
+// treat every imported event as handled.
 func (r *Restorer) resumeConsumers() (all []resumedConsumer) {
 	for _, consumer := range r.Program.Effects() {
 		description := consumer.Describe()
@@ -141,8 +141,8 @@ func (r *Restorer) checkReplacedConsumers() error {
 
 		for _, missing := range r.missingConsumers(r.lastManifest.sectionOf(consumer.Description)) {
 			if !slices.Contains(r.Program.Removed, missing) {
-				return fmt.Errorf("%w: this program lacks the consumer %[2]s of the backup, and %[3]s is new. If %[2]s "+
-					"was renamed, it would repeat or skip work: keep the name. If it was removed, add "+
+				return fmt.Errorf("%w: this program lacks the consumer %[2]s of the backup, and %[3]s is new. If "+
+					"%[2]s was renamed, it would repeat or skip work: keep the name. If it was removed, add "+
 					"cqrsflow.Removed(%[2]q)", event.ErrConfig, missing, consumer.Name)
 			}
 		}

@@ -86,7 +86,9 @@ func (s *system) forConsumers() contract.System {
 
 // hasProgressInPostgres reports whether any consumer of events keeps its progress in PostgreSQL.
 func (s System) hasProgressInPostgres() bool {
-	return slices.ContainsFunc(s.Program.Effects(), func(c contract.Effects) bool { return !c.Describe().IsTransactional })
+	return slices.ContainsFunc(s.Program.Effects(), func(c contract.Effects) bool {
+		return !c.Describe().IsTransactional
+	})
 }
 
 // processorGroup returns the ID of the command processors' consumer group.

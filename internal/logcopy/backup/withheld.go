@@ -18,8 +18,8 @@ import (
 // The key file omits these keys, because a copy would outlive their retention (docs/adr/0056). A restore therefore
 // cannot give such a consumer the data that it still needs.
 
-// needsWithheldKey reports whether a consumer may need a withheld key for an event. withheld contains the versions of the
-// events with such keys in the same stream.
+// needsWithheldKey reports whether a consumer may need a withheld key for an event. withheld contains the versions of
+// the events with such keys in the same stream.
 func needsWithheldKey(consumer contract.Description, e *event.Envelope, withheld []event.Version) bool {
 	switch {
 	case len(withheld) == 0, e.Type == personal.ForgottenType, !consumer.Wants(e.Address().Log(), e.Type):

@@ -21,7 +21,8 @@ type Option struct {
 // FilterName is the name of all filters.
 const FilterName = "Filter"
 
-// Options is the combined result of several options. Each field belongs to the function of package query with the same name, and has its zero value if that option was not given.
+// Options is the combined result of several options. Each field belongs to the function of package query with the same
+// name, and has its zero value if that option was not given.
 type Options struct {
 	// Names lists the options that were given, such as "Sort". Every filter has the name "Filter".
 	Names []string
@@ -76,7 +77,8 @@ type Filter struct {
 // Operator is the comparison that a [Filter] makes.
 type Operator int
 
-// The operators of filters. Each operator belongs to the function of package query with the same name, and query.Equal uses OpIn.
+// The operators of filters. Each operator belongs to the function of package query with the same name, and query.Equal
+// uses OpIn.
 const (
 	OpIn Operator = iota + 1
 	OpAllOf

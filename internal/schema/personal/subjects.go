@@ -36,8 +36,8 @@ func CheckSubjects(message proto.Message) (err error) {
 			err = event.Reject(wire.CodeInvalidDataSubject, "the personal field %s is set, but its subject %s is empty",
 				mark.Field.FullName(), mark.Subject.Name())
 		case CheckSubject(id) != nil:
-			err = event.Reject(wire.CodeInvalidDataSubject, "the personal field %s is set, but its subject %s is not valid: "+
-				"it must be at most %d bytes of UTF-8 without U+0000",
+			err = event.Reject(wire.CodeInvalidDataSubject, "the personal field %s is set, but its subject %s is not "+
+				"valid: it must be at most %d bytes of UTF-8 without U+0000",
 				mark.Field.FullName(), mark.Subject.Name(), MaxSubject)
 		}
 	})

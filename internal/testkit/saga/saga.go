@@ -27,7 +27,9 @@ func Parts(faulty bool, options ...decider.Option) []cqrsflow.Part {
 // PartsNamed is like Parts, but gives the aggregate type another name.
 func PartsNamed(name string, faulty bool, options ...decider.Option) []cqrsflow.Part {
 	purses := decider.New[*schoolv1.Wallet](name, append(options,
-		decider.Handle(func(c decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet) (decider.Events, error) {
+		decider.Handle(func(
+			c decider.CommandInfo, _ *schoolv1.Wallet, cmd *schoolv1.OpenWallet,
+		) (decider.Events, error) {
 			if c.Version > 0 {
 				return nil, nil
 			}

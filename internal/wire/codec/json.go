@@ -20,8 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// JSON implements schemas.JSON, which describes the format. If m contains text that is not valid UTF-8, or fails [Check],
-// the error wraps [event.ErrInvalid].
+// JSON implements schemas.JSON, which describes the format. If m contains text that is not valid UTF-8, or fails
+// [Check], the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) {
 	// The JSON parsers of Go and PostgreSQL also limit the nesting depth.
 	if f := findUnusable(m.ProtoReflect(), MaxDepth, anyMessage); f != nil && f.Message == tooDeep {

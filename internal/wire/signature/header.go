@@ -109,7 +109,8 @@ func parse(value []byte) (header, error) {
 	}
 
 	if kind == anonymousKind {
-		h.principal = principal.Principal{} // if the header has an ID or roles, the check for canonical form below fails
+		// If the header has an ID or roles, the check for canonical form below fails.
+		h.principal = principal.Principal{}
 	} else if err := checkPrincipal(h.principal); err != nil {
 		return malformed(err.Error())
 	}

@@ -174,7 +174,8 @@ func TestEveryPartOfTheHeaderIsSigned(t *testing.T) {
 			t.Fatalf("%s is not in %s", change[0], h)
 		}
 
-		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, ErrSignature) || p.Kind != principal.Anonymous {
+		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, ErrSignature) ||
+			p.Kind != principal.Anonymous {
 			t.Errorf("%s for %s: got %v, %v, want ErrSignature", change[1], change[0], p, err)
 		}
 	}
@@ -197,7 +198,8 @@ func TestOneCanonicalForm(t *testing.T) {
 		strings.Replace(h, "key=", "kid=", 1), other, "v1", strings.Repeat("x", MaxHeader+1),
 		h + strings.Repeat("A", MaxHeader),
 	} {
-		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, event.ErrMalformed) || p.Kind != principal.Anonymous {
+		if p, err := k.Verify([]byte(changed), &m, now); !errors.Is(err, event.ErrMalformed) ||
+			p.Kind != principal.Anonymous {
 			t.Errorf("%.100s: got %v, %v, want ErrMalformed", changed, p, err)
 		}
 	}
@@ -265,7 +267,8 @@ func TestExpiry(t *testing.T) {
 
 func TestUnsignedIsAnonymous(t *testing.T) {
 	m := place()
-	if p, err := keyring(t, "a").Verify(nil, &m, now); err != nil || p.String() != "anonymous" || p.Kind != principal.Anonymous {
+	if p, err := keyring(t, "a").Verify(nil, &m, now); err != nil || p.String() != "anonymous" ||
+		p.Kind != principal.Anonymous {
 		t.Errorf("got %v, %v, want anonymous", p, err)
 	}
 }

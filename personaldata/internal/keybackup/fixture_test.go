@@ -55,7 +55,10 @@ const programVariable = "KEYBACKUP_TEST_PROGRAM"
 
 // members has an old event type without marks, whose upcaster fills a personal field.
 var members = decider.New[*hotelv1.Guest]("member",
-	decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Note) (decider.Events, error) { return nil, nil }),
+	decider.Handle(func(decider.CommandInfo, *hotelv1.Guest, *hotelv1.Note) (decider.Events, error) {
+		return nil,
+			nil
+	}),
 	decider.Upcast(func(old *hotelv1.Register, _ time.Time) (*hotelv1.Registered, error) {
 		return &hotelv1.Registered{Name: old.Name}, nil
 	}),

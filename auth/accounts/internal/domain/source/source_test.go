@@ -30,8 +30,10 @@ func at(n int) *timestamppb.Timestamp {
 // cmd returns a command that is recorded in the n-th second. Its Time is years later, and must not affect decisions.
 func cmd(n int, body proto.Message) command {
 	return command{
-		CommandInfo: decider.CommandInfo{Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime()},
-		Body:        body,
+		CommandInfo: decider.CommandInfo{
+			Stream: "hmac-of-address", Time: epoch.AddDate(5, 0, 0), RecordedTime: at(n).AsTime(),
+		},
+		Body: body,
 	}
 }
 

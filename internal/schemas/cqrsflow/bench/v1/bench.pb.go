@@ -212,7 +212,7 @@ const file_cqrsflow_bench_v1_bench_proto_rawDesc = "" +
 	"\apadding\x18\x03 \x01(\fR\apadding\"B\n" +
 	"\fAccountState\x12\x18\n" +
 	"\abalance\x18\x01 \x01(\x03R\abalance\x12\x18\n" +
-	"\apadding\x18\x02 \x01(\fR\apaddingB@Z>github.com/cqrsflow/cqrsflow/schemas/cqrsflow/bench/v1;benchv1b\x06proto3"
+	"\apadding\x18\x02 \x01(\fR\apaddingBIZGgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1;benchv1b\x06proto3"
 
 var (
 	file_cqrsflow_bench_v1_bench_proto_rawDescOnce sync.Once

@@ -228,7 +228,7 @@ const file_cqrsflow_sample_v1_sample_proto_rawDesc = "" +
 	"\x05parts\x18\v \x03(\v2\x1a.cqrsflow.sample.v1.SampleR\x05parts*H\n" +
 	"\fSampleStatus\x12\x1d\n" +
 	"\x19SAMPLE_STATUS_UNSPECIFIED\x10\x00\x12\x19\n" +
-	"\x15SAMPLE_STATUS_RUNNING\x10\x01BBZ@github.com/cqrsflow/cqrsflow/schemas/cqrsflow/sample/v1;samplev1b\x06proto3"
+	"\x15SAMPLE_STATUS_RUNNING\x10\x01BKZIgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1;samplev1b\x06proto3"
 
 var (
 	file_cqrsflow_sample_v1_sample_proto_rawDescOnce sync.Once

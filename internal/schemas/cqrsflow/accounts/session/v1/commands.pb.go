@@ -377,7 +377,7 @@ const file_cqrsflow_accounts_session_v1_commands_proto_rawDesc = "" +
 	"\x04user\x18\x02 \x01(\tBx\xbaHu\xba\x01r\n" +
 	"\vrevoke.user\x129must be at most 128 of the characters A-Z a-z 0-9 . _ : -\x1a(this.matches('^[A-Za-z0-9._:-]{0,128}$')R\x04user\x129\n" +
 	"\x06origin\x18\x03 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\"\x0e\n" +
-	"\fCheckSessionBMZKgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1;sessionv1b\x06proto3"
+	"\fCheckSessionBVZTgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1;sessionv1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_session_v1_commands_proto_rawDescOnce sync.Once

@@ -295,7 +295,7 @@ const file_cqrsflow_accounts_session_v1_events_proto_rawDesc = "" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x129\n" +
 	"\x06origin\x18\x03 \x01(\v2!.cqrsflow.accounts.type.v1.OriginR\x06origin\x129\n" +
 	"\n" +
-	"revoked_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\trevokedAtBMZKgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1;sessionv1b\x06proto3"
+	"revoked_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\trevokedAtBVZTgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1;sessionv1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_session_v1_events_proto_rawDescOnce sync.Once

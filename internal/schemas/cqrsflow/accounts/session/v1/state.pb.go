@@ -288,7 +288,7 @@ const file_cqrsflow_accounts_session_v1_state_proto_rawDesc = "" +
 	"\rSessionStatus\x12\x1e\n" +
 	"\x1aSESSION_STATUS_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15SESSION_STATUS_ACTIVE\x10\x01\x12\x1a\n" +
-	"\x16SESSION_STATUS_REVOKED\x10\x02BMZKgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/session/v1;sessionv1b\x06proto3"
+	"\x16SESSION_STATUS_REVOKED\x10\x02BVZTgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/session/v1;sessionv1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_session_v1_state_proto_rawDescOnce sync.Once

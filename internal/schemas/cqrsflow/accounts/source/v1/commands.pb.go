@@ -140,7 +140,7 @@ const file_cqrsflow_accounts_source_v1_commands_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\tBr\xbaHo\xba\x01l\n" +
 	"\n" +
 	"attempt_id\x125must be 1 to 64 of the characters A-Z a-z 0-9 . _ : -\x1a'this.matches('^[A-Za-z0-9._:-]{1,64}$')R\aattempt\x12;\n" +
-	"\x06result\x18\x02 \x01(\tB#\xbaH r\x1eR\x06failedR\tsucceededR\twithdrawnR\x06resultBKZIgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
+	"\x06result\x18\x02 \x01(\tB#\xbaH r\x1eR\x06failedR\tsucceededR\twithdrawnR\x06resultBTZRgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_source_v1_commands_proto_rawDescOnce sync.Once

@@ -386,7 +386,7 @@ const file_cqrsflow_accounts_source_v1_events_proto_rawDesc = "" +
 	"\fwithdrawn_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vwithdrawnAt\"n\n" +
 	"\x11FailuresForgotten\x12\x1a\n" +
 	"\bfailures\x18\x01 \x01(\x05R\bfailures\x12=\n" +
-	"\fforgotten_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vforgottenAtBKZIgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
+	"\fforgotten_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\vforgottenAtBTZRgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_source_v1_events_proto_rawDescOnce sync.Once

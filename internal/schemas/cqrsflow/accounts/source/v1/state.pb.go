@@ -164,7 +164,7 @@ const file_cqrsflow_accounts_source_v1_state_proto_rawDesc = "" +
 	"\x04open\x18\x02 \x03(\v2(.cqrsflow.accounts.source.v1.OpenAttemptR\x04open\x129\n" +
 	"\n" +
 	"counted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcountedAt\x125\n" +
-	"\bretry_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAtBKZIgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
+	"\bretry_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAtBTZRgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/source/v1;sourcev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_source_v1_state_proto_rawDescOnce sync.Once

@@ -177,7 +177,7 @@ const file_cqrsflow_accounts_type_v1_origin_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\tBs\xbaHp\xba\x01m\n" +
 	"\tstream_id\x126must be 1 to 128 of the characters A-Z a-z 0-9 . _ : -\x1a(this.matches('^[A-Za-z0-9._:-]{1,128}$')R\asession\x12M\n" +
 	"\x10authenticated_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x06\xbaH\x03\xc8\x01\x01R\x0fauthenticatedAt\x12I\n" +
-	"\amethods\x18\x03 \x03(\tB/\xbaH,\x92\x01)\b\x01\x10\x03\x18\x01\"!r\x1fR\bpasswordR\x04totpR\rrecovery_codeR\amethodsBGZEgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/type/v1;typev1b\x06proto3"
+	"\amethods\x18\x03 \x03(\tB/\xbaH,\x92\x01)\b\x01\x10\x03\x18\x01\"!r\x1fR\bpasswordR\x04totpR\rrecovery_codeR\amethodsBPZNgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/type/v1;typev1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_type_v1_origin_proto_rawDescOnce sync.Once

@@ -1378,7 +1378,7 @@ const file_cqrsflow_accounts_user_v1_commands_proto_rawDesc = "" +
 	"\n" +
 	"ForgetUser\x12Q\n" +
 	"\x0eauthentication\x18\x01 \x01(\v2).cqrsflow.accounts.type.v1.AuthenticationR\x0eauthentication\"\v\n" +
-	"\tCheckUserBGZEgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1;userv1b\x06proto3"
+	"\tCheckUserBPZNgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1;userv1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_user_v1_commands_proto_rawDescOnce sync.Once

@@ -1657,7 +1657,7 @@ const file_cqrsflow_accounts_user_v1_events_proto_rawDesc = "" +
 	"changed_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tchangedAt\"E\n" +
 	"\n" +
 	"UserErased\x127\n" +
-	"\terased_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\berasedAtBGZEgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1;userv1b\x06proto3"
+	"\terased_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\berasedAtBPZNgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1;userv1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_user_v1_events_proto_rawDescOnce sync.Once

@@ -767,7 +767,7 @@ const file_cqrsflow_accounts_user_v1_state_proto_rawDesc = "" +
 	"UserStatus\x12\x1b\n" +
 	"\x17USER_STATUS_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12USER_STATUS_ACTIVE\x10\x01\x12\x16\n" +
-	"\x12USER_STATUS_LOCKED\x10\x02BGZEgithub.com/cqrsflow/cqrsflow/schemas/cqrsflow/accounts/user/v1;userv1b\x06proto3"
+	"\x12USER_STATUS_LOCKED\x10\x02BPZNgithub.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1;userv1b\x06proto3"
 
 var (
 	file_cqrsflow_accounts_user_v1_state_proto_rawDescOnce sync.Once
