@@ -48,7 +48,8 @@ func CheckPacked(stream event.StreamID, message proto.Message) error {
 	}
 
 	return event.Reject(wire.CodeInvalidDataSubject, "%s has the personal field %s inside a google.protobuf.Any, "+
-		"where an erasure would miss it: mark the field that contains the Any, with the same subject, or use a oneof instead",
+		"where an erasure would miss it: mark the field that contains the Any, with the same subject, or use "+
+		"a oneof instead",
 		message.ProtoReflect().Descriptor().FullName(), slices.Min(names))
 }
 
