@@ -2,6 +2,7 @@ package registry_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -149,4 +150,61 @@ func TestAvroFieldWithAUnionOfRecords(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, change{Added: &item{SKU: "none"}}, got.A)
 	})
+}
+
+func itemUnion(names ...string) string {
+	var branches []string
+	for _, name := range names {
+		branches = append(branches, itemRecord(name))
+	}
+
+	return "[" + strings.Join(branches, ",") + "]"
+}
+
+func TestAvroRefusesNamesakesInAField(t *testing.T) {
+	t.Parallel()
+	enum := func(name string) string { return `{"type": "enum", "name": "` + name + `", "symbols": ["A"]}` }
+	array := func(items string) string { return `{"type": "array", "items": ` + items + `}` }
+	entries := itemUnion("credit.Entry", "debit.Entry")
+	for name, tc := range map[string]struct{ writer, reader string }{
+		"other namespaces": {itemUnion("v2.credit.Entry", "v2.debit.Entry"), entries},
+		"a new namesake": {
+			itemUnion("fee.Added", "fee.Removed", "refund.Added"), itemUnion("fee.Added", "fee.Removed"),
+		},
+		"an optional record":          {`["null", ` + entries[1:], `["null", ` + itemRecord("credit.Entry") + `]`},
+		"only the writer has a union": {entries, itemRecord("credit.Entry")},
+		"only the reader has a union": {itemRecord("v2.debit.Entry"), entries},
+		"in an array":                 {array(entries), array(itemRecord("credit.Entry"))},
+		"enums":                       {"[" + enum("a.Kind") + "," + enum("b.Kind") + "]", enum("a.Kind")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			codec := codecOf(t, avro.Format[any](avroField(tc.reader)))
+			_, err := codec.Decoder(serde.Schema{Text: avroField(tc.writer)})
+			require.ErrorContains(t, err, "a union has several types with that name")
+			require.NotErrorIs(t, err, registry.ErrOtherType, "a handler may skip such records")
+		})
+	}
+}
+
+func TestAvroReadsNamesakesByTheirFullNames(t *testing.T) {
+	t.Parallel()
+	withAlias := func(name, alias string) string { return `{"aliases": ["` + alias + `"], ` + itemRecord(name)[1:] }
+	entries := itemUnion("credit.Entry", "debit.Entry")
+	for name, tc := range map[string]struct{ writer, reader string }{
+		"in another order": {itemUnion("debit.Entry", "credit.Entry"), entries},
+		"by aliases": {
+			itemUnion("v2.debit.Entry", "v2.credit.Entry"),
+			"[" + withAlias("credit.Entry", "v2.credit.Entry") + "," + withAlias("debit.Entry", "v2.debit.Entry") + "]",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t)
+			framing := f.register("s", sr.TypeAvro, avroField(tc.writer))
+			got, err := decode(f, avro.Format[holder[any]](avroField(tc.reader)), framing, avroLong(0), avroString("a"))
+			require.NoError(t, err)
+			require.Contains(t, got.A, "debit.Entry")
+		})
+	}
 }

@@ -84,21 +84,12 @@ func (c *comparison) compare(path string, writer, reader *node) error {
 	}
 
 	c.visited[pair] = true
-	if writer.kind == "union" {
-		for _, branch := range writer.branches {
-			if err := c.compare(path, branch, reader); err != nil {
-				return err
-			}
-		}
-
-		return nil
-	}
-	if reader.kind == "union" {
-		return c.compare(path, writer, matchingBranch(reader.branches, writer))
+	if writer.kind == "union" || reader.kind == "union" {
+		return c.compareBranches(path, writer.alternatives(), reader.alternatives())
 	}
 
 	if err := c.compareMeaning(writer, reader); err != nil {
-		return fmt.Errorf("the field %s %w", cmp.Or(strings.TrimPrefix(path, "."), "at the root"), err)
+		return errorAt(path, err)
 	}
 
 	for _, read := range reader.fields {
@@ -108,6 +99,40 @@ func (c *comparison) compare(path string, writer, reader *node) error {
 	}
 
 	return c.compare(path, writer.element, reader.element)
+}
+
+func errorAt(path string, err error) error {
+	return fmt.Errorf("the field %s %w", cmp.Or(strings.TrimPrefix(path, "."), "at the root"), err)
+}
+
+// compareBranches compares each of a writer's types with the reader's type that gets its values.
+func (c *comparison) compareBranches(path string, writers, readers []*node) error {
+	for _, writer := range writers {
+		reader := matchingBranch(readers, writer)
+		if reader != nil && isAmbiguous(writer, reader, writers, readers) {
+			return errorAt(path, fmt.Errorf("would read the writer's %.200s as %s, although a union has several types "+
+				"with that name; give the application's schema a branch with the writer's full name",
+				writer.name, reader.name))
+		}
+
+		if err := c.compare(path, writer, reader); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// isAmbiguous reports whether two types match only without their namespaces, although one of the unions needs the
+// namespaces to tell its branches apart.
+func isAmbiguous(writer, reader *node, writers, readers []*node) bool {
+	if writer.name == "" || reader.hasFullName(writer.name) {
+		return false
+	}
+
+	isOtherSource := func(other *node) bool { return other != writer && reader.hasShortName(other.name) }
+	isOtherTarget := func(other *node) bool { return other != reader && other.hasShortName(writer.name) }
+	return slices.ContainsFunc(writers, isOtherSource) || slices.ContainsFunc(readers, isOtherTarget)
 }
 
 func (c *comparison) compareMeaning(writer, reader *node) error {
