@@ -2,6 +2,8 @@ package registry
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/proto"
@@ -17,14 +19,17 @@ import (
 // A record is decoded only if its message has the same full name as V. The writer may have added, removed or renamed
 // fields and enum values. The record becomes a dead letter if V would misread it:
 //
-//   - A field or an enum value has the same name in both schemas, but not the same number.
+//   - A field or an enum value has the same name in both schemas, but not the same number. Case, underscores and the
+//     prefix of an enum's values are ignored.
 //   - A field has another type or default. V may have a 64-bit integer in place of a 32-bit integer. A well-known type,
 //     such as google.protobuf.Timestamp, must be the same. Another message or enum may have another name if its fields
 //     or values have the same names.
 //   - Two fields are in one oneof of V, but the writer can set both.
+//   - A field of V is optional or in a oneof, but the writer omits its zero value, which V would take for unset.
+//   - V is a nested message, and clients disagree on whether the record's indexes mean V or another message.
 //
 // A value is published only if it satisfies its validation rules. It gets the ID of the newest version of the subject
-// that can read V by the same rules, and that has all fields and enum values of V.
+// that can read V by the same rules, and that has all fields and enum values of V under the same names.
 func Protobuf[V any, P interface {
 	*V
 	proto.Message
@@ -67,12 +72,15 @@ func (c *protobufCodec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 	own := string(c.descriptor().FullName())
 	incompatibility := newProtoComparison(written, protoSchemaOf(c.descriptor())).compareTypes(own, own)
 	return func(body []byte, target any) error {
-		name, body, err := written.cutIndexes(body)
+		names, body, err := written.cutIndexes(body)
 		if err != nil {
 			return err
 		}
-		if name != own {
-			return fmt.Errorf("%w: it is a %s, and not a %s", ErrOtherType, name, own)
+		if !slices.Contains(names, own) {
+			return fmt.Errorf("%w: it is a %s, and not a %s", ErrOtherType, strings.Join(names, " or a "), own)
+		}
+		if len(names) > 1 {
+			return ambiguityError(names)
 		}
 		if incompatibility != nil {
 			return incompatibility
@@ -92,6 +100,9 @@ func (c *protobufCodec) Match(registered serde.Schema) ([]byte, error) {
 	indexes := findIndexes(schema.messages, own)
 	if indexes == nil {
 		return nil, fmt.Errorf("it has no message %s", own)
+	}
+	if names := schema.namesAt(indexes); len(names) > 1 {
+		return nil, ambiguityError(names)
 	}
 
 	comparison := newProtoComparison(protoSchemaOf(c.descriptor()), schema)

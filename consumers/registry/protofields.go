@@ -1,7 +1,9 @@
 package registry
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +16,8 @@ import (
 // silently ignore or misread a field whose type or number has changed.
 type protoComparison struct {
 	writer, reader *protoSchema
-	// isPublishing is true if the application is the writer. The reader must then have all fields and enum values.
+	// isPublishing is true if the application is the writer. The reader must then have all fields and enum values,
+	// with the same names.
 	isPublishing bool
 	visited      map[[2]string]bool
 }
@@ -44,7 +47,7 @@ func (c *protoComparison) compareTypes(writerName, readerName string) error {
 	case reader == nil:
 		return fmt.Errorf("the reader's schema and its references do not define the type %s", readerName)
 	case writer.enum != nil && reader.enum != nil:
-		return compareMembers(c, writer, reader, writer.enum.Value, reader.enum.Value)
+		return c.compareEnums(writer, reader)
 	case writer.message != nil && reader.message != nil && writer.isMapEntry() == reader.isMapEntry():
 		return c.compareMessages(writer, reader)
 	default:
@@ -75,9 +78,8 @@ func compareMembers[M member](c *protoComparison, writer, reader *protoType, wri
 		counterpart := indexByNumber(read, w.GetNumber())
 		switch {
 		case namesake >= 0 && read[namesake].GetNumber() != w.GetNumber():
-			return fmt.Errorf("%s.%s has the number %d, but the writer gives it the number %d",
-				reader.name, read[namesake].GetName(), read[namesake].GetNumber(), w.GetNumber())
-		case counterpart < 0 && c.isPublishing:
+			return renumberingError(reader, read[namesake], w)
+		case c.isPublishing && (namesake < 0 || read[namesake].GetName() != w.GetName()):
 			return fmt.Errorf("%s.%s is missing", writer.name, w.GetName())
 		case counterpart >= 0 && namesake < 0 && isTypeRenamed:
 			return fmt.Errorf("%s.%s would be read from the writer's %s.%s",
@@ -86,6 +88,11 @@ func compareMembers[M member](c *protoComparison, writer, reader *protoType, wri
 	}
 
 	return nil
+}
+
+func renumberingError(reader *protoType, read, written member) error {
+	return fmt.Errorf("%s.%s has the number %d, but the writer gives it the number %d",
+		reader.name, read.GetName(), read.GetNumber(), written.GetNumber())
 }
 
 func indexByNumber[M member](members []M, number int32) int {
@@ -98,10 +105,60 @@ func indexByName[M member](members []M, name string) int {
 		return i
 	}
 
-	letters := strings.ReplaceAll(name, "_", "")
-	return slices.IndexFunc(members, func(m M) bool {
-		return strings.EqualFold(strings.ReplaceAll(m.GetName(), "_", ""), letters)
-	})
+	letters := lettersOf(name)
+	return slices.IndexFunc(members, func(m M) bool { return lettersOf(m.GetName()) == letters })
+}
+
+func lettersOf(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+
+// compareEnums also finds the renumbered values whose names differ in a prefix, such as KIND_DEBIT and DEBIT.
+func (c *protoComparison) compareEnums(writer, reader *protoType) error {
+	if err := compareMembers(c, writer, reader, writer.enum.Value, reader.enum.Value); err != nil {
+		return err
+	}
+
+	writtenValues, readValues := valuesByShortName(writer.enum), valuesByShortName(reader.enum)
+	for _, name := range slices.Sorted(maps.Keys(writtenValues)) {
+		written, read := writtenValues[name], readValues[name]
+		isCompared := indexByName(reader.enum.Value, written.GetName()) >= 0
+		if !isCompared && read != nil && read.GetNumber() != written.GetNumber() {
+			return renumberingError(reader, read, written)
+		}
+	}
+
+	return nil
+}
+
+// valuesByShortName returns the values of an enum by the letters of their names: in full, without the name of the enum,
+// and without the prefix that the values share.
+func valuesByShortName(enum *descriptorpb.EnumDescriptorProto) map[string]*descriptorpb.EnumValueDescriptorProto {
+	values := map[string]*descriptorpb.EnumValueDescriptorProto{}
+	for _, prefix := range []string{sharedPrefix(enum.Value), enum.GetName(), ""} {
+		for _, value := range enum.Value {
+			values[strings.TrimPrefix(lettersOf(value.GetName()), lettersOf(prefix))] = value
+		}
+	}
+
+	return values
+}
+
+// sharedPrefix returns the words with which the names of several values begin, such as "KIND_".
+func sharedPrefix(values []*descriptorpb.EnumValueDescriptorProto) string {
+	if len(values) < 2 {
+		return ""
+	}
+	if len(values) > 2 {
+		values = values[1:] // The first value often has a name of another form, such as UNKNOWN.
+	}
+
+	prefix := values[0].GetName()
+	for _, value := range values {
+		for !strings.HasPrefix(value.GetName(), prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+	}
+
+	return prefix[:strings.LastIndexByte(prefix, '_')+1]
 }
 
 // fieldPair is a field of a writer, and the reader's field with the same number.
@@ -132,7 +189,33 @@ func (c *protoComparison) compareMessages(writer, reader *protoType) error {
 		pairs = append(pairs, pair)
 	}
 
-	return compareOneofs(reader, pairs)
+	if err := compareOneofs(reader, pairs); err != nil {
+		return err
+	}
+
+	return c.comparePresence(writer, reader, pairs)
+}
+
+// comparePresence returns an error if the writer omits a zero value that the reader would take for an unset field.
+func (c *protoComparison) comparePresence(writer, reader *protoType, pairs []fieldPair) error {
+	if reader.isMapEntry() {
+		return nil
+	}
+
+	for _, pair := range pairs {
+		// One of the schemas can lack a built-in type.
+		fieldType := cmp.Or(
+			c.writer.types[c.writer.typeName(writer, pair.written)],
+			c.reader.types[c.reader.typeName(reader, pair.read)],
+		)
+		isMessage := fieldType != nil && fieldType.message != nil
+		if !isMessage && !isRepeated(pair.read) && !writer.hasPresence(pair.written) && reader.hasPresence(pair.read) {
+			return fmt.Errorf("the field %s.%s can be unset, but the writer omits its zero value, which would arrive "+
+				"as unset; make the field optional in both schemas or in neither", reader.name, pair.read.GetName())
+		}
+	}
+
+	return nil
 }
 
 // widerTypes contains the type that can also read all values of each type.

@@ -18,6 +18,7 @@ const (
 	bankImports = `package bank; import "google/protobuf/timestamp.proto"; import "google/protobuf/duration.proto"; `
 	proto3      = `syntax = "proto3"; ` + bankImports
 	proto2      = `syntax = "proto2"; ` + bankImports
+	edition     = `edition = "2023"; ` + bankImports
 )
 
 // newMessage compiles a file, and returns an empty message of a type in it. The path has the names of nested messages.
@@ -69,6 +70,34 @@ func TestProtobufRefusesAWriterThatItWouldMisread(t *testing.T) {
 		"swapped enum values": {
 			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; CREDIT = 1; DEBIT = 2; }`),
 			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; DEBIT = 1; CREDIT = 2; }`), "the number 2",
+		},
+		"swapped enum values with the name of the enum as a prefix": {
+			proto3 + transfer(`Kind kind = 1; enum Kind { KIND_NONE = 0; KIND_CREDIT = 1; KIND_DEBIT = 2; }`),
+			proto3 + transfer(`Kind kind = 1; enum Kind { KIND_NONE = 0; DEBIT = 1; CREDIT = 2; }`),
+			"CREDIT has the number 2",
+		},
+		"swapped enum values with other prefixes": {
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; TX_CREDIT = 1; TX_DEBIT = 2; }`),
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; K_DEBIT = 1; K_CREDIT = 2; }`),
+			"K_CREDIT has the number 2",
+		},
+		"a plain field as an optional field": {
+			proto3 + transfer(`int64 discount = 1;`), proto3 + transfer(`optional int64 discount = 1;`), "as unset",
+		},
+		"a plain enum in a oneof": {
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; }`),
+			proto3 + transfer(`oneof a { Kind kind = 1; } enum Kind { NONE = 0; }`), "as unset",
+		},
+		"a plain field in proto2": {
+			proto3 + transfer(`int64 discount = 1;`), proto2 + transfer(`optional int64 discount = 1;`), "as unset",
+		},
+		"a field with implicit presence": {
+			edition + transfer(`int64 discount = 1 [features.field_presence = IMPLICIT];`),
+			edition + transfer(`int64 discount = 1;`), "as unset",
+		},
+		"a file with implicit presence": {
+			edition + `option features.field_presence = IMPLICIT; ` + transfer(`int64 discount = 1;`),
+			edition + transfer(`int64 discount = 1;`), "as unset",
 		},
 		"another enum": {
 			proto3 + transfer(`Size a = 1; enum Size { SMALL = 0; }`),
@@ -149,12 +178,56 @@ func TestProtobufPublishesOnlyWhatTheSubjectCanRead(t *testing.T) {
 		"a has the number 3": proto3 + transfer(kinds+`string b = 2; string a = 3;`),
 		"Kind.DEBIT is missing": proto3 +
 			transfer(`Kind kind = 1; enum Kind { NONE = 0; } string a = 2; string b = 3;`),
+		"Transfer.a is missing": proto3 + transfer(kinds+`string tax = 2; string b = 3;`),
+		"Kind.NONE is missing": proto3 +
+			transfer(`Kind kind = 1; enum Kind { REFUND = 0; DEBIT = 1; } string a = 2; string b = 3;`),
+		"as unset":     proto3 + transfer(kinds+`optional string a = 2; string b = 3;`),
 		"can set both": proto3 + transfer(kinds+`oneof c { string a = 2; string b = 3; }`),
 		"lacks the required field": proto2 +
 			transfer(`optional `+kinds+`optional string a = 2; optional string b = 3; required string c = 4;`),
 	} {
 		_, err := own.Match(serde.Schema{Text: registered})
 		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestProtobufReadsWhatKeepsItsMeaning(t *testing.T) {
+	t.Parallel()
+	const alwaysKnown = `map<string, int64> a = 1; repeated int64 b = 2; `
+	for name, tc := range map[string]struct{ writer, reader string }{
+		"enum values with a new prefix": {
+			proto3 + transfer(`Kind kind = 1; enum Kind { KIND_NONE = 0; KIND_PAID = 1; KIND_NOT_PAID = 2; }`),
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; PAID = 1; }`),
+		},
+		"an optional field as a plain field": {
+			proto3 + transfer(`optional int64 discount = 1;`), proto3 + transfer(`int64 discount = 1;`),
+		},
+		"maps, lists and messages in proto2": {
+			proto3 + transfer(alwaysKnown+`google.protobuf.Timestamp c = 3;`),
+			proto2 + transfer(alwaysKnown+`optional google.protobuf.Timestamp c = 3;`),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			target := newMessage(t, tc.reader, "Transfer")
+			require.NoError(t, readProtobuf(t, serde.Schema{Text: tc.writer}, "\x00", target))
+		})
+	}
+}
+
+func TestProtobufMatchesThePresenceThatItRegisters(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		proto3 + transfer(`int64 a = 1; optional int64 b = 2;`),
+		proto2 + transfer(`optional int64 a = 1;`),
+		edition + transfer(`int64 a = 1;`),
+	} {
+		codec := registry.ProtobufCodecOf(newMessage(t, text, "Transfer"))
+		registered, err := codec.Text()
+		require.NoError(t, err)
+
+		_, err = codec.Match(serde.Schema{Text: registered})
+		require.NoError(t, err, registered)
 	}
 }
 
@@ -217,4 +290,25 @@ func TestProtobufCountsMessagesAsJavaDoes(t *testing.T) {
 		fee := newMessage(t, ownTransfer, "Transfer", "Fee")
 		require.NoError(t, readProtobuf(t, serde.Schema{Text: oneNested}, "\x04\x00\x02", fee))
 	})
+}
+
+func TestProtobufNeverGuessesBetweenTwoCountings(t *testing.T) {
+	t.Parallel()
+	schema := serde.Schema{Text: proto3 + transfer(`map<string, int64> fees = 5; message Leg {} message Fee {}`)}
+	const ambiguity = "bank.Transfer.Fee in Confluent's Java client and bank.Transfer.Leg in other clients"
+	newNested := func(name protoreflect.Name) *dynamicpb.Message { return newMessage(t, schema.Text, "Transfer", name) }
+
+	require.NoError(t, readProtobuf(t, schema, "\x04\x00\x00", newNested("Leg")), "only Java's counting has a message")
+	require.NoError(t, readProtobuf(t, schema, "\x04\x00\x04", newNested("Fee")), "only Python's counting has one")
+	for _, name := range []protoreflect.Name{"Leg", "Fee"} {
+		err := readProtobuf(t, schema, "\x04\x00\x02", newNested(name))
+		require.ErrorContains(t, err, ambiguity)
+		require.NotErrorIs(t, err, registry.ErrOtherType, "a handler may skip such records")
+	}
+
+	err := readProtobuf(t, schema, "\x04\x00\x02", newMessage(t, schema.Text, "Transfer"))
+	require.ErrorIs(t, err, registry.ErrOtherType, "neither counting selects this message")
+
+	_, err = registry.ProtobufCodecOf(newNested("Fee")).Match(schema)
+	require.ErrorContains(t, err, ambiguity)
 }

@@ -29,6 +29,7 @@ type protoSchema struct {
 // protoType is a message or an enum. One of its two descriptors is nil.
 type protoType struct {
 	name    string
+	file    *descriptorpb.FileDescriptorProto
 	message *descriptorpb.DescriptorProto
 	enum    *descriptorpb.EnumDescriptorProto
 	// nested are the nested messages, including the entries of maps.
@@ -38,6 +39,17 @@ type protoType struct {
 }
 
 func (t *protoType) isMapEntry() bool { return t != nil && t.message.GetOptions().GetMapEntry() }
+
+// hasPresence reports whether a single scalar or enum in a message tells its zero value from no value.
+func (t *protoType) hasPresence(field *descriptorpb.FieldDescriptorProto) bool {
+	if field.OneofIndex != nil || field.GetProto3Optional() {
+		return true
+	}
+
+	feature := cmp.Or(
+		field.GetOptions().GetFeatures().GetFieldPresence(), t.file.GetOptions().GetFeatures().GetFieldPresence())
+	return t.file.GetSyntax() != "proto3" && feature != descriptorpb.FeatureSet_IMPLICIT
+}
 
 // protoFile is a parsed file.
 type protoFile struct {
@@ -105,14 +117,16 @@ func (s *protoSchema) addTypes(
 ) []*protoType {
 	for _, enum := range enums {
 		name := joinName(scope, enum.GetName())
-		s.types[name] = &protoType{name: name, enum: enum}
+		s.types[name] = &protoType{name: name, file: file.descriptor, enum: enum}
 	}
 
 	var added []*protoType
 	for _, message := range messages {
 		name := joinName(scope, message.GetName())
 		nested := s.addTypes(file, name, message.NestedType, message.EnumType)
-		s.types[name] = &protoType{name: name, message: message, nested: nested, isImplicit: file.implicit[message]}
+		s.types[name] = &protoType{
+			name: name, file: file.descriptor, message: message, nested: nested, isImplicit: file.implicit[message],
+		}
 		added = append(added, s.types[name])
 	}
 

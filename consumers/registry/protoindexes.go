@@ -3,58 +3,83 @@ package registry
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/sr"
 )
 
-// cutIndexes returns the name of the message that the indexes at the start of a body select, and the rest of the body.
-// The first index selects a message of the file, and each further index selects a nested message.
-func (s *protoSchema) cutIndexes(body []byte) (name string, rest []byte, err error) {
+// cutIndexes returns the names of the messages that the indexes at the start of a body can mean, and the rest of the
+// body.
+func (s *protoSchema) cutIndexes(body []byte) (names []string, rest []byte, err error) {
 	const maxNesting = 100
 	indexes, rest, err := new(sr.ConfluentHeader).DecodeIndex(body, maxNesting)
 	if err != nil {
-		return "", nil, errors.New("the indexes of the message are damaged")
+		return nil, nil, errors.New("the indexes of the message are damaged")
 	}
 
-	candidates := s.messages
-	for _, index := range indexes {
-		message := selectMessage(candidates, index)
-		if message == nil {
-			return "", nil, errors.New("the indexes select a message that the schema does not have")
-		}
-
-		name = message.name
-		candidates = message.nested
+	names = s.namesAt(indexes)
+	if len(names) == 0 {
+		return nil, nil, errors.New("the indexes select a message that the schema does not have")
 	}
 
-	return name, rest, nil
+	return names, rest, nil
 }
 
-// selectMessage returns the message with an index, or nil. Confluent's Java client counts the messages that the schema
-// declares, so the entry of a map counts only if it is written out. Other clients always count entries. That difference
-// does not matter if there is only one message beside the entries.
-func selectMessage(messages []*protoType, index int) *protoType {
-	if index < 0 || index >= len(messages) {
-		return nil
-	}
-	if others := slices.DeleteFunc(slices.Clone(messages), (*protoType).isMapEntry); len(others) == 1 {
-		return others[0]
-	}
-
-	declared := declaredMessages(messages)
-	if index >= len(declared) || declared[index].isMapEntry() {
-		return nil
+// namesAt returns the names of the messages that indexes can mean. There can be two, because Confluent's Java client
+// counts only the messages that the schema declares, while other clients also count the entry of each map<K, V>.
+func (s *protoSchema) namesAt(indexes []int) []string {
+	var names []string
+	for _, countsImplicit := range []bool{false, true} {
+		if message := selectMessage(s.messages, indexes, countsImplicit); message != nil {
+			names = append(names, message.name)
+		}
 	}
 
-	return declared[index]
+	return slices.Compact(names)
+}
+
+// ambiguityError returns the error for indexes that can mean two messages.
+func ambiguityError(names []string) error {
+	return fmt.Errorf("the same indexes mean %.200s in Confluent's Java client and %.200s in other clients, which "+
+		"also count maps; declare these messages at the top level of the file", names[0], names[1])
+}
+
+// selectMessage returns the message that indexes select, or nil. The first index selects a message of the file, and
+// each further index selects a nested message.
+func selectMessage(messages []*protoType, indexes []int, countsImplicit bool) *protoType {
+	var selected *protoType
+	for _, index := range indexes {
+		if index < 0 || index >= len(messages) {
+			return nil
+		}
+
+		counted := messages
+		if !countsImplicit {
+			counted = declaredMessages(messages)
+		}
+
+		others := slices.DeleteFunc(slices.Clone(messages), (*protoType).isMapEntry)
+		switch {
+		case len(others) == 1: // The positions of the entries do not matter.
+			selected = others[0]
+		case index < len(counted) && !counted[index].isMapEntry():
+			selected = counted[index]
+		default:
+			return nil
+		}
+
+		messages = selected.nested
+	}
+
+	return selected
 }
 
 func declaredMessages(messages []*protoType) []*protoType {
 	return slices.DeleteFunc(slices.Clone(messages), func(message *protoType) bool { return message.isImplicit })
 }
 
-// findIndexes returns the indexes of the message with a full name, or nil.
+// findIndexes returns the indexes that Confluent's Java client gives the message with a full name, or nil.
 func findIndexes(messages []*protoType, name string) []int {
 	for i, message := range declaredMessages(messages) {
 		if message.name == name {
