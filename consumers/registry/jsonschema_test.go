@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -87,10 +88,11 @@ func TestJSONPublishesNoInvalidString(t *testing.T) {
 func TestJSONRecognizesAnotherTitle(t *testing.T) {
 	t.Parallel()
 	for writer, want := range map[string]error{
-		`{"title": "Removed"}`:                registry.ErrOtherType,
-		`{"title": "Added"}`:                  nil,
-		`{}`:                                  nil,
-		`{"title": "Changes", "oneOf": [{}]}`: nil,
+		`{"title": "Removed"}`: registry.ErrOtherType,
+		`{"title": "Added"}`:   nil,
+		`{}`:                   nil,
+		`{"$ref": "#/$defs/a", "$defs": {"a": {"title": "Removed"}}}`: registry.ErrOtherType,
+		`{"title": "Changes", "oneOf": [{}]}`:                         nil,
 	} {
 		_, err := codecOf(t, jsonschema.Format[any](`{"title": "Added"}`)).Decoder(serde.Schema{Text: writer})
 		require.ErrorIs(t, err, want, writer)
@@ -115,4 +117,79 @@ func TestJSONComparesTheUnitsOfKafkaConnect(t *testing.T) {
 	require.ErrorContains(t, compare(`"time": {"type": ["integer", "null"]}`), want)
 	require.NoError(t, compare(`"time": {"type": "integer", "title": "Micros"}`))
 	require.NoError(t, compare(`"count": {"type": "integer"}`))
+}
+
+func TestJSONNeedsTheSameUnitInBothSchemas(t *testing.T) {
+	t.Parallel()
+	const (
+		millis = `{"type": "integer", "title": "io.debezium.time.Timestamp"}`
+		micros = `{"type": "integer", "title": "io.debezium.time.MicroTimestamp", "connect.type": "int64"}`
+		plain  = `{"type": "integer", "connect.type": "int64"}`
+	)
+	with := func(time string) string { return `{"properties": {"time": ` + time + `}}` }
+	references := []serde.Reference{
+		{Name: "micros.json", Text: micros},
+		{Name: "types.json", Text: `{"$defs": {"a": {"$ref": "#/$defs/b"}, "b": ` + micros + `}}`},
+	}
+	compare := func(t *testing.T, writer, reader string) error {
+		_, err := codecOf(t, jsonschema.Format[any](reader)).Decoder(serde.Schema{Text: writer, References: references})
+		return err
+	}
+
+	for name, tc := range map[string]struct{ writer, reader string }{
+		"in a reference":           {with(`{"$ref": "micros.json"}`), with(millis)},
+		"in a part of a reference": {with(`{"$ref": "./types.json#/$defs/a"}`), with(plain)},
+		"in an unknown reference":  {`{"$ref": "unknown.json"}`, with(millis)},
+		"only in the reader":       {with(plain), with(millis)},
+		"an undeclared number":     {with(`{}`), with(millis)},
+		"in one alternative":       {`{"oneOf": [` + with(micros) + `,` + with(millis) + `]}`, with(millis)},
+		"in the writer's map":      {`{"additionalProperties": ` + micros + `}`, with(millis)},
+		"in the reader's map":      {with(micros), `{"additionalProperties": ` + millis + `}`},
+		"in an array":              {`{"items": ` + micros + `}`, `{"items": ` + millis + `}`},
+	} {
+		t.Run("refused/"+name, func(t *testing.T) {
+			t.Parallel()
+			require.ErrorContains(t, compare(t, tc.writer, tc.reader), "has the unit")
+		})
+	}
+
+	recursive := `{"properties": {"time": ` + millis + `, "parent": {"$ref": "#"}}}`
+	for name, tc := range map[string]struct{ writer, reader string }{
+		"the same unit in a reference": {with(`{"$ref": "micros.json"}`), with(micros)},
+		"a description":                {with(plain), with(`{"type": "integer", "title": "The time"}`)},
+		"a member that is missing":     {`{"properties": {"other": {}}}`, with(millis)},
+		"a recursive schema":           {recursive, recursive},
+	} {
+		t.Run("accepted/"+name, func(t *testing.T) {
+			t.Parallel()
+			require.NoError(t, compare(t, tc.writer, tc.reader))
+		})
+	}
+}
+
+func TestJSONNeedsANameForEachField(t *testing.T) {
+	t.Parallel()
+	type untagged struct{ Amount int64 }
+	type nested struct {
+		Lines map[string][]*untagged `json:"lines"`
+	}
+	type embedding struct{ *untagged }
+	type tagged struct {
+		scan
+		Time    time.Time `json:"time"`
+		Parent  *tagged   `json:"parent,omitempty"`
+		Ignored untagged  `json:"-"`
+	}
+
+	for name, format := range map[string]serde.Format{
+		"direct":   serde.Format(jsonschema.Format[untagged](`{}`)),
+		"nested":   serde.Format(jsonschema.Format[nested](`{}`)),
+		"embedded": serde.Format(jsonschema.Format[embedding](`{}`)),
+	} {
+		_, err := format.Codec()
+		require.ErrorContains(t, err, "the field Amount of registry_test.untagged has no name", name)
+	}
+
+	_, err := serde.Format(jsonschema.Format[tagged](`{}`)).Codec()
+	require.NoError(t, err)
 }

@@ -19,8 +19,8 @@ import (
 )
 
 // Format returns the format for values of type V with a JSON Schema. Without the keyword $schema, it is of draft 7. It
-// must not refer to other documents. The keyword "format" is validated in every draft. If the schema is invalid, the
-// application fails to start.
+// must not refer to other documents. The keyword "format" is validated in every draft. The application fails to start
+// if the schema is invalid, or if a field of V has no name in its json tag.
 //
 // For an inbound topic, the schema is the reader's schema: the writer's schema must be a JSON Schema in the registry,
 // but each body is validated against this schema. List the members that the application needs as "required". The body
@@ -29,12 +29,12 @@ import (
 //
 // Only titles are read from the writer's schema. If both schemas have a title, and the titles differ, the record has
 // another type (registry.ErrOtherType). Kafka Connect writes the unit of a number as its title, such as
-// "io.debezium.time.MicroTimestamp". This schema must give that number the same title.
+// "io.debezium.time.MicroTimestamp". A number must have the same unit in both schemas, or none in both.
 //
 // A published value is encoded by encoding/json, and validated. Its strings must be valid UTF-8. It gets the ID of the
 // newest version of the subject that is the same JSON, apart from white space and the order of members.
 func Format[V any](schema string) registry.Format[V] {
-	return registry.Format[V](serde.NewFormat(newCodec(schema)))
+	return registry.Format[V](serde.NewFormat(newCodec(schema, reflect.TypeFor[V]())))
 }
 
 // codec implements serde.Codec.
@@ -44,7 +44,11 @@ type codec struct {
 	compiled *jsonschema.Schema
 }
 
-func newCodec(text string) (*codec, error) {
+func newCodec(text string, goType reflect.Type) (*codec, error) {
+	if err := checkTags(goType, map[reflect.Type]bool{}); err != nil {
+		return nil, err
+	}
+
 	document, err := jsonschema.UnmarshalJSON(strings.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("the schema is not JSON: %w", err)
@@ -79,8 +83,7 @@ func (c *codec) Encode(value any) ([]byte, error) {
 
 func (c *codec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 	// The bodies are validated against the own schema, so a writer's schema that is not JSON only lacks annotations.
-	written, _ := jsonschema.UnmarshalJSON(strings.NewReader(writer.Text))
-	if err := compareAnnotations(written, c.document); err != nil {
+	if err := compareAnnotations(rootOf(writer), rootOf(serde.Schema{Text: c.text})); err != nil {
 		return nil, err
 	}
 
