@@ -28,7 +28,12 @@ func TestRecordsOfThePythonClient(t *testing.T) {
 
 	f := newFixture(t)
 	f.server.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		w.Write(golden.Responses[r.URL.Path])
+		response, exists := golden.Responses[r.URL.Path]
+		if !exists {
+			w.WriteHeader(http.StatusNotFound)
+		}
+
+		w.Write(response)
 		return true
 	})
 	inAvro := avro.Format[scan](avroRecord("Scan", avroScanFields))

@@ -149,6 +149,12 @@ func (c *Client) compileDecoder(ctx context.Context, key decoderKey) (compiledDe
 		}, nil
 	}
 
+	if fetched.Subject == "" && slices.ContainsFunc(fetched.References, lacksContext) {
+		if fetched.Subject, err = c.findContext(ctx, key); err != nil {
+			return compiledDecoder{}, err
+		}
+	}
+
 	writer, err := c.withReferences(ctx, fetched)
 	if err != nil {
 		return compiledDecoder{}, err
@@ -158,8 +164,7 @@ func (c *Client) compileDecoder(ctx context.Context, key decoderKey) (compiledDe
 	return compiledDecoder{decode: decode, err: err}, nil
 }
 
-// fetchWriter fetches the schema of a record. Numbers are unique only within a context of the registry, so it names the
-// topic's default subject, as Confluent's clients do. The registry then finds the context that has this subject.
+// fetchWriter fetches the schema of a record.
 func (c *Client) fetchWriter(ctx context.Context, key decoderKey) (sr.SubjectSchema, error) {
 	if key.writer.guid != "" {
 		return c.api.SchemaByGUID(ctx, key.writer.guid)
@@ -167,11 +172,54 @@ func (c *Client) fetchWriter(ctx context.Context, key decoderKey) (sr.SubjectSch
 
 	// SchemaByID would discard the subject of the response, which determines the context of the references.
 	var fetched sr.SubjectSchema
-	path := "/schemas/ids/" + strconv.Itoa(key.writer.number)
-	err := c.api.Do(sr.WithParams(ctx, sr.Subject(key.topic+"-value")), http.MethodGet, path, nil, &fetched)
+	err := c.getByNumber(ctx, key, "", &fetched)
+	return fetched, err
+}
+
+// getByNumber requests a resource of a record's schema. Numbers are unique only within a context of the registry, so it
+// names the topic's default subject, as Confluent's clients do. The registry then finds the context with this subject.
+func (c *Client) getByNumber(ctx context.Context, key decoderKey, resource string, response any) error {
+	path := "/schemas/ids/" + strconv.Itoa(key.writer.number) + resource
+	err := c.api.Do(sr.WithParams(ctx, sr.Subject(key.topic+"-value")), http.MethodGet, path, nil, response)
 	if isNotFound(err) { // The topic may name its subjects differently, and some registries then search no further.
-		err = c.api.Do(ctx, http.MethodGet, path, nil, &fetched)
+		err = c.api.Do(ctx, http.MethodGet, path, nil, response)
 	}
 
-	return fetched, err
+	return err
+}
+
+// findContext returns the prefix that the context of a record's schema gives to subjects.
+func (c *Client) findContext(ctx context.Context, key decoderKey) (string, error) {
+	prefixes, err := c.listContexts(ctx, key)
+	response, isResponse := errors.AsType[*sr.ResponseError](err)
+	switch {
+	case isResponse && response.StatusCode == http.StatusNotFound && !isNotFound(err):
+		return "", nil // A registry without these resources has no contexts.
+	case err != nil && !isNotFound(err):
+		return "", unavailable("find the context of "+key.writer.String(), err)
+	case len(prefixes) != 1:
+		return "", fmt.Errorf("%w: the schema registry has %s in %d contexts, so the subjects of its references "+
+			"are unknown", event.ErrMalformed, key.writer, len(prefixes))
+	default:
+		return prefixes[0], nil
+	}
+}
+
+// listContexts returns the prefix of each context that has the schema of a record.
+func (c *Client) listContexts(ctx context.Context, key decoderKey) (prefixes []string, err error) {
+	if key.writer.guid != "" {
+		var ids []sr.ContextID
+		ids, err = c.api.SchemaIDsByGUID(ctx, key.writer.guid)
+		for _, id := range ids {
+			prefixes = append(prefixes, contextOf(":"+id.Context+":"))
+		}
+	} else {
+		var versions []sr.SubjectVersion
+		err = c.getByNumber(sr.WithParams(ctx, sr.ShowDeleted), key, "/versions", &versions)
+		for _, version := range versions {
+			prefixes = append(prefixes, contextOf(version.Subject))
+		}
+	}
+
+	return slices.Compact(prefixes), err
 }

@@ -34,7 +34,9 @@ func (c *Client) withReferences(ctx context.Context, root sr.SubjectSchema) (Sch
 	var visit func(sr.SubjectSchema) error
 	visit = func(parent sr.SubjectSchema) error {
 		for _, reference := range parent.References {
-			reference.Subject = inContextOf(parent.Subject, reference.Subject)
+			if lacksContext(reference) {
+				reference.Subject = contextOf(parent.Subject) + reference.Subject
+			}
 			if visited[reference] {
 				continue
 			}
@@ -58,17 +60,23 @@ func (c *Client) withReferences(ctx context.Context, root sr.SubjectSchema) (Sch
 	return schema, err
 }
 
-// inContextOf returns the full name of a subject that a schema of the parent subject refers to. A subject in a context
-// has a name such as ":.billing:orders-value", and a reference without a context means the context of its parent.
-func inContextOf(parent, subject string) string {
-	const contextMark = ":."
-	parentName, hasContext := strings.CutPrefix(parent, contextMark)
-	if !hasContext || strings.HasPrefix(subject, contextMark) {
-		return subject
+// contextMark begins the name of a subject in a context, such as ":.billing:orders-value".
+const contextMark = ":."
+
+// lacksContext reports whether a reference means a subject in the context of the schema that has the reference.
+func lacksContext(reference sr.SchemaReference) bool {
+	return !strings.HasPrefix(reference.Subject, contextMark)
+}
+
+// contextOf returns the prefix of a subject, such as ":.billing:", or "" in the default context.
+func contextOf(subject string) string {
+	rest, hasContext := strings.CutPrefix(subject, contextMark)
+	name, _, _ := strings.Cut(rest, ":")
+	if !hasContext || name == "" {
+		return ""
 	}
 
-	contextName, _, _ := strings.Cut(parentName, ":")
-	return contextMark + contextName + ":" + subject
+	return contextMark + name + ":"
 }
 
 func (c *Client) fetchReference(ctx context.Context, reference sr.SchemaReference) (sr.Schema, error) {
