@@ -4,10 +4,13 @@ import (
 	"errors"
 	"go/ast"
 	"go/build"
+	"go/doc"
+	"go/doc/comment"
 	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -15,29 +18,168 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const modulePath = "github.com/cqrsflow/cqrsflow"
 
-// supportedDirs returns the directories of the Go packages that docs/reference/compatibility.md lists as supported.
-func supportedDirs(t *testing.T) []string {
+// supportedDirs returns the directories of all packages that an application can import, except for generated packages
+// and examples.
+func supportedDirs(t *testing.T) (dirs []string) {
 	t.Helper()
-	text, err := os.ReadFile("docs/reference/compatibility.md")
-	if err != nil {
-		t.Fatal(err)
+	excluded := regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`)
+	for _, pkg := range list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...") {
+		if !excluded.MatchString(pkg) {
+			dirs = append(dirs, path.Join(".", strings.TrimPrefix(pkg, modulePath)))
+		}
 	}
 
-	row := regexp.MustCompile(`(?m)^\| \*\*Go packages\*\*.*`).Find(text)
-	if row == nil {
-		t.Fatal("docs/reference/compatibility.md has no table row for Go packages")
+	// The folder topology is importable only because the layout of the repository is fixed.
+	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "topology" })
+}
+
+// maxNames limits the top-level names of the supported API.
+const maxNames = 300
+
+// An application has a use for every exported name: a guide or an example shows it, or shows a name that needs it.
+func TestSupportedNames(t *testing.T) {
+	shown := guidesAndExamples(t)
+	packages, walker := newWalker(t)
+
+	var names []types.Object
+	for _, importPath := range walker.supported {
+		pkg, err := packages.Import(importPath)
+		require.NoError(t, err)
+		for _, name := range pkg.Scope().Names() {
+			if token.IsExported(name) {
+				names = append(names, pkg.Scope().Lookup(name))
+			}
+		}
 	}
 
-	dirs := []string{"."}
-	for _, match := range regexp.MustCompile("`([a-z/]+)`").FindAllStringSubmatch(string(row), -1) {
-		dirs = append(dirs, match[1])
+	assert.LessOrEqual(t, len(names), maxNames)
+	qualified := func(name types.Object) string { return name.Pkg().Name() + "." + name.Name() }
+	for _, name := range names {
+		if shown[qualified(name)] {
+			walker.walk(qualified(name), name.Type())
+		}
 	}
 
-	return dirs
+	for _, name := range names {
+		// A type is needed if a shown name refers to it, and so are the constants of that type.
+		typ, _ := types.Unalias(name.Type()).(*types.Named)
+		_, isVariable := name.(*types.Var)
+		isNeeded := typ != nil && !isVariable && walker.seen[typ.Origin()]
+		assert.True(t, shown[qualified(name)] || isNeeded, "no guide or example shows %s", qualified(name))
+	}
+}
+
+// guidesAndExamples returns all qualified names, such as "event.Reject", in the documentation and the examples.
+func guidesAndExamples(t *testing.T) map[string]bool {
+	t.Helper()
+	isSource := regexp.MustCompile(`^(README\.md|docs/(guides|tutorial|concepts|reference|examples)/|examples/)|` +
+		`(^|/)example_test\.go$`)
+	qualifiedName := regexp.MustCompile(`\b[a-z]+\.[A-Z]\w*`)
+
+	shown := map[string]bool{}
+	require.NoError(t, fs.WalkDir(os.DirFS("."), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || !isSource.MatchString(name) {
+			return err
+		}
+
+		text, err := os.ReadFile(name)
+		for _, found := range qualifiedName.FindAllString(string(text), -1) {
+			shown[found] = true
+		}
+
+		return err
+	}))
+	return shown
+}
+
+// docsURL begins the address of a page of the documentation.
+const docsURL = "https://" + modulePath + "/blob/main/"
+
+// pkg.go.dev shows a path as plain text, and an unresolved link with its brackets.
+func TestLinksInCommentsWork(t *testing.T) {
+	unresolved := regexp.MustCompile(`(?:^|\s)\[\*?(?:\w+\.)*[A-Z]\w*\]|\bdocs/[\w/-]+`)
+	supported := supportedDirs(t)
+	for _, dir := range supported {
+		pkg := readDocumentation(t, dir)
+		for _, text := range commentsOf(pkg) {
+			for _, part := range textsOf(pkg.Parser().Parse(text).Content) {
+				switch part := part.(type) {
+				case comment.Plain:
+					assert.Empty(t, unresolved.FindAllString(string(part), -1), "not a link in package %s", dir)
+				case *comment.DocLink:
+					assert.NotContains(t, part.ImportPath, "/internal/", "a link in package %s", dir)
+				case *comment.Link:
+					if page, isOwn := strings.CutPrefix(part.URL, docsURL); isOwn {
+						page, _, _ = strings.Cut(page, "#")
+						assert.FileExists(t, page, "a link in package %s", dir)
+					}
+				}
+			}
+		}
+	}
+}
+
+func readDocumentation(t *testing.T, dir string) *doc.Package {
+	t.Helper()
+	found, err := build.ImportDir(dir, 0)
+	require.NoError(t, err)
+
+	positions := token.NewFileSet()
+	var files []*ast.File
+	for _, name := range found.GoFiles {
+		file, err := parser.ParseFile(positions, filepath.Join(dir, name), nil, parser.ParseComments)
+		require.NoError(t, err)
+		files = append(files, file)
+	}
+
+	pkg, err := doc.NewFromFiles(positions, files, path.Join(modulePath, dir))
+	require.NoError(t, err)
+	return pkg
+}
+
+// commentsOf returns the comments of a package and of its exported declarations.
+func commentsOf(pkg *doc.Package) []string {
+	comments := []string{pkg.Doc}
+	values := slices.Concat(pkg.Consts, pkg.Vars)
+	functions := pkg.Funcs
+	for _, typ := range pkg.Types {
+		comments = append(comments, typ.Doc)
+		values = slices.Concat(values, typ.Consts, typ.Vars)
+		functions = slices.Concat(functions, typ.Funcs, typ.Methods)
+	}
+
+	for _, value := range values {
+		comments = append(comments, value.Doc)
+	}
+
+	for _, function := range functions {
+		comments = append(comments, function.Doc)
+	}
+
+	return comments
+}
+
+// textsOf returns the pieces of all paragraphs.
+func textsOf(blocks []comment.Block) (texts []comment.Text) {
+	for _, block := range blocks {
+		switch block := block.(type) {
+		case *comment.Paragraph:
+			texts = append(texts, block.Text...)
+		case *comment.List:
+			for _, item := range block.Items {
+				texts = append(texts, textsOf(item.Content)...)
+			}
+		}
+	}
+
+	return texts
 }
 
 func TestSupportedPackagesAreDocumented(t *testing.T) {
@@ -70,14 +212,8 @@ func TestSupportedPackagesAreDocumented(t *testing.T) {
 
 // An internal or engine type in a supported API would become supported itself, and could no longer change.
 func TestSupportedPackagesExposeNoEngineTypes(t *testing.T) {
-	var supported []string
-	for _, dir := range supportedDirs(t) {
-		supported = append(supported, path.Join(modulePath, dir))
-	}
-
-	packages := &sourceImporter{files: token.NewFileSet(), loaded: map[string]*types.Package{}}
-	walker := apiWalker{t: t, supported: supported, seen: map[*types.Named]bool{}}
-	for _, importPath := range supported {
+	packages, walker := newWalker(t)
+	for _, importPath := range walker.supported {
 		pkg, err := packages.Import(importPath)
 		if err != nil {
 			t.Fatal(err)
@@ -90,6 +226,15 @@ func TestSupportedPackagesExposeNoEngineTypes(t *testing.T) {
 			}
 		}
 	}
+}
+
+func newWalker(t *testing.T) (*sourceImporter, apiWalker) {
+	walker := apiWalker{t: t, seen: map[*types.Named]bool{}}
+	for _, dir := range supportedDirs(t) {
+		walker.supported = append(walker.supported, path.Join(modulePath, dir))
+	}
+
+	return &sourceImporter{files: token.NewFileSet(), loaded: map[string]*types.Package{}}, walker
 }
 
 // sourceImporter type-checks the declarations of this module's packages. It skips other modules, because they cannot

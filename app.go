@@ -31,7 +31,7 @@ type App struct{ handle }
 type handle = hidden.Value[*app.App]
 
 // New returns an App that consists of the given parts. It starts nothing; call [App.Run] for that. Errors wrap
-// event.ErrConfig, and name the invalid part, field or environment variable.
+// [event.ErrConfig], and name the invalid part, field or environment variable.
 func New(c Config, parts ...Part) (*App, error) {
 	a, err := newApp(c, parts)
 	return a, wire.OneCategory(err)
@@ -106,8 +106,8 @@ func FromContext(ctx context.Context) *App {
 
 // Privileged returns the same App for code that works for the application itself, such as a main function that creates
 // initial data. If the context of a command or a read has no principal, the result acts as the service "app", which may
-// do everything. Without Privileged, such a call fails with event.ErrConfig, so that code which has lost the context of
-// its caller gains no permissions.
+// do everything. Without Privileged, such a call fails with [event.ErrConfig], so that code which has lost the context
+// of its caller gains no permissions.
 //
 // Workers, schedules, subscribers and inbound handlers do not need Privileged, because their contexts have the
 // principal "app". Do not use the result in code that serves a request.
@@ -119,7 +119,7 @@ func (a *App) Run(ctx context.Context) error { return wire.OneCategory(app.Of(a)
 
 // Ready blocks until the App decides commands and its read models are up to date. It does not wait for the backlog of a
 // subscriber, or for a projection or reactor that keeps failing; /readyz reports these cases. It returns ctx.Err() if
-// ctx ends first, or event.ErrUnavailable if Run has returned.
+// ctx ends first, or [event.ErrUnavailable] if Run has returned.
 func (a *App) Ready(ctx context.Context) error { return wire.OneCategory(app.Of(a).Ready(ctx)) }
 
 // ServeHTTP implements http.Handler. It responds with 503 until Run has started everything.
@@ -129,17 +129,17 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) { app.Of(a).Serv
 // views of read models. Policies and tenants do not restrict its statements. The pool has the configuration of
 // cqrsflow's pool, but separate connections. Every call returns the same pool, which the App closes when it stops.
 //
-// Pool waits until the App has started. Errors wrap event.ErrConfig if the process has no database, and
-// event.ErrUnavailable if the App has stopped.
+// Pool waits until the App has started. Errors wrap [event.ErrConfig] if the process has no database, and
+// [event.ErrUnavailable] if the App has stopped.
 func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 	pool, err := app.Of(a).Pool(ctx)
 	return pool, wire.OneCategory(err)
 }
 
 // Client returns a client that sends commands to an aggregate type of the App. A command is sent as the principal in
-// its context (principal.NewContext). If there is none, the error wraps event.ErrConfig: see [App.Privileged]. Calls
-// wait until the App has started. Policies apply as they do over HTTP, so a result contains no state that the principal
-// may not read.
+// its context ([principal.NewContext]). If there is none, the error wraps [event.ErrConfig]: see [App.Privileged].
+// Calls wait until the App has started. Policies apply as they do over HTTP, so a result contains no state that the
+// principal may not read.
 func Client[S proto.Message](a *App, aggregate *decider.Aggregate[S]) (*producer.Client[S], error) {
 	var publisher producer.Publisher
 	hidden.Set[publish.Transport](&publisher, app.Of(a))

@@ -15,7 +15,8 @@ import (
 
 // Config configures an [App]. If a field is not set, its value comes from the first of these sources that has one: the
 // field's environment variable, the YAML file that CQRSFLOW_CONFIG names, and the field's default.
-// docs/reference/configuration.md lists all settings. Each feature has a separate Config in its package.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md lists all settings. Each feature has a
+// separate Config in its package.
 //
 // Kafka and PostgreSQL are required, unless the application has the part embedded.Servers.
 type Config struct {
@@ -132,7 +133,8 @@ type Config struct {
 }
 
 // SchemaRegistryConfig configures a schema registry with Confluent's API, for consumers that look up schemas there (see
-// docs/guides/readers.md). Fields that are not set get their values in the same way as in [Config].
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/readers.md). Fields that are not set get their values in
+// the same way as in [Config].
 type SchemaRegistryConfig struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". Without a URL, no registry is used.
 	URL string `key:"schema_registry.url"`

@@ -27,7 +27,7 @@
 //
 // Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
 // oidc, gateway, console, experiments, compare, schedule, consumers/elasticsearch, otlp and embedded.
-// docs/reference/compatibility.md lists the supported packages.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/compatibility.md lists the supported packages.
 package cqrsflow
 
 import (
@@ -65,11 +65,11 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 // AggregateOption is an option of [Aggregate], such as [List].
 type AggregateOption struct{ apply func(*program.Part) }
 
-// List adds a list of the aggregate's streams, with their states as clients see them (see decider.View). For tickets,
+// List adds a list of the aggregate's streams, with their states as clients see them (see [decider.View]). For tickets,
 // it adds GET /v1/tickets, GET /v1/tickets/{id}, and the SQL view "tickets" in PostgreSQL. The SQL view has the columns
-// id, version, state, created_at and updated_at, a column for each decider.Relation, and a typed column for each of the
-// given fields. A list needs no code, because the aggregate's event handlers compute the states. When the aggregate's
-// decider.Version is raised, new rows are built next to the old rows.
+// id, version, state, created_at and updated_at, a column for each [decider.Relation], and a typed column for each of
+// the given fields. A list needs no code, because the aggregate's event handlers compute the states. When the
+// aggregate's [decider.Version] is raised, new rows are built next to the old rows.
 //
 // The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
 // given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
@@ -82,7 +82,7 @@ type AggregateOption struct{ apply func(*program.Part) }
 // (?facets=), a stream adds one to each distinct value that it contains.
 //
 // Policies for the action "tickets.read" decide which rows a caller may see. They can restrict users to the rows to
-// which these users are related (see decider.Relation).
+// which these users are related (see [decider.Relation]).
 func List(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) { p.Options.List = append([]string{}, fields...) }}
 }
@@ -91,7 +91,7 @@ func List(fields ...string) AggregateOption {
 // in the given string fields, up to the first 10,000 words of each stream. The best matches come first, with
 // highlights. The first field has the highest weight. A field can be inside a repeated field, such as "notes.text".
 //
-// Without fields, all string fields are searched. Raise the aggregate's decider.Version when the searched fields
+// Without fields, all string fields are searched. Raise the aggregate's [decider.Version] when the searched fields
 // change.
 func Search(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
@@ -105,7 +105,7 @@ func Search(fields ...string) AggregateOption {
 // Deadline sends a command to a stream when the time in a field of its state is reached, for example to let an unpaid
 // booking expire. The field must be a google.protobuf.Timestamp, and the aggregate needs a [List]. If the field is not
 // set, no command is due, so an event handler should clear the field when the deadline no longer applies. A deadline
-// also applies if decider.View omits the field or hides the stream.
+// also applies if [decider.View] omits the field or hides the stream.
 //
 // The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
 // behind. The command's handler is therefore called only if the deadline is still due in the stream's current state.
@@ -130,16 +130,16 @@ func Query[T any](s query.Spec[T]) Part {
 // to start. Run `policy check` to find mistakes beforehand.
 func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}) }
 
-// Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is decider.Shared. The same ID in
-// two tenants names two different streams.
+// Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is [decider.Shared]. The same ID
+// in two tenants names two different streams.
 //
-// A caller's tenant is principal.Principal.Tenant, which comes from [Config].Authenticate or from a claim in an OpenID
-// Connect token. A service selects a tenant with principal.WithTenant or with the header Cqrs-Tenant. A caller without
-// a tenant gets event.ErrNoTenant, which is 403 over HTTP.
+// A caller's tenant is [principal.Principal.Tenant], which comes from [Config.Authenticate] or from a claim in an
+// OpenID Connect token. A service selects a tenant with [principal.WithTenant] or with the header Cqrs-Tenant. A caller
+// without a tenant gets [event.ErrNoTenant], which is 403 over HTTP.
 //
 // Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see projection.Spec) stay within
 // the tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics
-// already exist. See docs/guides/tenants.md for details.
+// already exist. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/tenants.md for details.
 func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 
 // Removed declares that the aggregate types, reactors, subscribers, outbound topics or schedules with these names are
@@ -148,7 +148,8 @@ func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 //
 // Streams and progress are stored under names, so a renamed part would start without its data. An application therefore
 // fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new
-// part of the same kind. A rollback needs no declaration. See docs/guides/schema-evolution.md for how to rename a part.
+// part of the same kind. A rollback needs no declaration. See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schema-evolution.md for how to rename a part.
 func Removed(names ...string) Part { return app.PartOf(program.Part{Removed: names}) }
 
 // Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because

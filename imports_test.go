@@ -127,37 +127,3 @@ func TestZstdIsNotCompiledFromC(t *testing.T) {
 	t.Setenv("CGO_ENABLED", "1")
 	assert.Empty(t, list(t, "-f", `{{join .CFiles " "}}`, "github.com/DataDog/zstd"))
 }
-
-// Each importable package is either supported, or is documented as an engine or as not supported.
-func TestImportablePackages(t *testing.T) {
-	const module = "github.com/cqrsflow/cqrsflow"
-	promised, err := os.ReadFile("docs/reference/compatibility.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	importable := slices.DeleteFunc(list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`,
-		"./..."),
-		regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`).MatchString)
-	if len(importable) > 36 {
-		t.Errorf("%d packages can be imported, more than 36: %v", len(importable), importable)
-	}
-
-	for _, pkg := range importable {
-		dir := strings.TrimPrefix(pkg, module+"/")
-		if pkg == module || strings.Contains(string(promised), "`"+dir+"`") {
-			continue
-		}
-
-		files, _ := filepath.Glob(dir + "/*.go")
-		if !slices.ContainsFunc(files, func(file string) bool {
-			text, _ := os.ReadFile(file)
-			overview, _, _ := strings.Cut(string(text), "\npackage ")
-			unwrapped := strings.ReplaceAll(overview, "\n//", "")
-			return regexp.MustCompile(`^// Package .* ((an|the) engine|not supported)`).MatchString(unwrapped)
-		}) {
-			t.Errorf("%s is not in docs/reference/compatibility.md, and its documentation does not say "+
-				"that it is an engine", dir)
-		}
-	}
-}

@@ -26,19 +26,19 @@ import (
 // the stream is checked, and again for each repetition of a command, so it must only read. The prepared fields are
 // ignored when a repetition is compared with the original command.
 //
-// The context contains the App ([FromContext]), the sender (principal.FromContext) and the tenant (principal.Tenant).
-// Queries with this context have the sender's permissions, and queries with context.Background() fail. The context ends
-// after five seconds.
+// The context contains the App ([FromContext]), the sender ([principal.FromContext]) and the tenant
+// ([principal.Tenant]). Queries with this context have the sender's permissions, and queries with context.Background()
+// fail. The context ends after five seconds.
 //
 // If the function fails, the command is not sent:
 //
-//   - An error from event.Reject reaches the sender with its code and message. Over HTTP, the status is 422.
-//   - After a timeout, a network error or an error that wraps event.ErrUnavailable, the sender gets
-//     event.ErrUnavailable, or the status 503.
+//   - An error from [event.Reject] reaches the sender with its code and message. Over HTTP, the status is 422.
+//   - After a timeout, a network error or an error that wraps [event.ErrUnavailable], the sender gets
+//     [event.ErrUnavailable], or the status 503.
 //   - Any other error, and a panic, is logged. The sender gets the code "internal", or the status 500.
 //     The same applies if the function returns nil, but a prepared field breaks its validation rules.
 //
-// See docs/guides/prepare.md for details.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/prepare.md for details.
 func Prepare[C proto.Message](fill func(ctx context.Context, stream event.StreamID, command C) error) Part {
 	var f preparer.Func
 	var zero C

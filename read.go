@@ -23,11 +23,12 @@ import (
 
 // Reader reads the streams of an aggregate type whose state has the type S. It is safe for concurrent use.
 //
-// A read runs as the principal in its context (principal.NewContext). Without one, it fails: see [App.Privileged].
-// Policies apply as they do over HTTP. With query.After, a read includes everything up to a position. If the App has
+// A read runs as the principal in its context ([principal.NewContext]). Without one, it fails: see [App.Privileged].
+// Policies apply as they do over HTTP. With [query.After], a read includes everything up to a position. If the App has
 // not started yet, a read waits for it. The process needs the "api" or "project" role.
 //
-// Errors wrap event.ErrNotFound, event.ErrInvalid, event.ErrUnavailable, event.ErrConfig, or an error of package query.
+// Errors wrap [event.ErrNotFound], [event.ErrInvalid], [event.ErrUnavailable], [event.ErrConfig], or an error of
+// package query.
 type Reader[S proto.Message] struct {
 	app       *App
 	aggregate *decider.Aggregate[S]
@@ -38,9 +39,9 @@ func Read[S proto.Message](a *App, aggregate *decider.Aggregate[S]) Reader[S] {
 	return Reader[S]{app: a, aggregate: aggregate}
 }
 
-// State returns the current state of a stream. It returns the full state, even if the aggregate has a decider.View.
+// State returns the current state of a stream. It returns the full state, even if the aggregate has a [decider.View].
 //
-// With query.AtVersion, query.RecordedAt or query.EffectiveAt, State returns an earlier state. That needs the
+// With [query.AtVersion], [query.RecordedAt] or [query.EffectiveAt], State returns an earlier state. That needs the
 // permission to read the stream's history.
 func (r Reader[S]) State(ctx context.Context, id event.StreamID, options ...query.Option) (query.Row[S], error) {
 	ctx, read, err := r.prepare(ctx, "State", options)
@@ -61,7 +62,7 @@ func (r Reader[S]) State(ctx context.Context, id event.StreamID, options ...quer
 	}, nil
 }
 
-// Events iterates over the events of a stream, oldest first. With query.AfterVersion, it starts after that version.
+// Events iterates over the events of a stream, oldest first. With [query.AfterVersion], it starts after that version.
 // The Body of an event is a message of the event's current type, or nil if the type is retired. An error ends the
 // iteration.
 func (r Reader[S]) Events(
@@ -82,14 +83,14 @@ func (r Reader[S]) Events(
 }
 
 // List iterates over the streams in the aggregate's [List] that match all filters (such as [query.Equal]) and
-// query.Search, in the order of query.Sort. It fetches one page at a time, so you can stop whenever you have enough. An
-// error ends the iteration. For an aggregate with a decider.View, use [ListViews].
+// [query.Search], in the order of [query.Sort]. It fetches one page at a time, so you can stop whenever you have
+// enough. An error ends the iteration. For an aggregate with a [decider.View], use [ListViews].
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
 	return ListViews[S](ctx, r, options...)
 }
 
-// Count counts the streams that [Reader.List] finds with the same options. With query.Facets, it also counts the values
-// of fields (faceted search).
+// Count counts the streams that [Reader.List] finds with the same options. With [query.Facets], it also counts the
+// values of fields (faceted search).
 func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Counts, error) {
 	ctx, read, err := r.prepare(ctx, "Count", options)
 	if err != nil {
@@ -105,7 +106,7 @@ func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Co
 }
 
 // Tenants returns the tenants that have streams in the aggregate's [List], sorted. A job for all tenants passes each of
-// them to principal.WithTenant. If the streams belong to no tenants, the only tenant is "". Tenants reads the whole
+// them to [principal.WithTenant]. If the streams belong to no tenants, the only tenant is "". Tenants reads the whole
 // list, so it is not meant for requests. Only a service that may read all streams of all tenants may call it.
 func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
 	typ, err := aggregates.TypeOf(r.aggregate)
@@ -117,7 +118,7 @@ func (r Reader[S]) Tenants(ctx context.Context) ([]string, error) {
 	return tenants, wire.OneCategory(err)
 }
 
-// ListViews is like [Reader.List], for an aggregate whose decider.View returns a V. The list of such an aggregate
+// ListViews is like [Reader.List], for an aggregate whose [decider.View] returns a V. The list of such an aggregate
 // contains only the views, not the states.
 func ListViews[V, S proto.Message](
 	ctx context.Context,
@@ -147,8 +148,8 @@ func ListViews[V, S proto.Message](
 	})
 }
 
-// RunQuery runs a custom query that was added to the App with [Query]. query.Param sets the query's parameters and the
-// variables in its path. The principal, policies, query.After and errors are the same as for a [Reader].
+// RunQuery runs a custom query that was added to the App with [Query]. [query.Param] sets the query's parameters and
+// the variables in its path. The principal, policies, [query.After] and errors are the same as for a [Reader].
 func RunQuery[T any](ctx context.Context, a *App, spec query.Spec[T], options ...query.Option) (T, error) {
 	var zero T
 	ctx, read, err := a.prepareRead(ctx, "RunQuery", options)

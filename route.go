@@ -38,7 +38,7 @@ const (
 // HEAD. If the pattern is invalid, or could match a request for another operation, [New] returns an error.
 //
 // Unless the route is [Public], callers must be logged in, and the handler acts as the caller: policies apply to its
-// commands and reads. See docs/guides/routes.md.
+// commands and reads. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/routes.md.
 func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
 	method, path, _ := strings.Cut(pattern, " ")
 	route := routeapi.Route{
@@ -69,7 +69,7 @@ func Public() RouteOption { return RouteOption{func(r *routeapi.Route) { r.Publi
 //
 //	permit (principal == Service::"payments", action == Action::"order.v1.PayOrder", resource);
 //
-// With [Tenants], the handler selects the tenant with principal.WithTenant.
+// With [Tenants], the handler selects the tenant with [principal.WithTenant].
 func AsService(service string) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Service = service }}
 }

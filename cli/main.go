@@ -6,7 +6,7 @@
 //			accounts.Part(), gateway.Part(), console.Part(), embedded.Servers())
 //	}
 //
-// An application that has its own main function and HTTP router calls cqrsflow.New instead.
+// An application that has its own main function and HTTP router calls [cqrsflow.New] instead.
 package cli
 
 import (

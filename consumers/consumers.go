@@ -3,7 +3,8 @@
 //
 // Each kind of consumer has a package below this one: postgres (projections), elasticsearch (search indexes), reactor,
 // subscribe, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list,
-// pause and move all of them with `cqrsflow consumer`. docs/concepts/consumers.md compares the kinds.
+// pause and move all of them with `cqrsflow consumer`.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md compares the kinds.
 //
 // # Errors
 //

@@ -31,7 +31,7 @@ func replaceRegistry(parts []cqrsflow.Part) (*testRegistry, error) {
 
 	server := srfake.New()
 	settings := registry.Config{URL: server.URL(), Register: true}
-	client, err := serde.NewClient(serde.Config(settings))
+	client, err := serde.NewClient(serde.Config{URL: settings.URL, Register: settings.Register})
 	if err != nil {
 		server.Close()
 		return nil, err
@@ -50,7 +50,7 @@ func (r *testRegistry) close() {
 // Encode returns a value in Confluent's framing, for [Produce]. It registers the format's schema in the registry of the
 // test, as another team's service would. To test an evolved schema, pass another format than the application's.
 //
-// The test fails if the application lacks registry.Part, or if the value does not fit the schema.
+// The test fails if the application lacks [registry.Part], or if the value does not fit the schema.
 func Encode[V any](t testing.TB, format registry.Format[V], value *V) []byte {
 	t.Helper()
 	client, codec := openFormat(t, serde.Format(format))
@@ -75,7 +75,7 @@ func Encode[V any](t testing.TB, format registry.Format[V], value *V) []byte {
 }
 
 // Decode returns the value of a record in Confluent's framing, such as a record from [AwaitRecords]. The test fails if
-// the application lacks registry.Part, or if the format cannot read the record.
+// the application lacks [registry.Part], or if the format cannot read the record.
 func Decode[V any](t testing.TB, format registry.Format[V], record *kgo.Record) *V {
 	t.Helper()
 	client, codec := openFormat(t, serde.Format(format))

@@ -64,12 +64,12 @@ var current struct {
 }
 
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
-// Config and the parts that the application passes to cqrsflow.New. If the application uses cli.Main, pass its parts
+// Config and the parts that the application passes to [cqrsflow.New]. If the application uses cli.Main, pass its parts
 // and the zero Config.
 //
 // The tests use the Config, including its Authenticate function and its policies, but never the configured servers. The
 // fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the
-// variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2. A registry.Part is replaced with
+// variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2. A [registry.Part] is replaced with
 // an empty registry in memory, in which outbound topics register their schemas.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
 	current.hasMain = true

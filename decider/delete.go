@@ -28,7 +28,7 @@ func Deletable() Option {
 //   - Its ID stays taken. Further commands are rejected with the code "stream_deleted".
 //
 // The stream's events stay in Kafka and in backups, and consumers still receive all of them. See
-// docs/guides/deleting-streams.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/deleting-streams.md.
 func Delete() *Deleted { return &Deleted{} }
 
 // addDeletion adds the event that deletes a stream, if the aggregate is deletable.

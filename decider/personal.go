@@ -16,7 +16,7 @@ import (
 // state or one of its events has a field with the option (cqrsflow.v1.personal). Projections, reactors and subscribers
 // handle it like any other event. They receive it from the aggregates whose other events they handle or, if none of
 // these has personal fields, from all aggregates. Its method Covers reports whether a subject is affected. See
-// docs/guides/personal-data.md.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md.
 type Forgotten = cqrsflowv1.Forgotten
 
 // Forget returns the event that erases a subject's personal data in the handler's stream, and in no other stream. The

@@ -13,7 +13,7 @@ import (
 //
 // A boundary limits throughput. Its aggregate types share one set of topics, and all streams of a tenant are on one
 // partition. Each tenant therefore has a single writer. An application without tenants has a single writer for the
-// whole boundary. See docs/benchmarks/README.md for measured rates.
+// whole boundary. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/benchmarks/README.md for measured rates.
 //
 // You can add new aggregate types to a boundary at any time. Moving a type that already has topics into or out of a
 // boundary requires a migration.
@@ -135,7 +135,7 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 // The processor keeps an index of the values in its local store, which is rebuilt when a constraint is added or
 // changed. The rebuild logs existing duplicates, and their streams remain usable. With a constraint, restoring the
 // local store takes longer, because the state of each restored stream must be computed from its events. See
-// docs/reference/limits.md for the cost.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/limits.md for the cost.
 func Unique(field string, options ...UniqueOption) Option {
 	return optionFunc(func(d *definition) {
 		u, err := aggregates.NewUnique(d.state.ProtoReflect().Descriptor(), field)

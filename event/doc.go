@@ -10,5 +10,5 @@
 // other errors of cqrsflow wrap one category, such as [ErrInvalid] or [ErrUnavailable]. Use errors.Is to test for a
 // category, and [SafeToRetry] to decide whether to repeat an operation.
 //
-// See docs/reference/glossary.md for definitions of the terms.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/glossary.md for definitions of the terms.
 package event

@@ -3,7 +3,7 @@
 // (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/). Without
 // OTEL_EXPORTER_OTLP_ENDPOINT, nothing is sent.
 //
-// An application that already has a tracer provider passes it in cqrsflow.Config instead.
+// An application that already has a tracer provider passes it in [cqrsflow.Config] instead.
 package otlp
 
 import (

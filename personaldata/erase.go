@@ -25,15 +25,15 @@ import (
 // Erase first waits until the reactors have handled the events of the subject's streams. It then appends a
 // decider.Forgotten event to each stream, and waits until the keys are destroyed and the read models have applied the
 // events. It waits until shortly before the deadline of ctx, or for 30 s if there is none. An erasure that is
-// unfinished by then is not an error, so check [Receipt].Status. After an error, a crash or a pending receipt, call
+// unfinished by then is not an error, so check [Receipt.Status]. After an error, a crash or a pending receipt, call
 // Erase again. A call after a complete erasure appends nothing, and returns the receipt again. If a restore or a
 // recovery has lost the Forgotten events of an erasure, the next call appends them again.
 //
 // The principal in ctx needs the permission "personal_data.erase". Without a principal, the call fails: see
-// cqrsflow.App.Privileged. The process needs the role "api", or the role "project" and the keys that sign commands.
+// [cqrsflow.App.Privileged]. The process needs the role "api", or the role "project" and the keys that sign commands.
 //
-// Errors wrap query.ErrDenied, event.ErrInvalid, event.ErrNoTenant, event.ErrConfig, event.ErrUnavailable or the error
-// of ctx. Erase is safe for concurrent use, also for the same subject.
+// Errors wrap [query.ErrDenied], [event.ErrInvalid], [event.ErrNoTenant], [event.ErrConfig], [event.ErrUnavailable] or
+// the error of ctx. Erase is safe for concurrent use, also for the same subject.
 func Erase(ctx context.Context, app *cqrsflow.App, subject string) (Receipt, error) {
 	s, ctx, err := enter(ctx, app)
 	if err != nil {

@@ -71,7 +71,7 @@ type ExportedEvent struct {
 // subjects, nor the fields with their IDs. It also lacks the fields of events whose keys an operator has declared lost.
 //
 // The result includes all commands that were accepted before the call. If the read models do not catch up in time, the
-// error wraps query.ErrBehind. If a key is missing, it wraps event.ErrUnavailable. The principal in ctx needs the
+// error wraps [query.ErrBehind]. If a key is missing, it wraps [event.ErrUnavailable]. The principal in ctx needs the
 // permission "personal_data.export". The wait and the other errors are those of [Erase].
 func Export(ctx context.Context, app *cqrsflow.App, subject string) (SubjectData, error) {
 	s, ctx, err := enter(ctx, app)

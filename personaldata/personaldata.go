@@ -10,7 +10,8 @@
 //
 // Marked fields are encrypted in the events topic, in the history and in backups. Handlers, lists, search and
 // projections get clear text. The keys are in PostgreSQL, and cannot be rebuilt from the log, so they need backups.
-// docs/guides/personal-data.md is the guide, and docs/concepts/personal-data.md lists the data that cannot be erased.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md is the guide, and
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/personal-data.md lists the data that cannot be erased.
 package personaldata
 
 import (
@@ -28,7 +29,7 @@ import (
 )
 
 // Config configures the feature. If a field is not set, its value comes from its environment variable or from the
-// configuration file: see docs/reference/configuration.md.
+// configuration file: see https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
 type Config struct {
 	// Keys are the wrapping keys, which encrypt the data keys in PostgreSQL and in the key file of backups. The format
 	// is "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first. Without these

@@ -54,7 +54,7 @@ type ErasedStream struct {
 	// DestroyedKeys counts the keys that are gone.
 	DestroyedKeys int `json:"destroyedKeys"`
 	// RetainedKeys counts the erased keys that are kept for reactors, subscribers and outbound topics that are behind.
-	// No query uses them. [Receipt].Remains has the date of their destruction.
+	// No query uses them. [Receipt.Remains] has the date of their destruction.
 	RetainedKeys int `json:"retainedKeys"`
 	// RemainingKeys counts the keys that are not erased. In a complete erasure, they belong to data that was recorded
 	// while the erasure ran.
@@ -65,8 +65,8 @@ type ErasedStream struct {
 
 // Pending is a step that an erasure still needs.
 type Pending struct {
-	// Kind identifies the step, such as "stream", "read_model" or "dead_letter". docs/reference/personal-data.md lists
-	// all kinds.
+	// Kind identifies the step, such as "stream", "read_model" or "dead_letter".
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/personal-data.md lists all kinds.
 	Kind string `json:"kind"`
 	// Consumer is the name of a consumer, such as a read model or a subscriber. Stream is a stream such as
 	// "booking/b-1". Each is empty if it does not apply.

@@ -12,7 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The values of Remainder.Place for the copies of clear text. docs/reference/personal-data.md describes them.
+// The values of Remainder.Place for the copies of clear text.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/personal-data.md describes them.
 const (
 	placeCommands       = "commands"
 	placeOutcomes       = "outcomes"

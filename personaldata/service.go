@@ -132,7 +132,7 @@ func (s service) personalTypeNames() (names []string) {
 	return names
 }
 
-// authorize returns an error that wraps query.ErrDenied unless the caller in ctx may perform an action on a target.
+// authorize returns an error that wraps [query.ErrDenied] unless the caller in ctx may perform an action on a target.
 func (s service) authorize(ctx context.Context, action string, target erasure.Target) error {
 	caller := principal.FromContext(ctx)
 	if target.Tenant == "" { // the admin of a tenant is not an admin of the shared streams

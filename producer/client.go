@@ -132,12 +132,12 @@ func WithMetadata(m event.Metadata) CommandOption {
 //   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
 //
 // If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
-// docs/concepts/consumers.md). Do then returns an error that is no rejection, and so do all further calls for the
-// event. The event becomes a dead letter, whatever the handler returns.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md). Do then returns an error that is no
+// rejection, and so do all further calls for the event. The event becomes a dead letter, whatever the handler returns.
 //
 // If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
 // becomes a dead letter. Unless the subscriber has RetryFor, that includes all rejections by aggregates and policies.
-// To wait for the stream to change instead, wrap the error in consumers.Later.
+// To wait for the stream to change instead, wrap the error in [consumers.Later].
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,

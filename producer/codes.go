@@ -2,8 +2,9 @@ package producer
 
 import "github.com/cqrsflow/cqrsflow/internal/wire"
 
-// The codes of the rejections by the command processor that callers usually handle. docs/reference/errors.md lists all
-// codes, and command handlers define further ones.
+// The codes of the rejections by the command processor that callers usually handle.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/errors.md lists all codes, and command handlers define
+// further ones.
 const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
 	CodeInvalid = wire.CodeInvalid

@@ -19,5 +19,5 @@
 // It is safe to send a command again with the same ID (see [WithID]). The processor recognizes the repetition, and does
 // not append the events again.
 //
-// See docs/format/records.md for the format of the Kafka records.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/format/records.md for the format of the Kafka records.
 package producer

@@ -27,8 +27,9 @@ type PublisherConfig struct {
 	// of the boundary. Required.
 	Aggregates []string
 	// ServiceKey signs the commands. It has the form "<id>:<base64 of at least 32 bytes>". The application's setting
-	// principal.service_keys gives the key its service, roles and tenant (see docs/guides/service-keys.md). If
-	// ServiceKey is empty, commands are anonymous.
+	// principal.service_keys gives the key its service, roles and tenant (see
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md). If ServiceKey is empty, commands are
+	// anonymous.
 	ServiceKey string
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer

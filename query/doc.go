@@ -21,7 +21,7 @@
 //
 // A value is a string, a number, a bool, a time.Time, a Timestamp or an enum. A string can also contain the name of an
 // enum value ("shipped"), an amount of money ("11.77"), or a date in UTC ("2026-01-31"). If a field or a value is
-// invalid, the read returns event.ErrInvalid.
+// invalid, the read returns [event.ErrInvalid].
 //
 // An unset field counts as its zero value. The exception is an unset time, which matches only filters made by [Not].
 //

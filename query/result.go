@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-// Errors of typed reads. A read can also return event.ErrNotFound, event.ErrUnavailable, or event.ErrInvalid for an
-// invalid option.
+// Errors of typed reads. A read can also return [event.ErrNotFound], [event.ErrUnavailable], or [event.ErrInvalid] for
+// an invalid option.
 var (
 	// ErrDenied means that no policy permits the principal to run the query. A principal who may read only some
 	// streams, such as their own, gets event.ErrNotFound for the others.

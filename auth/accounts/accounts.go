@@ -3,9 +3,9 @@
 // are tracked and throttled, and users can be erased (GDPR).
 //
 // The package also adds the subcommand `user`, and the aggregate "user", whose events let reactors follow
-// registrations, role changes and erasures. See docs/guides/accounts.md.
+// registrations, role changes and erasures. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/accounts.md.
 //
-// Omit this package if another system authenticates requests: see package oidc and cqrsflow.Config.Authenticate.
+// Omit this package if another system authenticates requests: see package oidc and [cqrsflow.Config.Authenticate].
 package accounts
 
 import (

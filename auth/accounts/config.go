@@ -11,8 +11,8 @@ import (
 )
 
 // Config configures the accounts feature. If a field is not set, its value comes from its environment variable or from
-// the configuration file: see docs/reference/configuration.md. With the embedded Kafka, keys are generated in the data
-// directory, and mails are written to its folder "outbox".
+// the configuration file: see https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md. With the
+// embedded Kafka, keys are generated in the data directory, and mails are written to its folder "outbox".
 type Config struct {
 	// Issuer is the issuer (iss) of access tokens, such as "https://shop.example". Do not change it later.
 	Issuer string `key:"identity.issuer" dev:"https://dev.cqrsflow.invalid" format:"http" help:"Issuer (iss) of access tokens, a URL such as https://shop.example. Do not change it later."`
@@ -61,7 +61,7 @@ type Config struct {
 	DevTenant string `key:"dev.tenant" help:"Tenant to which all users of the built-in accounts belong, for trying out an application with tenants. Only with the embedded Kafka."`
 }
 
-// Check returns an error if settings contradict each other. cqrsflow.New and the command line call it.
+// Check returns an error if settings contradict each other. [cqrsflow.New] and the command line call it.
 func (c *Config) Check() error {
 	if c.Outbox != "" && c.SMTPAddr != "" {
 		return errors.New("both identity.outbox and identity.smtp.addr are given; set only one of them")

@@ -1,6 +1,6 @@
 // Package oidc accepts the access tokens (JWTs) of OpenID Connect providers such as Keycloak and Entra ID, and maps
-// their claims to roles. It also provides single sign-on for the console. docs/guides/oidc.md describes the file that
-// configures the providers.
+// their claims to roles. It also provides single sign-on for the console.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/oidc.md describes the file that configures the providers.
 package oidc
 
 import (
@@ -15,7 +15,7 @@ import (
 )
 
 // Config configures the oidc feature. If a field is not set, its value comes from its environment variable or from the
-// configuration file. See docs/reference/configuration.md.
+// configuration file. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
 type Config struct {
 	// Providers is the path of the YAML file that lists the providers.
 	Providers string `key:"oidc.providers" format:"path" help:"YAML file of the providers whose access tokens are accepted. The roles gateway, api and identity need it."`

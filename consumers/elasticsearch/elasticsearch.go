@@ -1,6 +1,7 @@
 // Package elasticsearch projects lists into Elasticsearch 8 or 9, or OpenSearch, for full-text search
-// (cqrsflow.Search). Without this feature, or while an index is unavailable or lags behind, PostgreSQL runs the search
-// and finds the same streams. docs/format/search.md describes the indexes.
+// ([cqrsflow.Search]). Without this feature, or while an index is unavailable or lags behind, PostgreSQL runs the
+// search and finds the same streams. https://github.com/cqrsflow/cqrsflow/blob/main/docs/format/search.md describes the
+// indexes.
 package elasticsearch
 
 import (
@@ -25,7 +26,8 @@ import (
 )
 
 // Config configures the connection to Elasticsearch. If a field is not set, its value comes from its environment
-// variable or from the configuration file. See docs/reference/configuration.md.
+// variable or from the configuration file. See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
 type Config struct {
 	// URL contains the URLs of the nodes. If it is empty, full-text search uses PostgreSQL.
 	URL []string `key:"elasticsearch.url" format:"http" help:"Elasticsearch node URLs. All processes with the role project or api need the same URLs. If unset, full-text search uses PostgreSQL."`

@@ -48,14 +48,15 @@ type Handler struct {
 
 // Raw returns a Handler that passes each record to the function handle, which decodes the record itself.
 //
-// The function may do I/O, and cqrsflow.FromContext returns the App. It is called concurrently for different keys, and
-// can be called more than once for a record, so it should only read. Its error determines what becomes of the record:
+// The function may do I/O, and [cqrsflow.FromContext] returns the App. It is called concurrently for different keys,
+// and can be called more than once for a record, so it should only read. Its error determines what becomes of the
+// record:
 //
-//   - consumers.ErrSkip: nothing is sent.
-//   - consumers.Later or context.DeadlineExceeded: the record waits, for at most [Spec.RetryFor].
-//   - event.ErrUnavailable, or a temporary error of the network or of PostgreSQL: the record waits for as long as it
+//   - [consumers.ErrSkip]: nothing is sent.
+//   - [consumers.Later] or context.DeadlineExceeded: the record waits, for at most [Spec.RetryFor].
+//   - [event.ErrUnavailable], or a temporary error of the network or of PostgreSQL: the record waits for as long as it
 //     takes, and never becomes a dead letter.
-//   - consumers.DeadLetter, any other error, or a panic: the record becomes a dead letter.
+//   - [consumers.DeadLetter], any other error, or a panic: the record becomes a dead letter.
 //
 // If the function returns commands of several types, use proto.Message for C, and pass an empty message of each type as
 // commands. Otherwise omit commands.

@@ -4,8 +4,8 @@
 // and is retried. A record that cannot be processed becomes a dead letter. Both are copied to PostgreSQL, so they
 // outlive the topic's retention, and all other keys go on. The application needs no consumer loop and no inbox table.
 //
-// Inbound topics are read by the role "api". See docs/guides/inbound.md for a guide and for the limits of the
-// guarantees.
+// Inbound topics are read by the role "api". See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/inbound.md
+// for a guide and for the limits of the guarantees.
 package inbound
 
 import (
@@ -50,7 +50,7 @@ const (
 )
 
 // Part returns the part that reads an inbound topic. A program can have several, also for the same topic. If the Spec
-// is invalid, the program fails to start with an error that wraps event.ErrConfig.
+// is invalid, the program fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) cqrsflow.Part {
 	return app.ItemPart(app.Feature{
 		Name:      "inbound",

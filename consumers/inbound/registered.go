@@ -13,7 +13,7 @@ import (
 )
 
 // Registered is like [Raw], but first decodes the record's value with the help of a schema registry. The value is Avro,
-// protobuf or JSON in Confluent's framing. The application needs registry.Part, and fails to start without it.
+// protobuf or JSON in Confluent's framing. The application needs [registry.Part], and fails to start without it.
 //
 // While the registry is unavailable or rejects the credentials, a record with a new schema waits. A record becomes a
 // dead letter if it has no value, if its schema is unknown or incompatible with the format, or if its body is wrong.

@@ -119,7 +119,7 @@ func targetsOf(spec Spec, program *app.Program) (targets, error) {
 	return found, nil
 }
 
-// encode checks, addresses and encodes the command that a handler has returned. Errors wrap event.ErrInvalid.
+// encode checks, addresses and encodes the command that a handler has returned. Errors wrap [event.ErrInvalid].
 func (t targets) encode(c Command[proto.Message]) (engine.Command, error) {
 	if c.Body == nil || !c.Body.ProtoReflect().IsValid() {
 		return engine.Command{}, fmt.Errorf("%w: the handler has returned a command without a Body; to skip a record, "+

@@ -1,4 +1,5 @@
-// Package outbound publishes chosen events to a Kafka topic that other teams read (docs/guides/outbound.md).
+// Package outbound publishes chosen events to a Kafka topic that other teams read
+// (https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/outbound.md).
 //
 // A [Spec] has one function for each event type. [On] turns an event into a CloudEvent, [Registered] into a record
 // with the ID of its schema in a registry, [Tombstone] into a record without a value, and [Raw] into records of any
@@ -6,7 +7,7 @@
 //
 // Consumers that read with the isolation level read_committed receive each record exactly once. The records that the
 // events of one stream cause for one key are in the order of these events. A record contains only the data that the
-// function returns, and the headers of docs/format/outbound.md.
+// function returns, and the headers of https://github.com/cqrsflow/cqrsflow/blob/main/docs/format/outbound.md.
 //
 // The functions must be pure, because they may be called more than once for the same event. If a function fails, panics
 // or does not return, or if the topic rejects its record, the event goes to the dead-letter queue

@@ -111,7 +111,7 @@ func Tombstone[E proto.Message](keyOf func(e *event.Recorded, body E) (key strin
 // event's traceparent header unless they have one. They must not be modified after the function has returned.
 //
 // If the function returns an error, none of the event's records is published, and the event is dead-lettered. After
-// consumers.Later or event.ErrUnavailable, the outbound topic waits instead, and calls the function again.
+// [consumers.Later] or [event.ErrUnavailable], the outbound topic waits instead, and calls the function again.
 func Raw[E proto.Message](publish func(e *event.Recorded, body E) ([]Record, error)) Handler {
 	handler := Handler{kind: rawHandler, event: codec.NameOf[E]()}
 	if publish == nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // Part adds an outbound topic to an application, and the subcommand `outbound read`. Add one part for each outbound
-// topic. If the Spec is invalid, the application fails to start with an error that wraps event.ErrConfig.
+// topic. If the Spec is invalid, the application fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) cqrsflow.Part {
 	spec.On = slices.Clone(spec.On)
 	definition := &program.Outbound{

@@ -16,7 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-// The headers that are used in several places. docs/format/outbound.md lists all headers.
+// The headers that are used in several places. https://github.com/cqrsflow/cqrsflow/blob/main/docs/format/outbound.md
+// lists all headers.
 const (
 	headerType        = "ce_type"
 	headerContentType = "content-type"

@@ -16,14 +16,14 @@ import (
 )
 
 // Registered is like [On], but publishes a record whose value is Avro, protobuf or JSON in Confluent's framing. Like a
-// record of [Raw], it has no headers of a CloudEvent. The application needs registry.Part, and fails to start without
+// record of [Raw], it has no headers of a CloudEvent. The application needs [registry.Part], and fails to start without
 // it.
 //
 // The subject is the name of the format's schema in the registry. Confluent's clients expect "<topic>-value" by
 // default. If a topic has several formats, each needs its own subject, such as "<topic>-<type>".
 //
 // Before the outbound topic publishes anything, it looks up the schema in the subject. It registers a missing schema
-// only if registry.Config.Register is set. While the registry is unavailable, or lacks or rejects the schema, all
+// only if [registry.Config.Register] is set. While the registry is unavailable, or lacks or rejects the schema, all
 // events wait. After that, the process no longer needs the registry. A value that does not fit the schema dead-letters
 // its event.
 func Registered[E proto.Message, V any](

@@ -40,7 +40,7 @@ type Spec struct {
 	Timeout time.Duration
 	// AcceptErased passes events whose personal fields have been erased to the handlers, with event.Recorded.Erased
 	// set. By default, such an event is dead-lettered. This concerns only events that are handled late or again: see
-	// docs/guides/personal-data.md.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md.
 	AcceptErased bool
 }
 
@@ -53,7 +53,7 @@ const (
 	Protobuf Encoding = codec.ContentTypeProtobuf // the binary format
 )
 
-// validate returns an error that wraps event.ErrConfig for the first invalid field. The core checks the name and the
+// validate returns an error that wraps [event.ErrConfig] for the first invalid field. The core checks the name and the
 // event types.
 func (s Spec) validate() error {
 	if err := s.findMistake(); err != nil {

@@ -28,7 +28,7 @@ type Spec struct {
 	MaxReactions int
 	// AcceptErased passes events whose personal fields have been erased to the handlers, with event.Recorded.Erased
 	// set. By default, such an event is dead-lettered. This concerns only events that are handled late or again: see
-	// docs/guides/personal-data.md.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md.
 	//
 	// An event that is read again must cause the same commands in the same order, or they are not recognized as
 	// repetitions. So set AcceptErased only if the erased fields do not determine which commands are sent.

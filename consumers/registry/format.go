@@ -24,9 +24,9 @@ var ErrOtherType = serde.ErrOtherType
 //
 // The handler can return the error as it is, which never quotes the record's data:
 //
-//   - event.ErrMalformed makes the record a dead letter. The record has no value or no framing, its schema is unknown
+//   - [event.ErrMalformed] makes the record a dead letter. The record has no value or no framing, its schema is unknown
 //     or incompatible, or its body is wrong. If the record has another type, the error also wraps [ErrOtherType].
-//   - event.ErrUnavailable makes the record wait. The registry has failed or has rejected the request, or the
+//   - [event.ErrUnavailable] makes the record wait. The registry has failed or has rejected the request, or the
 //     application lacks [Part] or a valid Format.
 func (f Format[V]) Decode(ctx context.Context, record *kgo.Record) (*V, error) {
 	codec, err := serde.Format(f).Codec()

@@ -6,8 +6,9 @@
 // that only the programs that use a format link its library.
 //
 // While the registry is unavailable or rejects the credentials, records and events wait. A record with an unknown or
-// incompatible schema, or with a wrong body, becomes a dead letter. See docs/guides/inbound.md and
-// docs/guides/outbound.md.
+// incompatible schema, or with a wrong body, becomes a dead letter. See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/inbound.md and
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/outbound.md.
 package registry
 
 import (
@@ -19,9 +20,9 @@ import (
 )
 
 // Config configures the registry. If a field is not set, its value comes from its environment variable or from the
-// configuration file. See docs/reference/configuration.md.
+// configuration file. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
 //
-// These settings are independent of cqrsflow.Config.SchemaRegistry, which registers the schemas of the log.
+// These settings are independent of [cqrsflow.Config.SchemaRegistry], which registers the schemas of the log.
 type Config struct {
 	// URL is the base URL of the registry's API, such as "http://registry:8081". The roles "api" and "react" need it.
 	// With the embedded Kafka it is optional, and the topics that use the registry wait without it.
@@ -65,6 +66,13 @@ func check(settings *config.Settings, local bool) error {
 
 // start implements app.Feature.Start.
 func start(process *app.Process) (err error) {
-	process.SchemaRegistry, err = serde.NewClient(serde.Config(*config.Of[Config](process.Settings)))
+	settings := config.Of[Config](process.Settings)
+	process.SchemaRegistry, err = serde.NewClient(serde.Config{
+		URL:      settings.URL,
+		Username: settings.Username,
+		Password: settings.Password,
+		Register: settings.Register,
+		Section:  "foreign_registry",
+	})
 	return err
 }

@@ -5,7 +5,8 @@
 // were missed while no process was running are caught up. A new schedule starts when it is first deployed.
 //
 // The package also adds the subcommand `schedule`, a page in the console, and the time zone database. See
-// docs/guides/schedules.md. For a command at a time that a stream's state contains, use cqrsflow.Deadline.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schedules.md. For a command at a time that a stream's
+// state contains, use [cqrsflow.Deadline].
 package schedule
 
 import (
@@ -43,7 +44,7 @@ type Spec struct {
 	// Cron has the five fields of crontab(5): minute, hour, day of month (L is the last day), month and day of week (0
 	// and 7 are Sunday). For example, "30 2 * * *" means every day at 02:30. If both day fields are restricted, a day
 	// must match only one of them. Cron can also be @hourly, @daily, @weekly, @monthly or @yearly.
-	// docs/guides/schedules.md defines the dialect.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schedules.md defines the dialect.
 	Cron string
 	// Location is the IANA name of the time zone of Cron, such as "Europe/Berlin" or "UTC".
 	//
@@ -71,8 +72,8 @@ const defaultTimeout = time.Hour
 //go:embed routes.yaml
 var routes string
 
-// Part adds a schedule to an application. An application can have several. If the Spec is invalid, cqrsflow.New returns
-// an error that wraps event.ErrConfig.
+// Part adds a schedule to an application. An application can have several. If the Spec is invalid, [cqrsflow.New]
+// returns an error that wraps [event.ErrConfig].
 func Part(spec Spec) cqrsflow.Part {
 	return app.ItemPart(app.Feature{
 		Name: "schedule",

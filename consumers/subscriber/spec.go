@@ -56,7 +56,7 @@ type Spec struct {
 	StoresPersonalData bool
 	// AcceptErased passes events whose personal fields have been erased to the handlers, with event.Recorded.Erased
 	// set. By default, such an event is dead-lettered. This concerns only events that are handled late or again: see
-	// docs/guides/personal-data.md.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/personal-data.md.
 	AcceptErased bool
 	// On contains the handlers for event types. Events of other types are ignored.
 	On []Handler
@@ -80,13 +80,13 @@ type Handler struct {
 // On returns a Handler that calls f for every event with a body of type E. E must be the current type of the event,
 // because old types are upcast.
 //
-// If f fails, it is called again after a pause (see [Spec].RetryFor). If an event can never be handled, f must return
-// the result of consumers.DeadLetter. Package consumers describes the other errors.
+// If f fails, it is called again after a pause (see [Spec.RetryFor]). If an event can never be handled, f must return
+// the result of [consumers.DeadLetter]. Package consumers describes the other errors.
 //
 // f can be called more than once for an event, for example after the process was killed. Give the receiving system an
 // idempotency key, such as e.Address().Origin(e.Version), which is unique across aggregate types and tenants.
 //
-// ctx ends after [Spec].Timeout, and when the process stops. To read states and lists or to run queries, get the App
+// ctx ends after [Spec.Timeout], and when the process stops. To read states and lists or to run queries, get the App
 // from cqrsflow.FromContext. Calls with ctx run in the event's tenant, and continue its trace. A command that is sent
 // with ctx is a consequence of the event, and has its effect once (see producer.Client.Do).
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {

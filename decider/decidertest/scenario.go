@@ -11,7 +11,7 @@
 //   - [Given] starts a scenario with one stream.
 //   - [NewStreams] starts a scenario with several streams, to test transactions and unique constraints.
 //   - [Laws] checks the properties that every aggregate must have, for any sequence of commands.
-//   - [GoldenFolds] detects changes to the state that require a new decider.Version.
+//   - [GoldenFolds] detects changes to the state that require a new [decider.Version].
 //
 // Scenarios and Laws also verify that handlers are pure. A command handler must not modify its arguments, and every
 // handler must return the same result when it is called again. An event without a handler fails the test.
@@ -25,8 +25,8 @@
 //
 // They also verify that an erasure changes no decision apart from its personal fields, and no attribute or relation.
 //
-// [IgnoreLeaks] and [AllowErasureEffects] make exceptions. docs/reference/personal-data.md describes the limits of
-// these checks.
+// [IgnoreLeaks] and [AllowErasureEffects] make exceptions.
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/personal-data.md describes the limits of these checks.
 package decidertest
 
 import (
@@ -50,7 +50,7 @@ type TB interface {
 	Fatalf(format string, args ...any)
 }
 
-// Command combines a decider.CommandInfo with its message, Body.
+// Command combines a [decider.CommandInfo] with its message, Body.
 type Command struct {
 	decider.CommandInfo
 	Body proto.Message

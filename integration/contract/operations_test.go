@@ -129,6 +129,65 @@ func TestRestore(t *testing.T) {
 	s.awaitDone(t, "done", "bad", "unread")
 }
 
+// A backup has the progress of every consumer, even if it is taken by a release that lacks the consumer.
+func TestBackup(t *testing.T) {
+	s := newSystem(t)
+	s.feed("done")
+	s.awaitDone(t, "done")
+	s.pauseAll()
+	s.feed("unread")
+
+	var names []string
+	for _, c := range allConsumers {
+		names = append(names, c.name)
+	}
+
+	s.restoreBackup(names...)
+	s.resumeAll()
+	s.awaitDone(t, "done", "unread")
+	forEach(t, exemptions{
+		projection: "it is rebuilt",
+		list:       "it is rebuilt",
+		index:      "it is rebuilt",
+		deadline:   "it calls no function",
+	}, func(t *testing.T, c consumer) {
+		calls, _ := s.functions.count(call{c.name, "done"})
+		require.Equal(t, 1, calls, "the calls for an input that was finished before the backup")
+	})
+}
+
+// The receipt of an erasure names each consumer that still has the data or still needs it, until it has caught up.
+func TestErasure(t *testing.T) {
+	s := newSystem(t)
+	s.pauseAll()
+	s.feedTopics("ada")
+	requireNamed := func(t *testing.T, receipt string, c consumer) {
+		t.Helper()
+		require.Contains(t, receipt, `"status":"pending"`)
+		require.Contains(t, receipt, `"consumer":"`+c.name+`"`)
+	}
+
+	// A reactor could copy the data, so the erasure begins only after the reactors.
+	requireNamed(t, s.erase(t, "ada"), reactor)
+	s.must(t, "consumer", "resume", reactor.name)
+	s.awaitEffects(t, reactor, "ada", 1)
+
+	receipt := s.erase(t, "ada")
+	forEach(t, exemptions{
+		reactor:  "it has finished",
+		inbound:  "it reads no events",
+		deadline: "it reads no events",
+		schedule: "it reads no events",
+	}, func(t *testing.T, c consumer) { requireNamed(t, receipt, c) })
+
+	s.resumeAll()
+	forEach(t, nil, func(t *testing.T, c consumer) { s.awaitIdle(t, c) })
+	require.Contains(t, s.erase(t, "ada"), `"status":"complete"`)
+	for _, c := range []consumer{list, index} {
+		require.NotContains(t, s.awaitEffects(t, c, "ada", 1)[0], nameOf("ada"), c.name)
+	}
+}
+
 // After a loss in the log, a consumer either continues without a gap or a repetition, or waits for an operator.
 func TestRecover(t *testing.T) {
 	s := newSystem(t)

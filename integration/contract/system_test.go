@@ -137,10 +137,14 @@ func (s *system) deploy(without ...string) {
 }
 
 // restoreBackup takes a backup, loses all topics and the database, and starts the restored system.
-func (s *system) restoreBackup() {
+// The release that takes the backup lacks the given consumers.
+func (s *system) restoreBackup(unknown ...string) {
 	dir := s.t.TempDir()
 	files := []string{filepath.Join(dir, "backup"), "--key-file", filepath.Join(dir, "keys")}
+	deployed := s.without
+	s.without = slices.Concat(deployed, unknown)
 	s.must(s.t, append([]string{"backup"}, files...)...)
+	s.without = deployed
 	require.NoError(s.t, s.process.Kill9())
 
 	s.usePrefix(s.Prefix + "r")

@@ -1,7 +1,8 @@
 // Package compare adds the subcommand `compare`, which compares two variants of an aggregate's decisions
 // (decider.Variant) on recorded history. It replays the commands in the log against both variants, and reports where
 // their decisions differ, how that affects business metrics, and which variant is faster. It writes nothing to the log.
-// See docs/reference/compare.md. To compare variants on live traffic, use package experiments.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/compare.md. To compare variants on live traffic,
+// use package experiments.
 package compare
 
 import (

@@ -2,7 +2,8 @@
 // stream or a user) to one of two variants of an aggregate's handlers (decider.Variant), and a sequential statistical
 // test shows which variant has the better value of a metric.
 //
-// See docs/reference/experiments.md for a guide. To compare variants on recorded history instead, use package compare.
+// See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/experiments.md for a guide. To compare variants on
+// recorded history instead, use package compare.
 package experiments
 
 import (

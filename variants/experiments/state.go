@@ -57,7 +57,8 @@ type Metric struct {
 }
 
 // Variant returns the variant of a unit in the experiment with the given ID. It is the same pure function that the
-// servers use, and docs/format/assignment.md defines it for other languages. Units are compared byte by byte.
+// servers use, and https://github.com/cqrsflow/cqrsflow/blob/main/docs/format/assignment.md defines it for other
+// languages. Units are compared byte by byte.
 //
 // It returns "" and false if the unit is empty or the plan does not cover the unit. Variant does not check whether the
 // experiment is running, or whether an experiment that was started earlier also covers the unit.

@@ -1,8 +1,9 @@
 // Package console is the web console, at /console: streams with their events and past states, lists and full-text
 // search, forms for commands, consumer lag, the dead-letter queue, users and experiments. The console has no separate
-// permissions: every page shows the data that the HTTP API returns to the user. See docs/guides/console.md.
+// permissions: every page shows the data that the HTTP API returns to the user. See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/console.md.
 //
-// Users log in with an account (package accounts) or with a provider (package oidc), or cqrsflow.Config.Authenticate
+// Users log in with an account (package accounts) or with a provider (package oidc), or [cqrsflow.Config.Authenticate]
 // identifies them. An application with its own router must route requests for "/console/" to the App. With the accounts
 // feature, it must also route "/account/" to the App.
 package console
@@ -24,7 +25,7 @@ import (
 )
 
 // Config configures the console. If a field is not set, its value comes from its environment variable or from the
-// configuration file. See docs/reference/configuration.md.
+// configuration file. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
 type Config struct {
 	// Keys encrypt the cookies of the console. The format is "<id>:<base64 of 32 bytes>". Separate several keys with
 	// commas, and put the current key first. All processes need the same keys.

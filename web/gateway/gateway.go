@@ -1,6 +1,7 @@
 // Package gateway adds the "gateway" role, an API gateway that is the only public entry point. It authenticates
 // callers, applies rate limits, routes requests to cqrsflow's roles and to other backends, aggregates responses, and
-// returns errors as RFC 9457 problems. docs/guides/gateway.md describes the file that configures the routes.
+// returns errors as RFC 9457 problems. https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/gateway.md describes
+// the file that configures the routes.
 package gateway
 
 import (
@@ -24,7 +25,7 @@ import (
 )
 
 // Config configures the gateway. If a field is not set, its value comes from its environment variable or from the
-// configuration file. See docs/reference/configuration.md.
+// configuration file. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md.
 type Config struct {
 	// Routes is the path of a YAML file with routes that override the built-in routes.
 	Routes string `key:"gateway.routes" format:"path" help:"YAML file of routes, which override the built-in routes."`

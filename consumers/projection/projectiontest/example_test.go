@@ -1,4 +1,4 @@
-package postgrestest_test
+package projectiontest_test
 
 import (
 	"testing"

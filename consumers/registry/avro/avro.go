@@ -35,7 +35,7 @@ import (
 // letters. So do the records of a writer whose field has another unit, such as timestamp-micros instead of
 // timestamp-millis, or has a unit in only one of the schemas. The unit is the logical type or, without one, the
 // connect.name. Strings have no unit. If the writer's whole schema is a union, each of its branches is resolved
-// separately, and a branch with another name causes registry.ErrOtherType. Namespaces are ignored, except in a union
+// separately, and a branch with another name causes [registry.ErrOtherType]. Namespaces are ignored, except in a union
 // that has several types with the same name, in either schema.
 //
 // A published value gets the ID of the newest version of the subject that has the same names, fields, types and units,

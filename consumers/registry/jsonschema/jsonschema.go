@@ -28,7 +28,7 @@ import (
 // more than 100 characters or with an exponent of more than three digits.
 //
 // Only titles are read from the writer's schema. If both schemas have a title, and the titles differ, the record has
-// another type (registry.ErrOtherType). Kafka Connect writes the unit of a number as its title, such as
+// another type ([registry.ErrOtherType]). Kafka Connect writes the unit of a number as its title, such as
 // "io.debezium.time.MicroTimestamp". A number must have the same unit in both schemas, or none in both.
 //
 // A published value is encoded by encoding/json, and validated. Its strings must be valid UTF-8. It gets the ID of the

@@ -7,8 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -19,6 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -38,28 +38,23 @@ type Config struct {
 // Registry is a schema registry. The methods of a nil Registry do nothing.
 type Registry struct {
 	cfg    Config
-	client *sr.Client
+	client *serde.Client
 }
 
 // New returns a registry without connecting to it. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Registry, error) {
-	if u, err := url.Parse(cfg.URL); err != nil || u.User != nil || u.RawQuery != "" {
-		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password or query, because records "+
-			"have it in ce_dataschema: use the settings for it", event.ErrConfig)
-	}
-
 	if err := checkEventsAreNotNested(cfg.Types); err != nil {
 		return nil, err
 	}
 
-	opts := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
-	if cfg.Username != "" {
-		opts = append(opts, sr.BasicAuth(cfg.Username, cfg.Password))
-	}
-
-	client, err := sr.NewClient(opts...)
+	client, err := serde.NewClient(serde.Config{
+		URL:      cfg.URL,
+		Username: cfg.Username,
+		Password: cfg.Password,
+		Section:  "schema_registry",
+	})
 	if err != nil {
-		return nil, fmt.Errorf("%w: schema registry: %w", event.ErrConfig, err)
+		return nil, err
 	}
 
 	return &Registry{cfg, client}, nil
@@ -137,17 +132,17 @@ func (r *Registry) Plan(ctx context.Context, plan *topology.Plan) error {
 				return err
 			}
 
-			_, err = r.client.LookupSchema(ctx, subject, schema)
-			if err == nil {
+			id, err := r.client.Lookup(ctx, subject, schema)
+			if err != nil {
+				return categorize(err)
+			}
+			if id != 0 {
 				continue // already registered
 			}
-			if !isNotFound(err) {
-				return r.categorize(err)
-			}
 
-			compatible, err := r.isCompatible(ctx, subject, schema)
+			compatible, err := r.client.IsCompatible(ctx, subject, schema)
 			if err != nil {
-				return err
+				return categorize(err)
 			}
 
 			if !compatible {
@@ -171,20 +166,6 @@ func (r *Registry) Plan(ctx context.Context, plan *topology.Plan) error {
 	return nil
 }
 
-// isCompatible reports whether the registry would accept the schema as the next version of the subject.
-func (r *Registry) isCompatible(ctx context.Context, subject string, schema sr.Schema) (bool, error) {
-	const latestVersion = -1
-	result, err := r.client.CheckCompatibility(ctx, subject, latestVersion, schema)
-	if isNotFound(err) { // the subject is new
-		return true, nil
-	}
-	if err != nil {
-		return false, r.categorize(err)
-	}
-
-	return result.Is, nil
-}
-
 // Apply registers the schemas of a plan.
 func (r *Registry) Apply(ctx context.Context, plan topology.Plan) error {
 	if r == nil {
@@ -202,13 +183,12 @@ func (r *Registry) Apply(ctx context.Context, plan topology.Plan) error {
 				return err
 			}
 
-			const automatic = -1 // the registry assigns the ID and the version
-			_, err = r.client.RegisterSchema(ctx, subject, schema, automatic, automatic)
-			if statusCode(err) == http.StatusConflict {
+			_, err = r.client.Register(ctx, subject, schema)
+			if errors.Is(err, serde.ErrIncompatible) {
 				return fmt.Errorf("%w: %s", event.ErrConfig, incompatibleMessage(subject))
 			}
 			if err != nil {
-				return r.categorize(err)
+				return categorize(err)
 			}
 		}
 	}
@@ -235,17 +215,17 @@ func (r *Registry) Schemas(ctx context.Context) (map[string]record.Schema, error
 				return nil, err
 			}
 
-			found, err := r.client.LookupSchema(ctx, subject, schema)
-			if isNotFound(err) {
+			id, err := r.client.Lookup(ctx, subject, schema)
+			if err == nil && id == 0 {
 				return nil, fmt.Errorf("%w: the schema %s is not in the registry %s",
 					topology.ErrNotApplied, subject, r.cfg.URL)
 			}
 
 			if err != nil {
-				return nil, r.categorize(err)
+				return nil, categorize(err)
 			}
 
-			out[string(message.FullName())] = record.NewSchema(r.cfg.URL, found.ID)
+			out[string(message.FullName())] = record.NewSchema(r.cfg.URL, id)
 		}
 	}
 
@@ -263,28 +243,11 @@ func incompatibleMessage(subject string) string {
 		"changing them, or make it a new type that old events are converted to", subject)
 }
 
-// isNotFound reports whether the registry has no such subject or schema.
-func isNotFound(err error) bool { return statusCode(err) == http.StatusNotFound }
-
-// statusCode returns the HTTP status of an error response from the registry, or 0 for any other error.
-func statusCode(err error) int {
-	if r, ok := errors.AsType[*sr.ResponseError](err); ok {
-		return r.StatusCode
+// categorize makes a rejected request an error of the configuration, because a process must not wait for it to succeed.
+func categorize(err error) error {
+	if serde.IsRejection(err) {
+		return wire.OneCategory(fmt.Errorf("%w: %w", event.ErrConfig, err))
 	}
 
-	return 0
-}
-
-// categorize wraps event.ErrConfig around an error if the registry has rejected the request, because a retry would not
-// help. All other errors get event.ErrUnavailable.
-func (r *Registry) categorize(err error) error {
-	category := event.ErrUnavailable
-	code := statusCode(err)
-	isClientError := code >= http.StatusBadRequest && code < http.StatusInternalServerError
-	isTemporary := code == http.StatusRequestTimeout || code == http.StatusTooManyRequests
-	if isClientError && !isTemporary {
-		category = event.ErrConfig
-	}
-
-	return fmt.Errorf("%w: schema registry: %w", category, err)
+	return err
 }

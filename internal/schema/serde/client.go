@@ -21,6 +21,8 @@ type Config struct {
 	Username, Password string
 	// Register lets [Client.Framing] register the schemas that a subject lacks.
 	Register bool
+	// Section is the section of the settings that errors name, such as "foreign_registry".
+	Section string
 }
 
 // Client is the client of a schema registry. It is safe for concurrent use.
@@ -40,7 +42,7 @@ var errNoURL = errors.New("no registry is configured; set foreign_registry.url")
 func NewClient(cfg Config) (*Client, error) {
 	if parsed, err := url.Parse(cfg.URL); err != nil || parsed.User != nil || parsed.RawQuery != "" {
 		return nil, fmt.Errorf("%w: the URL of the schema registry must have no password or query, because errors "+
-			"show the URL; use foreign_registry.username and foreign_registry.password", event.ErrConfig)
+			"and records show the URL; use %[2]s.username and %[2]s.password", event.ErrConfig, cfg.Section)
 	}
 
 	options := []sr.ClientOpt{sr.URLs(cfg.URL), sr.UserAgent("cqrsflow")}
@@ -74,24 +76,42 @@ func isNotFound(err error) bool {
 
 // unavailable returns the error for a failed request. Even a rejected request counts as an outage, because wrong
 // credentials or a wrong URL say nothing about a record.
-func unavailable(action string, err error) error {
+func (c *Client) unavailable(action string, err error) error {
 	if errors.Is(err, errNoURL) {
 		err = errNoURL
 	} else if response, ok := errors.AsType[*sr.ResponseError](err); ok {
-		err = errors.New(describeResponse(response))
+		err = &responseError{text: c.describeResponse(response), status: response.StatusCode}
 	}
 
 	return fmt.Errorf("%w: schema registry: %s: %w", event.ErrUnavailable, action, err)
 }
 
+type responseError struct {
+	text   string
+	status int
+}
+
+func (e *responseError) Error() string { return e.text }
+
+// IsRejection reports whether the registry has rejected a request, so that only other settings would help.
+func IsRejection(err error) bool {
+	response, ok := errors.AsType[*responseError](err)
+	if !ok || response.status == http.StatusRequestTimeout || response.status == http.StatusTooManyRequests {
+		return false
+	}
+
+	return response.status >= http.StatusBadRequest && response.status < http.StatusInternalServerError
+}
+
 // describeResponse omits the raw body, which can be a whole page of a proxy.
-func describeResponse(response *sr.ResponseError) string {
+func (c *Client) describeResponse(response *sr.ResponseError) string {
 	status := fmt.Sprintf("%s has responded with the status %d", response.URL, response.StatusCode)
 	switch {
 	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
-		return status + "; check foreign_registry.username, foreign_registry.password and the permissions of that user"
+		return status + fmt.Sprintf("; check %s.username, %[1]s.password and the permissions of that user",
+			c.cfg.Section)
 	case response.StatusCode == http.StatusNotFound && !isNotFound(response):
-		return status + ", but not like a schema registry; check foreign_registry.url"
+		return status + ", but not like a schema registry; check " + c.cfg.Section + ".url"
 	case response.ErrorCode != 0:
 		return fmt.Sprintf("%s: %.500s", status, response.Message)
 	default:

@@ -97,7 +97,7 @@ func TestAFailedRequestNeverCausesADeadLetter(t *testing.T) {
 		t.Run(fmt.Sprint(tc.status, tc.body), func(t *testing.T) {
 			server := newRegistry(t)
 			server.SeedSchema("s", 1, 1, jsonSchema(`{}`))
-			client := newClient(t, Config{URL: server.URL()})
+			client := newClient(t, Config{Section: "foreign_registry", URL: server.URL()})
 			respond(server, tc.status, tc.body)
 
 			_, err := decodeID(t.Context(), client, 1)
@@ -112,7 +112,7 @@ func TestAFailedRequestNeverCausesADeadLetter(t *testing.T) {
 
 	t.Run("no connection", func(t *testing.T) {
 		server := newRegistry(t)
-		client := newClient(t, Config{URL: server.URL()})
+		client := newClient(t, Config{Section: "foreign_registry", URL: server.URL()})
 		server.Close()
 		_, err := decodeID(t.Context(), client, 1)
 		requireWaits(t, err)
@@ -121,7 +121,7 @@ func TestAFailedRequestNeverCausesADeadLetter(t *testing.T) {
 	t.Run("timeout", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 0)
 		defer cancel()
-		_, err := decodeID(ctx, newClient(t, Config{URL: newRegistry(t).URL()}), 1)
+		_, err := decodeID(ctx, newClient(t, Config{Section: "foreign_registry", URL: newRegistry(t).URL()}), 1)
 		requireWaits(t, err)
 	})
 
@@ -136,21 +136,23 @@ func TestCredentials(t *testing.T) {
 	server := newRegistry(t, srfake.WithAuth("Basic YWRhOmh1bnRlcjI="))
 	server.SeedSchema("s", 1, 1, jsonSchema(`{}`))
 
-	_, err := decodeID(t.Context(), newClient(t, Config{URL: server.URL(), Username: "ada", Password: "hunter2"}), 1)
+	_, err := decodeID(t.Context(), newClient(t,
+		Config{Section: "foreign_registry", URL: server.URL(), Username: "ada", Password: "hunter2"}), 1)
 	require.NoError(t, err)
 
-	_, err = decodeID(t.Context(), newClient(t, Config{URL: server.URL(), Username: "ada", Password: "hunter3"}), 1)
+	_, err = decodeID(t.Context(), newClient(t,
+		Config{Section: "foreign_registry", URL: server.URL(), Username: "ada", Password: "hunter3"}), 1)
 	requireWaits(t, err)
 	require.NotContains(t, err.Error(), "hunter")
 
-	_, err = NewClient(Config{URL: "http://ada:hunter2@registry"})
+	_, err = NewClient(Config{Section: "foreign_registry", URL: "http://ada:hunter2@registry"})
 	require.ErrorIs(t, err, event.ErrConfig)
 	require.NotContains(t, err.Error(), "hunter")
 }
 
 func TestOnlyKnownSchemasAreCached(t *testing.T) {
 	server := newRegistry(t)
-	client := newClient(t, Config{URL: server.URL()})
+	client := newClient(t, Config{Section: "foreign_registry", URL: server.URL()})
 	_, err := decodeID(t.Context(), client, 1)
 	require.ErrorIs(t, err, event.ErrMalformed)
 	require.NotErrorIs(t, err, event.ErrUnavailable)
@@ -167,7 +169,7 @@ func TestOnlyKnownSchemasAreCached(t *testing.T) {
 func TestTheCacheIsBounded(t *testing.T) {
 	server := newRegistry(t)
 	server.SeedSchema("s", 1, 1, jsonSchema(`{}`))
-	client := newClient(t, Config{URL: server.URL()})
+	client := newClient(t, Config{Section: "foreign_registry", URL: server.URL()})
 	for i := range maxDecoders {
 		client.decoders[decoderKey{writer: schemaID{number: i}}] = compiledDecoder{}
 	}
@@ -202,7 +204,8 @@ func TestAHeaderNamesASchemaByItsGUID(t *testing.T) {
 
 	var writer Schema
 	record := &kgo.Record{Value: []byte{}, Headers: []kgo.RecordHeader{{Key: schemaHeader, Value: header}}}
-	require.NoError(t, newClient(t, Config{URL: server.URL()}).Decode(t.Context(), codec, record, &writer))
+	require.NoError(t, newClient(t, Config{Section: "foreign_registry", URL: server.URL()}).Decode(t.Context(), codec,
+		record, &writer))
 	require.Equal(t, codec.text, writer.Text)
 }
 
@@ -216,7 +219,8 @@ func TestTheLastHeaderNamesTheSchema(t *testing.T) {
 	}}
 
 	var writer Schema
-	require.NoError(t, newClient(t, Config{URL: server.URL()}).Decode(t.Context(), codec, record, &writer))
+	require.NoError(t, newClient(t, Config{Section: "foreign_registry", URL: server.URL()}).Decode(t.Context(), codec,
+		record, &writer))
 	require.Equal(t, `"own"`, writer.Text)
 }
 
@@ -228,7 +232,7 @@ func TestContexts(t *testing.T) {
 	server.SeedSchema("money", 1, 2, jsonSchema(`"euros"`))
 	server.SeedSchema(":.bank:money", 1, 2, jsonSchema(`"cents"`))
 	server.SeedSchema(":.bank:payments-value", 1, 1, jsonSchema(`"payment"`, money))
-	client := newClient(t, Config{URL: server.URL()})
+	client := newClient(t, Config{Section: "foreign_registry", URL: server.URL()})
 	writerIn := func(topic string) (writer Schema) {
 		require.NoError(t, client.Decode(t.Context(), codec, &kgo.Record{Topic: topic, Value: framingOf(1)}, &writer))
 		return writer
@@ -253,7 +257,7 @@ func TestASchemaOfAnotherSubjectIsFound(t *testing.T) {
 		return hasSubject
 	})
 
-	_, err := decodeID(t.Context(), newClient(t, Config{URL: server.URL()}), 1)
+	_, err := decodeID(t.Context(), newClient(t, Config{Section: "foreign_registry", URL: server.URL()}), 1)
 	require.NoError(t, err)
 }
 
@@ -265,7 +269,7 @@ func TestReferences(t *testing.T) {
 	server.SeedSchema("c", 1, 3, jsonSchema(`"c"`, to("b"), to("a")))
 
 	t.Run("each comes once, after those that it needs", func(t *testing.T) {
-		writer, err := decodeID(t.Context(), newClient(t, Config{URL: server.URL()}), 3)
+		writer, err := decodeID(t.Context(), newClient(t, Config{Section: "foreign_registry", URL: server.URL()}), 3)
 		require.NoError(t, err)
 		require.Equal(t, []Reference{{"a", `"a"`}, {"b", `"b"`}}, writer.References)
 	})
@@ -279,7 +283,7 @@ func TestReferences(t *testing.T) {
 
 			return isReference
 		})
-		_, err := decodeID(t.Context(), newClient(t, Config{URL: server.URL()}), 3)
+		_, err := decodeID(t.Context(), newClient(t, Config{Section: "foreign_registry", URL: server.URL()}), 3)
 		requireWaits(t, err)
 	})
 }
@@ -300,7 +304,7 @@ func TestFraming(t *testing.T) {
 		server := newRegistry(t)
 		var writes atomic.Int32
 		onWrite(server, func(http.ResponseWriter) { writes.Add(1) })
-		client := newClient(t, Config{URL: server.URL()})
+		client := newClient(t, Config{Section: "foreign_registry", URL: server.URL()})
 
 		_, err := client.Framing(t.Context(), codec, "s")
 		require.ErrorContains(t, err, "register the schema, or set foreign_registry.register")
@@ -317,13 +321,13 @@ func TestFraming(t *testing.T) {
 		server := newRegistry(t)
 		server.SeedSchema("s", 1, 7, jsonSchema(`"old"`))
 		server.SeedSchema("s", 2, 8, jsonSchema(`"new"`))
-		_, err := newClient(t, Config{URL: server.URL()}).Framing(t.Context(), codec, "s")
+		_, err := newClient(t, Config{Section: "foreign_registry", URL: server.URL()}).Framing(t.Context(), codec, "s")
 		require.ErrorContains(t, err, `differs in version 2: it is "new"`)
 	})
 
 	t.Run("a schema is registered if that is permitted, and then needs no registry", func(t *testing.T) {
 		server := newRegistry(t)
-		client := newClient(t, Config{URL: server.URL(), Register: true})
+		client := newClient(t, Config{Section: "foreign_registry", URL: server.URL(), Register: true})
 		_, err := client.Framing(t.Context(), codec, "s")
 		require.NoError(t, err)
 
@@ -339,7 +343,8 @@ func TestFraming(t *testing.T) {
 	t.Run("an incompatible schema is explained", func(t *testing.T) {
 		server := newRegistry(t)
 		onWrite(server, func(w http.ResponseWriter) { w.WriteHeader(http.StatusConflict) })
-		_, err := newClient(t, Config{URL: server.URL(), Register: true}).Framing(t.Context(), codec, "s")
+		_, err := newClient(t, Config{Section: "foreign_registry", URL: server.URL(),
+			Register: true}).Framing(t.Context(), codec, "s")
 		require.ErrorContains(t, err, "not compatible with the subject s")
 	})
 }

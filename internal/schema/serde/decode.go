@@ -139,7 +139,7 @@ func (c *Client) decoder(ctx context.Context, key decoderKey) (compiledDecoder, 
 
 func (c *Client) compileDecoder(ctx context.Context, key decoderKey) (compiledDecoder, error) {
 	fetched, err := c.fetchWriter(ctx, key)
-	if err := checkFetched(key.writer.String(), fetched.Schema, err); err != nil {
+	if err := c.checkFetched(key.writer.String(), fetched.Schema, err); err != nil {
 		return compiledDecoder{}, err
 	}
 
@@ -196,7 +196,7 @@ func (c *Client) findContext(ctx context.Context, key decoderKey) (string, error
 	case isResponse && response.StatusCode == http.StatusNotFound && !isNotFound(err):
 		return "", nil // A registry without these resources has no contexts.
 	case err != nil && !isNotFound(err):
-		return "", unavailable("find the context of "+key.writer.String(), err)
+		return "", c.unavailable("find the context of "+key.writer.String(), err)
 	case len(prefixes) != 1:
 		return "", fmt.Errorf("%w: the schema registry has %s in %d contexts, so the subjects of its references "+
 			"are unknown", event.ErrMalformed, key.writer, len(prefixes))

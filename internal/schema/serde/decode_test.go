@@ -35,7 +35,8 @@ func TestTheContextOfASchemaWithoutASubject(t *testing.T) {
 	}
 	read := func(t *testing.T, server *srfake.Registry, record *kgo.Record) ([]Reference, error) {
 		var writer Schema
-		err := newClient(t, Config{URL: server.URL()}).Decode(t.Context(), codec, record, &writer)
+		err := newClient(t, Config{Section: "foreign_registry", URL: server.URL()}).Decode(t.Context(), codec, record,
+			&writer)
 		return writer.References, err
 	}
 	byNumber := &kgo.Record{Topic: "payments", Value: framingOf(1)}

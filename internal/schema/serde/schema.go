@@ -21,7 +21,7 @@ type Schema struct {
 // Reference is a schema that another schema refers to by a name, such as the path of an import.
 type Reference struct{ Name, Text string }
 
-var errNoSchema = errors.New("the response contains no schema; check foreign_registry.url")
+var errNoSchema = errors.New("the response contains no schema; check the URL of the registry")
 
 // withReferences fetches the references of a schema. The error wraps event.ErrMalformed if a reference does not exist,
 // and event.ErrUnavailable otherwise.
@@ -82,18 +82,18 @@ func contextOf(subject string) string {
 func (c *Client) fetchReference(ctx context.Context, reference sr.SchemaReference) (sr.Schema, error) {
 	name := fmt.Sprintf("version %d of the subject %s", reference.Version, reference.Subject)
 	fetched, err := c.api.SchemaByVersion(ctx, reference.Subject, reference.Version)
-	return fetched.Schema, checkFetched(name, fetched.Schema, err)
+	return fetched.Schema, c.checkFetched(name, fetched.Schema, err)
 }
 
 // checkFetched classifies the result of a request for the named schema.
-func checkFetched(name string, schema sr.Schema, err error) error {
+func (c *Client) checkFetched(name string, schema sr.Schema, err error) error {
 	switch {
 	case isNotFound(err):
 		return fmt.Errorf("%w: the schema registry does not have %s", event.ErrMalformed, name)
 	case err != nil:
-		return unavailable("fetch "+name, err)
+		return c.unavailable("fetch "+name, err)
 	case schema.Schema == "":
-		return unavailable("fetch "+name, errNoSchema)
+		return c.unavailable("fetch "+name, errNoSchema)
 	default:
 		return nil
 	}

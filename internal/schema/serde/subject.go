@@ -53,7 +53,7 @@ func (c *Client) Framing(ctx context.Context, codec Codec, subject string) ([]by
 func (c *Client) findVersion(ctx context.Context, codec Codec, subject string) ([]byte, error) {
 	versions, err := c.api.SubjectVersions(ctx, subject)
 	if err != nil && !isNotFound(err) {
-		return nil, unavailable("list the versions of the subject "+subject, err)
+		return nil, c.unavailable("list the versions of the subject "+subject, err)
 	}
 
 	reason := fmt.Sprintf("has no version of the type %s", codec.Type())
@@ -62,7 +62,7 @@ func (c *Client) findVersion(ctx context.Context, codec Codec, subject string) (
 	for _, version := range slices.Backward(versions) {
 		fetched, err := c.api.SchemaByVersion(ctx, subject, version)
 		if err != nil {
-			return nil, unavailable(fmt.Sprintf("fetch version %d of the subject %s", version, subject), err)
+			return nil, c.unavailable(fmt.Sprintf("fetch version %d of the subject %s", version, subject), err)
 		}
 		if fetched.Type != codec.Type() {
 			continue
@@ -105,18 +105,55 @@ func (c *Client) register(ctx context.Context, codec Codec, subject string) ([]b
 			"instead: %w", event.ErrConfig, subject, err)
 	}
 
+	id, err := c.Register(ctx, subject, sr.Schema{Schema: text, Type: codec.Type()})
+	if err != nil {
+		return nil, err
+	}
+
+	return frame(id, selector), nil
+}
+
+// ErrIncompatible means that the registry rejects a schema as the next version of a subject. It wraps event.ErrConfig.
+var ErrIncompatible = fmt.Errorf("%w: the application's schema is not compatible", event.ErrConfig)
+
+// Register adds a schema to a subject, and returns its ID. Errors wrap ErrIncompatible or event.ErrUnavailable.
+func (c *Client) Register(ctx context.Context, subject string, schema sr.Schema) (id int, err error) {
 	const automatic = -1 // the registry assigns the ID and the version
-	id, err := c.api.RegisterSchema(ctx, subject, sr.Schema{Schema: text, Type: codec.Type()}, automatic, automatic)
+	id, err = c.api.RegisterSchema(ctx, subject, schema, automatic, automatic)
 	if response, ok := errors.AsType[*sr.ResponseError](err); ok && response.StatusCode == http.StatusConflict {
-		return nil, fmt.Errorf("%w: the application's schema is not compatible with the subject %s; make it "+
-			"compatible, or use another subject: %s", event.ErrConfig, subject, describeResponse(response))
+		return 0, fmt.Errorf("%w with the subject %s; make it compatible, or use another subject: %s",
+			ErrIncompatible, subject, c.describeResponse(response))
 	}
 	if err == nil && id == 0 {
 		err = errNoSchema
 	}
 	if err != nil {
-		return nil, unavailable("register a schema under the subject "+subject, err)
+		return 0, c.unavailable("register a schema under the subject "+subject, err)
 	}
 
-	return frame(id, selector), nil
+	return id, nil
+}
+
+// Lookup returns the ID of a schema that a subject has with exactly this text, or 0. Errors wrap event.ErrUnavailable.
+func (c *Client) Lookup(ctx context.Context, subject string, schema sr.Schema) (id int, err error) {
+	found, err := c.api.LookupSchema(ctx, subject, schema)
+	if err != nil && !isNotFound(err) {
+		return 0, c.unavailable("look up a schema of the subject "+subject, err)
+	}
+
+	return found.ID, nil
+}
+
+// IsCompatible reports whether Register would accept a schema. Errors wrap event.ErrUnavailable.
+func (c *Client) IsCompatible(ctx context.Context, subject string, schema sr.Schema) (bool, error) {
+	const latestVersion = -1
+	result, err := c.api.CheckCompatibility(ctx, subject, latestVersion, schema)
+	if isNotFound(err) { // the subject is new
+		return true, nil
+	}
+	if err != nil {
+		return false, c.unavailable("check the compatibility with the subject "+subject, err)
+	}
+
+	return result.Is, nil
 }
