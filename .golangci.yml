@@ -88,30 +88,29 @@ linters:
         1-principal:
           list-mode: strict
           files: ["**/event/principal/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event$, github.com/cqrsflow/cqrsflow/internal/security/secret]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event$]
         2-decider:
           list-mode: strict
           files: ["**/decider/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/schemas$, github.com/cqrsflow/cqrsflow/internal/aggregates, github.com/cqrsflow/cqrsflow/internal/schema/personal, github.com/cqrsflow/cqrsflow/internal/schema/prepared, github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1, google.golang.org/protobuf]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/aggregates, github.com/cqrsflow/cqrsflow/internal/schema/personal, github.com/cqrsflow/cqrsflow/internal/schema/prepared, github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1, google.golang.org/protobuf]
         2-topology:
           list-mode: strict
           files: ["**/topology/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/base/backoff, github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient, github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog, github.com/twmb/franz-go]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/base/backoff, github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient, github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog, github.com/twmb/franz-go]
         3-domain:
           list-mode: strict
           files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
-          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain, google.golang.org/protobuf]
+          allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/schemas, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain, google.golang.org/protobuf]
         3-examples:
           files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/examples/depot/**/*.go", "**/examples/depot/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
-            - {pkg: github.com/cqrsflow/cqrsflow/internal/processor, desc: "rule 3: the shop uses only what is promised"}
         3-no-examples:
           files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/examples, desc: "rule 3: only tests and cmd know the sample shop"}
         4-producer:
-          files: ["**/producer/**/*.go", "**/producer/*.go", "!$test"]
+          files: ["**/internal/processor/**", "**/internal/publish/*.go", "**/producer/*.go", "!$test"]
           deny:
             # With the slash, the package consumers itself is allowed. It has only errors and constants.
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/, desc: "rule 4: the write side and the read side meet only in the log"}
@@ -121,8 +120,10 @@ linters:
           files: ["**/internal/engine/**/*.go", "!**/consumers/inbound/**", "**/internal/readside/readstore/*.go", "**/compare/internal/**/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/producer, desc: "rule 4: the write side and the read side meet only in the log"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/processor, desc: "rule 4: the write side and the read side meet only in the log"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/publish, desc: "rule 4: the write side and the read side meet only in the log"}
         5-features:
-          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/schedule/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/projectiontest/**", "!**/examples/**", "!$test"]
+          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/schedule/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/searchindex/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/projectiontest/**", "!**/examples/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/auth/accounts, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/auth/oidc, desc: "rule 5: the core imports no feature"}
@@ -138,6 +139,8 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/schedule, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/embedded, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/embedded, desc: "rule 5: the core imports no feature"}
+            - {pkg: github.com/cqrsflow/cqrsflow/internal/engine/searchindex, desc: "rule 5: the core imports no feature"}
         6-cedar:
           files: ["**/*.go", "!**/internal/security/policy/*.go", "!$test"]
           deny:
@@ -148,17 +151,17 @@ linters:
           deny:
             - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the stores of the processor and of compare import Pebble"}
         6-elasticsearch:
-          files: ["**/*.go", "!**/internal/elastic/*.go", "!**/integration/internal/containers/*.go"]
+          files: ["**/*.go", "!**/searchindex/elastic/*.go", "!**/integration/internal/containers/*.go"]
           deny:
             - {pkg: github.com/elastic, desc: "rule 6: only internal/engine/searchindex/elastic talks to Elasticsearch"}
         6-esapi:
-          files: ["**/internal/elastic/*.go"]
+          files: ["**/searchindex/elastic/*.go"]
           deny:
             - {pkg: github.com/elastic/go-elasticsearch/v8$, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/typedapi, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
             - {pkg: github.com/elastic/go-elasticsearch/v8/esutil, desc: "rule 6: use only esapi of go-elasticsearch; the rest compiles its typed API"}
         7-below-engines:
-          files: ["**/internal/aggregates/**", "**/internal/base/**", "**/internal/config/**", "**/internal/kafka/**", "**/internal/postgres/**", "**/internal/readside/**", "**/internal/schema/**", "**/internal/security/**", "**/internal/telemetry/**", "!$test"]
+          files: ["**/internal/aggregates/**", "**/internal/base/**", "**/internal/config/**", "**/internal/contract/**", "**/internal/wire/**", "**/internal/kafka/**", "**/internal/postgres/**", "**/internal/readside/**", "**/internal/schema/**", "**/internal/security/**", "**/internal/telemetry/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal/engine, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/app, desc: "rule 7: the packages below the engines import no engine, and nothing that uses one"}

@@ -102,7 +102,7 @@ func guidesAndExamples(t *testing.T) map[string]bool {
 // docsURL begins the address of a page of the documentation.
 const docsURL = "https://" + modulePath + "/blob/main/"
 
-// pkg.go.dev shows a path as plain text, and an unresolved link with its brackets.
+// The documentation of a Go package shows a path as plain text, and an unresolved link with its brackets.
 func TestLinksInCommentsWork(t *testing.T) {
 	unresolved := regexp.MustCompile(`(?:^|\s)\[\*?(?:\w+\.)*[A-Z]\w*\]|\bdocs/[\w/-]+`)
 	supported := supportedDirs(t)

@@ -80,10 +80,10 @@ type Config struct {
 	// Source is the URL at the start of the header ce_source of events, such as "https://shop.example". Set it if
 	// several Kafka clusters have a system with the same Prefix. The default is the Prefix.
 	Source string `key:"source"`
-	// Roles are the roles of this process: "command", "project", "react", "api", and the roles of its features. The
-	// default is all roles.
+	// ProcessRoles are the roles of this process: "command", "project", "react", "api", and the roles of its features.
+	// The default is all roles.
 	ProcessRoles []string `key:"roles"`
-	// Data is the directory for the command processor's local stores and for embedded servers. The default is
+	// DataDir is the directory for the command processor's local stores and for embedded servers. The default is
 	// "./.cqrsflow".
 	DataDir string `key:"data"`
 
@@ -107,7 +107,7 @@ type Config struct {
 	// OpsAddr is the address of the operations port, which serves health checks, metrics and profiles. Never make it
 	// public. The default is "127.0.0.1:9080", or the next free port.
 	OpsAddr string `key:"ops.addr"`
-	// Token is the bearer token that the command line sends to the operations port. It needs at least 16 characters.
+	// OpsToken is the bearer token that the command line sends to the operations port. It needs at least 16 characters.
 	OpsToken string `key:"token"`
 
 	// Origins are the sites whose pages may use the HTTP API (CORS), such as "https://shop.example".

@@ -17,17 +17,18 @@
 // An aggregate is a state with typed handlers (package decider). Other parts use its events:
 //
 //   - [List] and [Search] list its streams, with filters, pagination and full-text search.
-//   - [Projection] fills SQL tables, and [Query] serves them over HTTP.
-//   - [Reactor] turns events into commands. Reactors are also known as process managers or sagas.
-//   - [Subscriber] calls other systems.
+//   - A projection fills SQL tables (projection.Part), and [Query] serves them over HTTP.
+//   - A reactor turns events into commands (reactor.Part). Reactors are also known as process managers or sagas.
+//   - A subscriber calls other systems (subscriber.Part).
+//
+// Every kind of consumer has a package below consumers, with a Spec and a function Part.
 //
 // [Route], [Worker] and package schedule add custom code: HTTP handlers, background work and recurring jobs.
 //
 // In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
 // Each feature is a package that provides a [Part], and is linked only into applications that import it: accounts,
-// oidc, gateway, console, experiments, compare, schedule, consumers/elasticsearch, otlp and embedded.
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/compatibility.md lists the supported packages.
+// oidc, gateway, console, experiments, compare, personaldata, otlp and embedded.
 package cqrsflow
 
 import (
@@ -152,7 +153,7 @@ func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schema-evolution.md for how to rename a part.
 func Removed(names ...string) Part { return app.PartOf(program.Part{Removed: names}) }
 
-// Schema adds the comments of all .proto files in schemas to the API documentation. The files are needed because
+// ProtoFiles adds the comments of all .proto files in schemas to the API documentation. The files are needed because
 // generated Go code does not provide the comments at run time. The application fails to start if a .proto file no
 // longer matches the Go code that was generated from it.
 func ProtoFiles(schemas fs.FS) Part { return app.PartOf(program.Part{Schema: schemas}) }

@@ -62,10 +62,10 @@ func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
 
 // Public opens a [Route] to everyone, for example for a webhook. cqrsflow ignores the request's credentials and its
 // origin, so the handler must authenticate the request, usually by a signature. The handler acts as the anonymous
-// principal, unless the route also has [As].
+// principal, unless the route also has [AsService].
 func Public() RouteOption { return RouteOption{func(r *routeapi.Route) { r.Public = true }} }
 
-// As lets a [Public] route act as the named service. The service may do nothing until a policy permits it:
+// AsService lets a [Public] route act as the named service. The service may do nothing until a policy permits it:
 //
 //	permit (principal == Service::"payments", action == Action::"order.v1.PayOrder", resource);
 //

@@ -90,10 +90,10 @@ func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 }
 
 // readImport reads commands from a file, or from standard input if path is "-". importName selects one of the program's
-// imports (cqrsflow.Import). If it is empty, the first import is used.
+// imports. If it is empty, the first import is used.
 func readImport(env *subcommand.Env, importName, path string) ([]program.Imported, error) {
 	if len(env.Program.Imports) == 0 {
-		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
+		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import; only the sample shop has imports")}
 	}
 
 	chosen := env.Program.Imports[0]

@@ -158,7 +158,7 @@ func availability(program *app.Program, name string) string {
 	case initCommand.Name:
 		return "only the `cqrsflow` binary"
 	case "import":
-		return "applications with `cqrsflow.Import`"
+		return "the sample shop"
 	}
 
 	hasName := func(command app.Command) bool { return command.Name == name }

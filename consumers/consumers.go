@@ -1,8 +1,8 @@
 // Package consumers defines what all consumers have in common: where they begin, and the errors with which their
 // handlers say what becomes of an event or a record.
 //
-// Each kind of consumer has a package below this one: postgres (projections), elasticsearch (search indexes), reactor,
-// subscribe, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list,
+// Each kind of consumer has a package below this one: projection, elasticsearch (search indexes), reactor,
+// subscriber, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list,
 // pause and move all of them with `cqrsflow consumer`.
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md compares the kinds.
 //
@@ -22,11 +22,11 @@ package consumers
 
 import "errors"
 
-// From is where a consumer begins if it has never run. It does not apply to a consumer that has lost its position. Such
-// a consumer waits for `cqrsflow consumer seek`.
+// InitialPosition is where a consumer begins if it has never run. It does not apply to a consumer that has lost its
+// position. Such a consumer waits for `cqrsflow consumer seek`.
 type InitialPosition string
 
-// The values of From. The zero value is invalid, because neither value is harmless for every consumer.
+// The values of InitialPosition. The zero value is invalid, because neither value is harmless for every consumer.
 const (
 	Start InitialPosition = "start" // all past events or records, too
 	End   InitialPosition = "end"   // only new events or records

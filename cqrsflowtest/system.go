@@ -68,7 +68,7 @@ var current struct {
 // and the zero Config.
 //
 // The tests use the Config, including its Authenticate function and its policies, but never the configured servers. The
-// fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, Data and OpsAddr are replaced, and the
+// fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, DataDir and OpsAddr are replaced, and the
 // variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2. A [registry.Part] is replaced with
 // an empty registry in memory, in which outbound topics register their schemas.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
@@ -200,9 +200,9 @@ func Read[S proto.Message](t testing.TB, aggregate *decider.Aggregate[S]) cqrsfl
 	return cqrsflow.Read(Start(t).App, aggregate)
 }
 
-// As returns the test's context with a user as the principal, so that the policies for this user apply to commands and
-// reads. Without As, commands and reads run as the application itself, which may do everything. Write a user of a
-// tenant as "acme/ada".
+// AsUser returns the test's context with a user as the principal, so that the policies for this user apply to commands
+// and reads. Without AsUser, commands and reads run as the application itself, which may do everything. Write a user of
+// a tenant as "acme/ada".
 func AsUser(t testing.TB, user string, roles ...string) context.Context {
 	tenant, id := splitTenant(event.StreamID(user))
 	if err := (event.Address{Tenant: tenant, Stream: id}).Check(); err != nil {

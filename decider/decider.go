@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-// Command describes a command. A handler receives it together with the state and the command's message. It
+// CommandInfo describes a command. A handler receives it together with the state and the command's message. It
 // provides the values that a pure function cannot obtain by itself, such as the current time.
 type CommandInfo struct {
 	// ID is the command's idempotency key. It stays the same when a client repeats the command.

@@ -23,8 +23,8 @@
 // # Handlers are pure
 //
 // A handler must return the same result whenever it receives the same arguments. It must not read the clock, generate
-// random values or perform I/O. The [Command] provides the time and the identifiers instead. Package decidertest tests
-// handlers without a server, and verifies that they are pure.
+// random values or perform I/O. The [CommandInfo] provides the time and the identifiers instead. Package decidertest
+// tests handlers without a server, and verifies that they are pure.
 //
 // # Rules that span several streams
 //

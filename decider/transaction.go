@@ -82,7 +82,7 @@ var Step CommandOption = commandOptionFunc(func(h *handler) {
 // Tx gives the handler of a [Transaction] access to streams. Pass it to [Aggregate.Read] and [Aggregate.Do]. A Tx is
 // valid only until the handler returns, and is not safe for concurrent use.
 type Tx struct {
-	// Command describes the transaction. Its Stream is the ID of the subject, and its Version is the subject's
+	// CommandInfo describes the transaction. Its Stream is the ID of the subject, and its Version is the subject's
 	// version before the transaction.
 	CommandInfo
 	engine *aggregates.Tx

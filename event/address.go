@@ -110,5 +110,5 @@ func (a Address) Check() error {
 }
 
 // Origin returns the system-wide ID of the stream's event at version v. An event that a client's command has caused can
-// begin a chain of reactions. The event's ID then becomes the [Command.Origin] of every command in the chain.
+// begin a chain of reactions. The event's ID then becomes the [Envelope.Origin] of every command in the chain.
 func (a Address) Origin(v Version) string { return eventID(a.String(), v) }

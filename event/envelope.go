@@ -24,7 +24,7 @@ type Envelope struct {
 	CausationID string
 	// CorrelationID is shared by a client's command and by all events and commands that result from it.
 	CorrelationID string
-	// Origin, Reactions, Awaited, TraceParent and Principal come from the Command that caused the event.
+	// Origin, Reactions, Awaited, TraceParent and Principal come from the command that caused the event.
 	Origin      string
 	Reactions   int
 	Awaited     bool
@@ -32,8 +32,8 @@ type Envelope struct {
 	Principal   string
 	// Metadata is the metadata of the command that caused the event, or nil. Do not modify it.
 	Metadata Metadata
-	// Variant is the text form of the Assignment under which the command was decided. It is empty if the command had no
-	// assignment and the default variant decided it.
+	// Variant is the variant of an experiment ("<experiment>=<variant>") under which the command was decided. It is
+	// empty if the command had no assignment and the default variant decided it.
 	Variant string
 	// CommandOffset is the command's offset in the commands topic. The command has the same partition number as the
 	// event.
@@ -64,7 +64,7 @@ type Transaction struct {
 // Address returns the address of the event's stream.
 func (e *Envelope) Address() Address { return Address{e.Tenant, e.Boundary, e.Aggregate, e.Stream} }
 
-// Subject returns the address of the stream that the event's command was sent to. It can differ from [Envelope.Address]
+// Target returns the address of the stream that the event's command was sent to. It can differ from [Envelope.Address]
 // only in a transaction.
 func (e *Envelope) Target() Address {
 	if t := &e.Transaction; t.Type != "" {

@@ -37,7 +37,7 @@ type Command[C proto.Message] struct {
 	Metadata event.Metadata
 }
 
-// Handler turns records into commands. Create it with [JSON], [Proto], [Registered] or [Raw].
+// Handler turns records into commands. Create it with [JSON], [Protobuf], [Registered] or [Raw].
 type Handler struct {
 	// commands are the types of the commands that handle may return.
 	commands []string
@@ -114,8 +114,8 @@ func JSON[V any, C proto.Message](
 	})
 }
 
-// Proto is like [JSON] for values in protobuf's binary format. V must be the type of a generated message. A value with
-// the framing of a schema registry needs [Registered].
+// Protobuf is like [JSON] for values in protobuf's binary format. V must be the type of a generated message. A value
+// with the framing of a schema registry needs [Registered].
 func Protobuf[V, C proto.Message](
 	handle func(ctx context.Context, record *kgo.Record, value V) (Command[C], error),
 	commands ...proto.Message,

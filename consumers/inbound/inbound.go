@@ -29,7 +29,7 @@ type Spec struct {
 	// are added later, are always read from their start. If the inbound may have read the topic before, but its
 	// progress is lost, BeginAt does not apply: the inbound waits for `cqrsflow consumer seek`.
 	BeginAt consumers.InitialPosition
-	// On turns a record into a command. Create it with [JSON], [Proto], [Registered] or [Raw].
+	// On turns a record into a command. Create it with [JSON], [Protobuf], [Registered] or [Raw].
 	On Handler
 	// RetryOn lists the codes of the rejections that mean that a record has come too early, such as "order_not_found".
 	// Such a record waits, as after consumers.Later. After another rejection, the record becomes a dead letter.

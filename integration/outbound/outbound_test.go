@@ -379,7 +379,7 @@ func (s *scenario) restore(core *harness.Role, publishers []*harness.Role) {
 
 	s.System = harness.NewSystemWithoutTopics(s.t, s.Prefix+"copy", s.Servers, harness.PersonalDataKeys)
 	restored := s.Must(s.t, "restore", backup, "--key-file", keyFile, "--partitions", "3")
-	if want := "The outbound topic addresses will publish 48 events"; !strings.Contains(restored.Stdout, want) {
+	if want := "The consumer addresses will handle 48 events"; !strings.Contains(restored.Stdout, want) {
 		s.t.Errorf("restore: %s; want %q", restored, want)
 	}
 

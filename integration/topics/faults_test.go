@@ -311,7 +311,7 @@ func (s *system) restore(backup string) announcement {
 	}
 
 	return announcement{
-		sameEvents: number(`published will publish ([\d,]+) events`),
+		sameEvents: number(`published will handle ([\d,]+) events`),
 		newEvents:  number(`credits will process up to (\d+) records`),
 	}
 }

@@ -1,8 +1,6 @@
 // Package processor is the command processor: the single writer of each partition's events. It reads commands, decides
 // them, and appends their events to the topics that are the event store, exactly once.
 //
-// The package is an engine of cqrsflow: applications do not import it, and its API is not supported.
-//
 // # Steps
 //
 // A Processor has workers. Each worker is a member of the consumer group and has its own transactional session
@@ -37,6 +35,9 @@
 //     ones. The next session reads the result from the log.
 //   - If the log contains less than the store has read, the log has lost data. The partition stops and waits for an
 //     operator (loss.go).
+//   - The window also remembers a command that was accepted without events. A repetition could otherwise have an
+//     effect.
+//   - A record's offset is known only after it has been produced, so heads and checkpoints take it from the record.
 //   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that
 //     command, not its batch. A command that crashes the process is reported at the next start (poison.go).
 //

@@ -283,7 +283,8 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 	return append(fetches, sess.PollMore(refetchCtx, w.batchLimit-polled)...)
 }
 
-// needsNewSession reports whether watch has requested a new session, because topics were recreated.
+// needsNewSession reports whether watch has requested a new session, because topics were recreated. A Kafka
+// client never treats a recreated topic as the old topic.
 func (w *worker) needsNewSession() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

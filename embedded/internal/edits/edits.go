@@ -17,6 +17,8 @@
 //   - Each step can be repeated, and no role runs while a reset is pending. So the next start completes an interrupted
 //     reset, with or without the flag.
 //   - Only a reset deletes events, or the progress of consumers that have effects.
+//
+// So `dev` never needs a higher decider.Version, and a test of an upgrade must use `serve` or cqrsflow.New.
 package edits
 
 import (

@@ -1,8 +1,6 @@
 // Package history stores every event and every outcome as a row in PostgreSQL, for reading streams and the outcomes
 // of commands.
 //
-// The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
-//
 // Rows are appended with COPY in the transaction that moves the checkpoint. A redelivered batch does not match the
 // checkpoint, and appends nothing. Bodies are stored as they are in the log, without decoding them, so events of
 // unknown types are stored as well. The outcome of a command that appended events is not stored, but derived from its

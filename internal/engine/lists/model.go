@@ -1,7 +1,5 @@
 // Package lists implements lists. A list is the built-in projection that any aggregate type can have without custom
 // code. It has one row for each stream, with the current state as computed by the type's decider.
-//
-// The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
 package lists
 
 import (

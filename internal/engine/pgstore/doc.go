@@ -1,4 +1,4 @@
-// Package pgstore is the engine that stores read models in PostgreSQL. Applications use package postgres instead. The
+// Package pgstore is the engine that stores read models in PostgreSQL. Applications use package projection instead. The
 // sink commits the changes of a batch, the dead letters and the checkpoint in one SQL transaction, so that every event
 // counts exactly once.
 //

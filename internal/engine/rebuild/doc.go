@@ -1,8 +1,6 @@
 // Package rebuild builds a new version of a projection's read model next to the version that readers use, and switches
 // readers to the new version when it has caught up.
 //
-// The package is part of the engine of cqrsflow. Applications do not import it, and its API is not supported.
-//
 // The store assigns each version a unique number. A version also has a schema version, which the code defines and which
 // identifies the layout of its tables or documents. The same code can therefore build another version with the same
 // schema version, for example after its tables were damaged, or after the log was recovered from a loss of records.

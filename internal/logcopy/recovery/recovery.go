@@ -13,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -125,7 +124,7 @@ func EmptyReadModels(
 	log *slog.Logger,
 ) ([]string, error) {
 	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
-		return c.Off || c.Kind == contract.Subscriber
+		return c.Off || !c.IsReadModel()
 	})
 	database := deployment.StoreConfig(settings, log)
 	if err := pgstore.Migrate(ctx, database, app.ModelsOf(consumers)...); err != nil {

@@ -6,5 +6,8 @@
 // The same transaction writes two other tables. The table audit records each change and its actor. The table outbox
 // holds the changes that have not been published to Kafka yet.
 //
+// Accounts are not in the log. The row is the source of truth, so its transactions commit synchronously, in `dev`, too
+// (docs/adr/0030).
+//
 // All reads go to the primary server and nothing is cached, so a change takes effect with the next request.
 package accountdb

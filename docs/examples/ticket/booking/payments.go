@@ -50,7 +50,7 @@ func paymentCalls(payments Payments) subscriber.Spec {
 		Name:     "payments",
 		BeginAt:  consumers.Start,
 		RetryFor: 24 * time.Hour,
-		Key:      providerOf,
+		RetryKey: providerOf,
 		On:       []subscriber.Handler{subscriber.On(charge), subscriber.On(refund)},
 	}
 }

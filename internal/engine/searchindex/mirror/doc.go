@@ -1,4 +1,4 @@
-// Package mirror implements package elasticsearch, and its API is not supported. It mirrors the rows of lists in
+// Package mirror implements package elasticsearch. It mirrors the rows of lists in
 // Elasticsearch, for full-text search.
 //
 // The index is a read model like any other: a consumer group reads the events, and the versions, checkpoints and dead

@@ -8,4 +8,8 @@
 // memory. Third, batches of commands go to one evaluator for each variant. Each evaluator has its own goroutine, which
 // is abandoned if a decision never returns. Fourth, the results are added to the tally of the partition. At the end,
 // the tallies of all partitions are merged into the Report.
+//
+// Each command is decided on the state that was live. The recorded events are folded whatever the variants decide, so a
+// whole batch can be decided together, and the control must repeat what was recorded. With --diverge, a stream's next
+// command waits for the batch that has its previous one.
 package replay
