@@ -58,7 +58,8 @@ test:
 RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./variants/compare/... ./auth/accounts/... \
 	./web/gateway/... ./embedded/... ./internal/app/... ./internal/base/lifecycle ./internal/base/usercode \
 	./internal/logcopy/backup ./internal/engine/... ./internal/http/... ./internal/kafka/txn ./internal/readside/... \
-	./internal/security/... ./internal/telemetry/... ./personaldata/...
+	./internal/security/... ./internal/telemetry/... ./personaldata/... ./internal/processor/... ./internal/publish \
+	./internal/embedded/...
 
 # The root package runs whole applications on embedded servers. The other packages run only their tests without servers.
 race:

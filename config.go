@@ -51,7 +51,8 @@ type Config struct {
 	// processes need the same keys. They are required, unless Kafka is embedded or PolicyMode is "off".
 	PrincipalKeys string `key:"principal.keys"`
 	// ServiceKeys are the keys with which other services sign the commands that they publish to Kafka. See
-	// signature.ParseServices for the format. Only processes with the role "command" need them. Optional.
+	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md for the format. Only processes with
+	// the role "command" need them. Optional.
 	ServiceKeys string `key:"principal.service_keys"`
 	// PolicyMode is "enforce" (the default) or "off", which permits every authenticated caller to do everything.
 	PolicyMode string `key:"policy.mode"`

@@ -93,7 +93,7 @@ func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 // imports. If it is empty, the first import is used.
 func readImport(env *subcommand.Env, importName, path string) ([]program.Imported, error) {
 	if len(env.Program.Imports) == 0 {
-		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import; only the sample shop has imports")}
+		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import, unlike the sample shop")}
 	}
 
 	chosen := env.Program.Imports[0]

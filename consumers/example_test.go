@@ -27,3 +27,10 @@ func Example() {
 	fmt.Println(errors.Is(err, consumers.ErrLater), err)
 	// Output: true the receiver has responded with 503
 }
+
+// A test tells the results of a handler apart with errors.Is.
+func ExampleDeadLetter() {
+	err := consumers.DeadLetter(errors.New("the receiver rejects the body"))
+	fmt.Println(errors.Is(err, consumers.ErrDeadLetter), err)
+	// Output: true the receiver rejects the body
+}

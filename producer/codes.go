@@ -2,9 +2,8 @@ package producer
 
 import "github.com/cqrsflow/cqrsflow/internal/wire"
 
-// The codes of the rejections by the command processor that callers usually handle.
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/errors.md lists all codes, and command handlers define
-// further ones.
+// The codes of the rejections by the command processor that callers usually handle. The processor and the command
+// handlers have further codes.
 const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
 	CodeInvalid = wire.CodeInvalid

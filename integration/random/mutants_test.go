@@ -144,9 +144,9 @@ var mutants = []mutant{
 		name: "a restore skips the events that consumers had not read",
 		laws: []law{lawEffects},
 		edits: []edit{{
-			file: "internal/logcopy/backup/backlog.go",
-			old:  "if !unread && !deadLettered {",
-			new:  "if (!unread || MUTANT) && !deadLettered {",
+			file: "internal/engine/subscribers/resume.go",
+			old:  "case status.IsUnread:",
+			new:  "case status.IsUnread && !MUTANT:",
 		}},
 		needs: func(p plan) bool { return p.has("endpoint", "restore") || p.has("pause", "restore") },
 	},
