@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 )
 
@@ -41,9 +42,13 @@ func (r *run) pickPerson(s step, n int, suitable func(person) bool) (p person, f
 // receipt is the response to an erasure.
 type receipt struct {
 	Status  string
-	Pending []struct{ Kind string }
+	Pending []pendingStep
 	Remains []struct{ Place string }
 }
+
+type pendingStep struct{ Kind, Consumer string }
+
+func (p pendingStep) namesTheReactor() bool { return p.Consumer == bank.Reactor }
 
 // erase erases a recent person.
 func (r *run) erase(s step) {
@@ -58,7 +63,10 @@ func (r *run) erasePerson(s step, p person) {
 		f.erasures = append(f.erasures, erasure{person: p})
 		f.openErasures++
 	})
-	defer r.journal.record(func(f *facts) { f.openErasures-- })
+	defer r.journal.record(func(f *facts) {
+		f.openErasures--
+		f.erasureEndedAt = time.Now()
+	})
 
 	erase := request{
 		tenant: p.tenant, method: http.MethodPost, path: "/v1/personal-data/erase?wait=2s&subject=" + p.id,
@@ -80,6 +88,9 @@ func (r *run) erasePerson(s step, p person) {
 		}
 
 		r.abort(checkPending(p, got))
+		if slices.ContainsFunc(got.Pending, pendingStep.namesTheReactor) {
+			r.journal.record(func(f *facts) { f.reactorBlamedAt = later(f.reactorBlamedAt, asked) })
+		}
 
 		// An erasure covers only the data that was recorded before it.
 		f := r.journal.read()
@@ -105,4 +116,12 @@ func (r *run) erasePerson(s step, p person) {
 func (r *run) acceptReceipt(p person, got receipt, asked time.Time) {
 	r.journal.record(func(f *facts) { f.erasures = append(f.erasures, erasure{person: p, completed: time.Now()}) })
 	r.abort(r.checkReceipt(p, got, asked))
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+
+	return b
 }

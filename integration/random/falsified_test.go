@@ -270,6 +270,23 @@ func TestTheLawOfRowsCanFail(t *testing.T) {
 	}
 }
 
+func TestOnlyAStandstillBlamesForgeries(t *testing.T) {
+	forgeriesLeftAt := time.Now()
+	late := forgeriesLeftAt.Add(time.Minute)
+	for name, test := range map[string]struct {
+		facts facts
+		want  string
+	}{
+		"no receipt names the reactor": {facts{}, ""},
+		"erasures still end":           {facts{reactorBlamedAt: late, erasureEndedAt: late.Add(-time.Second)}, ""},
+		"a standstill":                 {facts{reactorBlamedAt: late}, "forged records"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			assertVerdict(t, test.want, checkErasuresAdvance(test.facts, forgeriesLeftAt))
+		})
+	}
+}
+
 func TestTheLawOfIsolationCanFail(t *testing.T) {
 	for name, test := range map[string]struct{ body, want string }{
 		"the caller's ref":      {step{tenant: 0}.ref(), ""},

@@ -27,6 +27,10 @@ type facts struct {
 	erasures []erasure
 	// openErasures is the number of callers who wait for a final receipt.
 	openErasures int
+	// erasureEndedAt is when the last of these callers has stopped waiting.
+	erasureEndedAt time.Time
+	// reactorBlamedAt is when the last receipt was requested that is pending because of the reactor.
+	reactorBlamedAt time.Time
 	// waivers are the rejected commands of consumers that the operator has dropped, or has settled by hand.
 	waivers []waiver
 	// skips counts the events and records that seeks have said they would skip, by consumer.

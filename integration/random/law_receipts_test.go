@@ -20,6 +20,18 @@ func checkPending(p person, got receipt) error {
 	return nil
 }
 
+// checkErasuresAdvance requires that no erasure waits for the reactor, which has had only forged dead letters since a
+// time. On a busy machine, the erasures that an outage has delayed end one by one, and can briefly wait for the
+// reactor to read each other's events. So only a receipt that names the reactor after a standstill is a violation.
+func checkErasuresAdvance(f facts, forgeriesLeftAt time.Time) error {
+	const patience = 15 * time.Second
+	if f.reactorBlamedAt.Sub(later(forgeriesLeftAt, f.erasureEndedAt)) < patience {
+		return nil
+	}
+
+	return lawReceipts.violated("%d erasures wait for the dead letters of forged records", f.openErasures)
+}
+
 // checkReceipt checks a receipt at once. asked is when its request was sent.
 func (r *run) checkReceipt(p person, got receipt, asked time.Time) error {
 	if got.Status != "complete" {

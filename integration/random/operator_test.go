@@ -93,9 +93,9 @@ func (r *run) operate(current status) {
 		case isOverdraft:
 			r.requestDrop(r.processes[0], letter)
 		case strings.Contains(letter.Reason, "personal fields of the event have been erased"):
-			// A key file lacks the keys that are retained for effects, and a seek returns to events whose keys are
-			// gone.
-			if f.performedAny("restore", "seek") {
+			// A key file lacks the keys that are retained for effects, a seek returns to events whose keys are
+			// gone, and the operator's seek after a loss can record events whose data is erased at once.
+			if f.performedAny("restore", "seek") || mayHaveLostDecisions(f) {
 				r.requestDrop(r.processes[0], letter)
 				return
 			}
@@ -156,13 +156,8 @@ func (r *run) dropForgeries(f facts, current status) {
 
 	r.forgeriesLeftAt = cmp.Or(r.forgeriesLeftAt, time.Now())
 	if f.openErasures > 0 {
-		// A caller repeats a pending erasure after 7 s at most.
-		const patience = 15 * time.Second
-		if time.Since(r.forgeriesLeftAt) < patience {
-			return
-		}
-
-		r.abort(lawReceipts.violated("%d erasures wait for the dead letters of forged records", f.openErasures))
+		r.abort(checkErasuresAdvance(f, r.forgeriesLeftAt))
+		return
 	}
 
 	request := harness.Object{"consumer": bank.Reactor, "all": true, "unverified": true}

@@ -118,9 +118,9 @@ func (r *run) perform(a action, s step) {
 	a.perform(r, s)
 }
 
-// awaitLaws lets the operator act until all callers have their responses and all laws hold.
+// awaitLaws lets the operator act until all callers have their responses and all laws hold. The timeout begins
+// anew whenever an erasure ends, because the delayed erasures take turns.
 func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
-	deadline := time.Now().Add(timeout)
 	ended := time.Now()
 	for {
 		current := r.readStatus()
@@ -138,7 +138,7 @@ func (r *run) awaitLaws(timeout time.Duration, answered <-chan struct{}) error {
 			return context.Cause(r.ctx)
 		case err == nil || errors.Is(err, errFinal):
 			return err
-		case time.Now().After(deadline):
+		case time.Since(later(ended, r.journal.read().erasureEndedAt)) > timeout:
 			return fmt.Errorf("%v after the last fault: %w", timeout.Round(time.Second), err)
 		}
 
