@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
+	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -120,7 +121,7 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 	if !indexed {
 		receipt.Pending = append(receipt.Pending, indexIsBehind)
 	} else if len(streams) == 0 {
-		remains, err := findRejectedRemainders(ctx, s.Process)
+		remains, err := s.remaindersWithoutData(ctx)
 		if err != nil {
 			return Receipt{}, err
 		}
@@ -240,6 +241,9 @@ func (a *attempt) forget(ctx, waitCtx context.Context) (err error) {
 			if err != nil {
 				return err
 			}
+			if !found && len(a.streams) == 0 {
+				return a.recordErasureWithoutData(ctx)
+			}
 			if !found {
 				return a.destroyUnneededKeys(ctx)
 			}
@@ -253,6 +257,15 @@ func (a *attempt) forget(ctx, waitCtx context.Context) (err error) {
 			return err
 		}
 	}
+}
+
+// recordErasureWithoutData keeps a replay from storing the data of a subject whose records have had no effect so far.
+func (a *attempt) recordErasureWithoutData(ctx context.Context) error {
+	if a.target.Subject == "" || !a.Program.StoresForeignRecords() {
+		return nil
+	}
+
+	return keystore.RecordErasureWithoutData(ctx, a.store().DB, a.target.Tenant, a.target.Subject, a.Now())
 }
 
 // findCopies lists the streams again, and reports whether any has data that is newer than this attempt's commands. In a

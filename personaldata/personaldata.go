@@ -176,6 +176,7 @@ func connect(ctx context.Context, p *app.Process) (*keystore.Store, error) {
 		p.FindErasures = func(ctx context.Context, keys []personal.Key) (personal.Erasures, error) {
 			return store.FindErasures(ctx, namesOf(p.Settings), keys)
 		}
+		p.HasLiveKeys = store.HasLiveKeys
 		if p.LostErasures, err = store.LostErasures(ctx, namesOf(p.Settings)); err != nil {
 			store.Close()
 			return nil, err

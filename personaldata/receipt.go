@@ -41,7 +41,8 @@ const (
 	// StatusPending means that the erasure is not finished. Repeat it to continue, and to get a new receipt.
 	StatusPending Status = "pending"
 	// StatusNoData means that no stream has or had such data. The ID or the tenant may be wrong. Rejected
-	// commands are not searched, so the receipt lists the places that can contain them.
+	// commands, the records of inbound topics and lost events are not searched, so the receipt lists the places that
+	// can contain their data.
 	StatusNoData Status = "no_data"
 	// statusPreview means that the receipt only lists the streams, and that nothing was erased.
 	statusPreview Status = "preview"
@@ -191,7 +192,7 @@ func unencryptedEvents(streams []erasure.Stream) []Pending {
 // remains returns the places in which the data of an attempt's target can still exist.
 func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder, error) {
 	if len(a.streams) == 0 {
-		return findRejectedRemainders(ctx, a.Process)
+		return a.remaindersWithoutData(ctx)
 	}
 
 	var logs []string
@@ -211,9 +212,26 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 		return nil, err
 	}
 
+	ofLostEvents, err := a.lostEventRemainders(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	unverified, err := a.unverifiedRemainders(ctx)
 	ofKeys := slices.Concat(retainedRemainders(a.streams), keyRemainders)
-	return slices.Concat(a.lostStreamRemainders(), copies, ofKeys, a.consumerRemainders(logs), unverified), err
+	ofConsumers := a.consumerRemainders(logs)
+	return slices.Concat(a.lostStreamRemainders(), ofLostEvents, copies, ofKeys, ofConsumers, unverified), err
+}
+
+// remaindersWithoutData returns the places that can contain the data of a target that no stream has.
+func (s service) remaindersWithoutData(ctx context.Context) ([]Remainder, error) {
+	ofLostEvents, err := s.lostEventRemainders(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	rejected, err := findRejectedRemainders(ctx, s.Process)
+	return slices.Concat(ofLostEvents, rejected, s.consumerRemainders(nil)), err
 }
 
 // unverifiedRemainders counts the dead letters of reactors whose causes may be forged. They delay no erasure.
@@ -412,6 +430,11 @@ func (r Receipt) headline() string {
 		advice := "Check the ID."
 		if strings.Contains(r.Subject, "/") {
 			advice = "Check the ID. To erase a stream on the command line, use --stream."
+		}
+
+		isOfLostEvents := func(remainder Remainder) bool { return remainder.Place == placeLostEvents }
+		if slices.ContainsFunc(r.Remains, isOfLostEvents) {
+			advice += " If the ID is right, the data may have been in events that the log has lost."
 		}
 
 		return "No personal data of " + target + " was found, and nothing was erased. " + advice

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -50,6 +53,46 @@ func (s service) readRecoveredLogs(ctx context.Context) (recoveredLogs, error) {
 	}
 
 	return recovered, nil
+}
+
+// lostEventRemainders names the consumers that may have passed on events which a restore or a recovery has removed from
+// the log. Nothing tells whose data these events had, so the result is the same for all targets.
+func (s service) lostEventRemainders(ctx context.Context) ([]Remainder, error) {
+	prefix := s.Settings.General.Prefix
+	recoveries, err := topology.ReadRecoveries(ctx, s.Client, prefix)
+	if err != nil {
+		return nil, err
+	}
+
+	var logs []string
+	var lastLoss int64
+	for _, log := range s.Program.PersonalLogs() {
+		for partition, recovery := range recoveries {
+			generation := max(recovery.Restored, recovery.LostAt(topology.TopicsOf(prefix, log).Events))
+			if strings.HasPrefix(partition, log+"/") && generation > 0 {
+				logs = append(logs, log)
+				lastLoss = max(lastLoss, generation)
+			}
+		}
+	}
+
+	// The copies that reactors have made are in streams, where an erasure finds them.
+	passesDataOn := func(c contract.Description) bool { return !copiesData(c) && c.ReadsAny(logs...) }
+	var names []string
+	for _, consumer := range s.effectConsumers(passesDataOn) {
+		names = append(names, consumer.Name)
+	}
+
+	if len(names) == 0 {
+		return nil, nil
+	}
+
+	return []Remainder{{
+		Place: placeLostEvents,
+		Description: fmt.Sprintf("The log was restored or recovered at %s, and may have lost events with the data. "+
+			"No erasure reaches the copies of such events. Look for the data in the systems of these consumers, and "+
+			"remove it by hand: %s.", time.UnixMilli(lastLoss).UTC().Format(time.RFC3339), strings.Join(names, ", ")),
+	}}, nil
 }
 
 // awaitRebuildAfterLoss waits until the active version of the read model "personal_data" is not from before a loss of

@@ -25,6 +25,7 @@ const (
 	placePostgresFiles  = "postgres-files"
 	placeStatistics     = "postgres-statistics"
 	placeInboundRecords = "inbound-records"
+	placeLostEvents     = "lost-events"
 )
 
 // backgroundDelay is added to every date. It covers the work that removes the data, such as a snapshot round or Kafka's

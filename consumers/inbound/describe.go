@@ -19,9 +19,11 @@ func describe(program *app.Program) (all []contract.Description) {
 			Commands:             spec.On.commands,
 			StoresForeignRecords: true,
 			Copies: contract.Copies{
-				Place:  "inbound-topics",
-				Item:   spec.Name,
-				Format: "The topics of inbounds (%s) belong to other teams, and keep their records.",
+				Place: "inbound-topics",
+				Item:  spec.Name,
+				Format: "The topics of inbounds (%s) belong to other teams, and keep their records. Ask these teams " +
+					"to erase the data. A record that has not been read yet stores its data, so erase again when " +
+					"`cqrsflow consumer list` shows no lag, and after a restore.",
 			},
 		})
 	}

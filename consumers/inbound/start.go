@@ -174,8 +174,8 @@ func traceParentOf(record *kgo.Record) string {
 const maxTimestampLead = time.Hour
 
 // sourceTime returns the wire.Command.SourceTime for a record: the earliest time at which it can have been written. A
-// record without a timestamp counts as old, so that it cannot bring erased data back. The result is never in the
-// future, because a wrong timestamp may not be encodable.
+// record whose timestamp is missing or evidently wrong counts as old, so that it can neither bring erased data back,
+// nor pass for a record whose command the deduplication window would still know.
 func sourceTime(record *kgo.Record, now time.Time) time.Time {
 	const logAppendTime = 1 // the broker has set the timestamp
 	earliest := record.Timestamp
@@ -184,9 +184,9 @@ func sourceTime(record *kgo.Record, now time.Time) time.Time {
 	}
 
 	switch {
-	case earliest.Unix() <= 0:
+	case earliest.Unix() <= 0, record.Timestamp.After(now.Add(maxTimestampLead)):
 		return time.Unix(0, 0)
-	case earliest.After(now):
+	case earliest.After(now): // the broker's clock is ahead
 		return now
 	}
 

@@ -10,7 +10,8 @@ import (
 
 func TestRecordIsNeverNewerThanItsWriting(t *testing.T) {
 	written := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	for _, timestamp := range []time.Time{written, written.Add(50 * time.Minute), time.UnixMilli(-1)} {
+	timestamps := []time.Time{written, written.Add(50 * time.Minute), written.Add(26 * time.Hour), time.UnixMilli(-1)}
+	for _, timestamp := range timestamps {
 		got := sourceTime(&kgo.Record{Timestamp: timestamp}, written.Add(24*time.Hour))
 		assert.False(t, got.After(written), "the timestamp %v gives %v", timestamp, got)
 	}

@@ -86,10 +86,11 @@ type Process struct {
 	// Cipher encrypts and decrypts personal fields. It is set in the Connect phase, and is nil in a program without
 	// personal data.
 	Cipher personal.Cipher
-	// LostErasures and FindErasures are those of processor.Config. They are set in the Connect phase, for the "command"
-	// role of a program with personal data.
+	// LostErasures, FindErasures and HasLiveKeys are those of processor.Config. They are set in the Connect phase, for
+	// the "command" role of a program with personal data.
 	LostErasures personal.Erasures
 	FindErasures func(context.Context, []personal.Key) (personal.Erasures, error)
+	HasLiveKeys  func(context.Context, *personal.Key) (bool, error)
 	// EraseSubject erases the personal data of a subject in the streams that belong to no tenant. It checks no
 	// permission, and needs the "api" role. After an error, the caller must try again. It is set in the Connect phase,
 	// and is nil in a program without personal fields.

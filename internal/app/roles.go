@@ -53,6 +53,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Cipher:          p.Cipher,
 		LostErasures:    p.LostErasures,
 		FindErasures:    p.FindErasures,
+		HasLiveKeys:     p.HasLiveKeys,
 		SignatureValid:  p.signatureValidity(),
 		Format:          format,
 		Clock:           p.Clock,

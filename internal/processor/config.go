@@ -102,6 +102,9 @@ type Config struct {
 	// FindErasures returns the erasures that concern the subjects of new keys. It is called for the commands of
 	// replays, so that they bring no erased data back. It is nil in a program without personal data.
 	FindErasures func(context.Context, []personal.Key) (personal.Erasures, error)
+	// HasLiveKeys reports whether the events before that of a new key have unerased data of the key's subject in the
+	// key's stream. It is required if LostErasures or FindErasures is set.
+	HasLiveKeys func(context.Context, *personal.Key) (bool, error)
 	// Format configures additions to the default record format of events and outcomes. Optional.
 	Format *record.Format
 	// Isolated, if set, suspends the workers while this process is cut off from a server. They leave the group then.

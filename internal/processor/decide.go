@@ -39,9 +39,11 @@ type step struct {
 	auth authChecker
 	// cipher encrypts the personal fields of events. It is nil in a program without personal data.
 	cipher personal.Cipher
-	// lostErasures is Config.LostErasures. findErasures calls Config.FindErasures for the current transaction.
+	// lostErasures is Config.LostErasures. findErasures and hasLiveKeys call Config.FindErasures and
+	// Config.HasLiveKeys for the current transaction.
 	lostErasures personal.Erasures
 	findErasures func([]personal.Key) (personal.Erasures, error)
+	hasLiveKeys  func(*personal.Key) (bool, error)
 	// reject lists the commands that an operator has rejected.
 	reject rejectList
 	// isSigned reports whether a signature covers the command's variant. If nil, no variant counts as signed.

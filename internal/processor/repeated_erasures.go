@@ -3,21 +3,23 @@ package processor
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // repeatErasures erases the personal data of the current decision if an erasure has covered that data before. The keys
 // of the data are never stored, so no consumer can read or copy it, and a Forgotten event clears the state. The other
-// fields of the events take effect as usual.
+// fields of the events take effect as usual. If that Forgotten event would also erase newer data, the result is a
+// rejection.
 //
 // An ordinary command is compared only with the lost erasures, because a person may provide data again.
 func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	result := &s.scratch.decision
-	sourceTime := sourceTimeOf(att.cmd)
-	if len(result.keys) == 0 || sourceTime.IsZero() {
+	if len(result.keys) == 0 || sourceTimeOf(att.cmd).IsZero() {
 		return nil
 	}
 
@@ -35,11 +37,13 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	repeated := map[streamSubject]bool{}
 	for i := range result.keys {
 		key := &result.keys[i]
-		if !s.lostErasures.Covers(key, sourceTime) && !found.Covers(key, sourceTime) {
+		erasedAt := latest(s.lostErasures.LastOf(key), found.LastOf(key))
+		if erasedAt.IsZero() || isNewerThan(att.cmd, erasedAt) {
 			continue
 		}
 
-		key.ErasedAt = att.cmd.RecordedTime
+		// With the current time, the key would look like a new erasure, which also covers the data of later inputs.
+		key.ErasedAt = erasedAt
 		eventIndex := slices.IndexFunc(result.events, func(e event.Envelope) bool {
 			return e.Aggregate == key.Address.Aggregate && e.Stream == key.Address.Stream
 		})
@@ -49,6 +53,12 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 		}
 
 		repeated[erased] = true
+		if err := s.checkNoNewerData(part, key); err != nil {
+			return err
+		}
+
+		s.log.Warn("the personal data of a command is erased at once, because it counts as older than an erasure",
+			"stream", key.Address.String(), "commandId", att.cmd.ID, "subject", key.Subject, "erasedAt", erasedAt)
 		forgotten := personal.ForStream(&cqrsflowv1.Forgotten{Subject: key.Subject}, key.Address.Stream)
 		if err := s.addEvent(part, att, erased.changeIndex, key.Address.Stream, forgotten); err != nil {
 			return err
@@ -61,6 +71,38 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	return nil
 }
 
+// isNewerThan reports whether the input of a caused command came into being after a time.
+func isNewerThan(cmd *wire.Command, t time.Time) bool {
+	// Without a causing event, the input of a replay is a record of another system. The clock of that system can be
+	// ahead by any amount, and the time at which the record was first read is not known.
+	if cmd.Replay != 0 && cmd.CausationID == "" {
+		return false
+	}
+
+	return sourceTimeOf(cmd).After(t)
+}
+
+// checkNoNewerData returns a rejection if the stream of a key has data that the key's subject has provided since its
+// erasure. A Forgotten event covers all earlier events of its stream. Leaving that event out would not help, because
+// an event with empty fields can overwrite the newer data in the state.
+func (s *step) checkNoNewerData(part *partition, key *personal.Key) error {
+	hasStoredData, err := s.hasLiveKeys(key)
+	if err != nil {
+		return err
+	}
+
+	isLive := func(other personal.Key) bool {
+		return other.Address == key.Address && other.Subject == key.Subject && other.ErasedAt.IsZero()
+	}
+	if !hasStoredData && !slices.ContainsFunc(part.overlay.keys, isLive) {
+		return nil
+	}
+
+	return event.Reject(wire.CodeInvalidDataSubject, "the command's personal data of the subject %s counts as older "+
+		"than an erasure, and erasing it again would also erase the subject's newer data in %s; drop the dead letter, "+
+		"and if the command is still needed, send it yourself with the current data", key.Subject, key.Address)
+}
+
 // findErasures calls Config.FindErasures. An error aborts the transaction, whose commands are then decided again.
 func (w *worker) findErasures(ctx context.Context, keys []personal.Key) (personal.Erasures, error) {
 	if w.p.cfg.FindErasures == nil {
@@ -70,4 +112,11 @@ func (w *worker) findErasures(ctx context.Context, keys []personal.Key) (persona
 	ctx, cancel := context.WithTimeout(ctx, storeKeysTimeout)
 	defer cancel()
 	return w.p.cfg.FindErasures(ctx, keys)
+}
+
+// hasLiveKeys calls Config.HasLiveKeys. An error has the same effect as one of findErasures.
+func (w *worker) hasLiveKeys(ctx context.Context, key *personal.Key) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, storeKeysTimeout)
+	defer cancel()
+	return w.p.cfg.HasLiveKeys(ctx, key)
 }

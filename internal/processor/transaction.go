@@ -104,6 +104,7 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 		kafka.Produce(r)
 	}
 	w.step.findErasures = func(keys []personal.Key) (personal.Erasures, error) { return w.findErasures(ctx, keys) }
+	w.step.hasLiveKeys = func(key *personal.Key) (bool, error) { return w.hasLiveKeys(ctx, key) }
 	return &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock.Now()}, nil
 }
 

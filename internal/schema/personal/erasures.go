@@ -22,16 +22,16 @@ type Scope struct {
 	Subject string
 }
 
-// Covers reports whether the data of a new key was erased after sourceTime, which is when its input came into being.
-func (e Erasures) Covers(key *Key, sourceTime time.Time) bool {
+// LastOf returns the time of the last erasure of a new key's subject in the key's stream, or the zero time.
+func (e Erasures) LastOf(key *Key) (last time.Time) {
 	for _, subject := range []string{key.Subject, ""} {
-		erasedAt, found := e[Scope{key.Address.Tenant, key.Address.Aggregate, key.Address.Stream, subject}]
-		if found && !sourceTime.After(erasedAt) {
-			return true
+		erasedAt := e[Scope{key.Address.Tenant, key.Address.Aggregate, key.Address.Stream, subject}]
+		if erasedAt.After(last) {
+			last = erasedAt
 		}
 	}
 
-	return false
+	return last
 }
 
 type sourceTimeKey struct{}

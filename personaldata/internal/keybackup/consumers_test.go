@@ -192,6 +192,27 @@ func TestReceiptNamesAStreamThatARestoreHasLost(t *testing.T) {
 	}
 }
 
+func TestReceiptNamesTheConsumersOfLostEvents(t *testing.T) {
+	t.Parallel()
+	live := startWithContact(t, "lost-events")
+	assert.Empty(t, descriptionAt(live.erase(t.Context(), "quirinal"), "lost-events"), "a log without a loss")
+	dir, keyFile := newPaths(t)
+	live.run("backup", dir, "--key-file", keyFile)
+	live.stop()
+
+	s := newCRMSystem(t)
+	s.run("restore", dir, "--key-file", keyFile)
+	s.start()
+	for subject, want := range map[string]personaldata.Status{
+		"quirinal": personaldata.StatusComplete,
+		"zenobia":  personaldata.StatusNoData,
+	} {
+		receipt := s.erase(t.Context(), subject)
+		assert.Equal(t, want, receipt.Status)
+		assert.Contains(t, descriptionAt(receipt, "lost-events"), "by hand: contacts, crm", "the receipt of "+subject)
+	}
+}
+
 func TestReceiptWaitsForAnOutboundTopic(t *testing.T) {
 	t.Parallel()
 	s := startWithContact(t, "outbound")

@@ -80,6 +80,10 @@ func TestInboundRecordDoesNotUndoALaterErasure(t *testing.T) {
 
 	s.bookAtPortal("b-1", "Quirinal", time.Now().Add(time.Hour))
 	assert.Equal(t, "Quirinal", s.awaitBooking("b-1", 3).Contact.GetName(), "a record from after the erasure")
+
+	s.bookAtPortal("b-1", "Quirinal", time.Now().Add(-time.Hour))
+	assert.Contains(t, s.awaitPortalDeadLetter().Reason, "would also erase the subject's newer data")
+	assert.Contains(t, s.readable(s.events(), s.rows()), "Quirinal", "an old record must not erase newer data")
 }
 
 func TestLostErasureFreesAUniqueValueInABoundary(t *testing.T) {

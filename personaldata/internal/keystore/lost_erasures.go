@@ -62,7 +62,8 @@ func (s *Store) LostErasures(ctx context.Context, names pgschema.Names) (persona
 	erasures := personal.Erasures{}
 	var scope personal.Scope
 	var erasedAt time.Time
-	rows, _ := s.pool.Query(ctx, `SELECT tenant, aggregate, stream, subject, erased_at FROM `+lostErasuresTable(names))
+	rows, _ := s.pool.Query(ctx, `SELECT tenant, aggregate, stream, subject, erased_at
+		FROM `+lostErasuresTable(names)+` WHERE stream <> ''`)
 	columns := []any{&scope.Tenant, &scope.Aggregate, &scope.Stream, &scope.Subject, &erasedAt}
 	_, err := pgx.ForEachRow(rows, columns, func() error {
 		erasures[scope] = erasedAt

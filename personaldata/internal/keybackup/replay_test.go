@@ -1,0 +1,115 @@
+package keybackup_test
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/personaldata"
+)
+
+// startWithPausedPortal starts a new system whose inbound topic has begun to read, and is paused.
+func startWithPausedPortal(t *testing.T) *system {
+	t.Helper()
+	s := newSystem(t, "portal")
+	_, err := s.admin.CreateTopic(t.Context(), 1, 1, nil, "portal")
+	require.NoError(t, err)
+	s.run("topology", "apply")
+	s.start()
+	s.bookAtPortal("b-0", "Zenobia", time.Now())
+	s.awaitBooking("b-0", 1)
+	s.pause("portal")
+	return s
+}
+
+// seekPortal moves the paused inbound topic, and releases the commands that it has never sent.
+func (s *system) seekPortal(to string) {
+	s.t.Helper()
+	_, err := s.consumers().Seek(s.t.Context(), pipelineapi.SeekRequest{
+		Consumer: "portal", To: to, Yes: true, SendMissing: true, MaxDeadLetters: math.MaxInt32,
+	})
+	require.NoError(s.t, err)
+}
+
+// replayPortal makes the paused inbound topic read all its records again.
+func (s *system) replayPortal() {
+	s.t.Helper()
+	s.seekPortal("start")
+	s.resume("portal")
+}
+
+func (s *system) awaitPortalDeadLetter() consumeradmin.DeadLetter {
+	s.t.Helper()
+	var letters []consumeradmin.DeadLetter
+	logtest.Until(s.t, "the inbound topic has a dead letter", func() bool {
+		var err error
+		letters, err = s.consumers().DeadLetters(s.t.Context(), "portal")
+		return err == nil && len(letters) > 0
+	})
+	return letters[0]
+}
+
+// descriptionAt returns the description of a place in a receipt, or "" if the receipt does not list the place.
+func descriptionAt(receipt personaldata.Receipt, place string) string {
+	for _, remainder := range receipt.Remains {
+		if remainder.Place == place {
+			return remainder.Description
+		}
+	}
+
+	return ""
+}
+
+func TestReplayDoesNotEraseNewerData(t *testing.T) {
+	t.Parallel()
+	s := startWithPausedPortal(t)
+	s.book("b-1", "Quirinal", "Xanthippe")
+	s.bookAtPortal("b-1", "Quirinal", time.Now())
+	s.seekPortal("end")
+	s.erase(t.Context(), "quirinal")
+	s.book("b-1", "QUIRINAL", "Xanthippe")
+
+	s.replayPortal()
+	assert.Contains(t, s.awaitPortalDeadLetter().Reason, "would also erase the subject's newer data in booking/b-1")
+	assert.Equal(t, "QUIRINAL", s.awaitBooking("b-1", 3).Contact.GetName())
+}
+
+func TestReplayDoesNotTrustAForeignTimestamp(t *testing.T) {
+	t.Parallel()
+	s := startWithPausedPortal(t)
+	s.book("b-1", "Quirinal", "Xanthippe")
+	erasedAt := s.erase(t.Context(), "quirinal").ErasedAt
+
+	// Hours later, a record from before the erasure looks like this one if its producer's clock was far ahead.
+	s.bookAtPortal("b-1", "Quirinal", time.Now().Add(time.Hour))
+	s.seekPortal("end")
+
+	s.replayPortal()
+	booking := s.awaitBooking("b-1", 4)
+	assert.Nil(t, booking.Contact, "the erased contact")
+	assert.Equal(t, "Xanthippe", booking.Companions[0].Name)
+	assert.Equal(t, erasedAt, s.erase(t.Context(), "quirinal").ErasedAt, "the repetition is not a new erasure")
+}
+
+func TestReplayRespectsAnErasureThatFoundNoData(t *testing.T) {
+	t.Parallel()
+	s := startWithPausedPortal(t)
+	s.bookAtPortal("b-1", "Quirinal", time.Now())
+	s.seekPortal("end")
+
+	receipt := s.erase(t.Context(), "quirinal")
+	require.Equal(t, personaldata.StatusNoData, receipt.Status)
+	assert.Contains(t, descriptionAt(receipt, "inbound-topics"), "(portal)")
+
+	s.replayPortal()
+	assert.Nil(t, s.awaitBooking("b-1", 2).Contact, "the erased contact")
+
+	s.bookAtPortal("b-1", "Quirinal", time.Now())
+	assert.Equal(t, "Quirinal", s.awaitBooking("b-1", 3).Contact.GetName(), "a record outside the replay")
+}
