@@ -72,7 +72,7 @@ var mutants = []mutant{
 		name: "the application's signature is not checked",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "event/principal/sign.go",
+			file: "internal/wire/signature/sign.go",
 			old:  "case !hmac.Equal(h.mac, mac(key, m, &h)):",
 			new:  "case !MUTANT && !hmac.Equal(h.mac, mac(key, m, &h)):",
 		}},
@@ -82,7 +82,7 @@ var mutants = []mutant{
 		name: "a service's signature is not checked",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "event/principal/services.go",
+			file: "internal/wire/signature/services.go",
 			old:  "case !hmac.Equal([]byte(c.Auth), []byte(expected)):",
 			new:  "case !MUTANT && !hmac.Equal([]byte(c.Auth), []byte(expected)):",
 		}},
