@@ -61,6 +61,7 @@ type Result[S any] struct {
 	//   - The stream or the state cannot be decoded.
 	//   - The sender may not read the state.
 	//   - The state is too large for the outcome.
+	//   - A subscriber gets the rejection of an earlier call again (see [Client.Do]).
 	State S
 }
 
@@ -131,13 +132,17 @@ func WithMetadata(m event.Metadata) CommandOption {
 //     has no state and no events.
 //   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
 //
+// If a subscriber's handler continues after a rejection, by sending another command or by returning a result that does
+// not wrap the rejection, the rejection is final. Later calls for the event get its code again, without its message and
+// state, and the command is not sent. This also applies to a command whose ID an option has set.
+//
 // If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
 // docs/concepts/consumers.md). Do then returns an error that is no rejection, and so do all further calls for the
 // event. The event becomes a dead letter, whatever the handler returns.
 //
 // If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
 // becomes a dead letter. Unless the subscriber has RetryFor, that includes all rejections by aggregates and policies.
-// To wait for the stream to change instead, wrap the error in consumers.Later.
+// To wait for the stream to change instead, wrap the error in consumers.Later, and send no further command.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -292,11 +297,14 @@ func (c *Client[S]) send(
 		}
 	}
 
+	result.Outcome = event.Outcome{Tenant: cmd.Tenant, Aggregate: c.typ.Name, Stream: stream, CommandID: cmd.ID}
 	if caused != nil {
 		caused.Mark(&cmd)
+		if err := caused.Rejections.BeforeSend(ctx, &cmd, &result.Outcome); err != nil {
+			return result, last, wrap(err)
+		}
 	}
 
-	result.Outcome = event.Outcome{Tenant: cmd.Tenant, Aggregate: c.typ.Name, Stream: stream, CommandID: cmd.ID}
 	var outcome wire.Outcome
 	if events == nil {
 		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data)
@@ -330,11 +338,21 @@ func (c *Client[S]) send(
 		return result, last, nil
 	}
 
+	var rejection *event.Rejection
+	if outcome.Kind != event.Accepted {
+		rejection = rejectionOf(outcome)
+	}
+	if caused != nil && rejection != nil {
+		if err := caused.Rejections.Record(ctx, &cmd, outcome.Kind, rejection); err != nil {
+			return result, last, wrap(err)
+		}
+	}
+
 	result.Outcome = outcome.Public()
 	result.State, _ = c.State(result.Outcome) // this error would make an accepted command appear to have failed
 	switch {
-	case outcome.Kind != event.Accepted:
-		return result, last, wrap(rejectionOf(outcome))
+	case rejection != nil:
+		return result, last, wrap(rejection)
 	case err != nil:
 		return result, last, wrap(err)
 	case events != nil && last.Kind != event.Accepted:

@@ -27,6 +27,8 @@ type Cause struct {
 	Applied []string
 	// CanWait is true if the subscriber has RetryFor, so that the event can be retried without stopping the others.
 	CanWait bool
+	// Rejections needs its Store before a command is sent.
+	Rejections Rejections
 
 	mu sync.Mutex
 	// claims contains, by stream, the type and body of the command that uses the derived ID in this call, or usedUp.

@@ -25,6 +25,13 @@ func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
 	// An event stays dropped in a replay. But after a loss, other events can have its offset.
 	if batch.To.TopicID != batch.From.TopicID {
 		s.queue(statements, `DELETE FROM {meta}.dropped WHERE`+inPartition+`AND "offset" >= $6`, batch.To.Next)
+		s.queue(statements, `DELETE FROM {meta}.rejections WHERE`+inPartition+`AND "offset" >= $6`, batch.To.Next)
+	}
+
+	// In a replay, the processor holds a command that was rejected, so that an operator can apply it.
+	if isSeek {
+		s.queue(statements, `DELETE FROM {meta}.rejections WHERE`+inPartition+`AND "offset" >= $6 AND "offset" < $7`,
+			batch.To.Next, batch.To.Seek.From)
 	}
 
 	s.queue(statements, promoteStreams, nil)

@@ -103,6 +103,8 @@ type session struct {
 	checkpoint runner.Checkpoint
 	// found reports whether the database contains a checkpoint for the partition.
 	found bool
+	// rejectionsEnd is used only by subscribers.
+	rejectionsEnd rejectionsEnd
 }
 
 // key returns the primary key of the partition's checkpoint.

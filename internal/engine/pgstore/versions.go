@@ -244,7 +244,7 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 }
 
 // progressTables are the tables whose rows refer to offsets in a log.
-var progressTables = []string{"checkpoints", "dead_letters", "waiting", "dropped", "holds"}
+var progressTables = []string{"checkpoints", "dead_letters", "waiting", "dropped", "holds", "rejections"}
 
 // deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.
 func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {

@@ -172,6 +172,16 @@ func (e Effects) readStore(
 		}
 	}
 
+	// A backup has no rejections. After a restore, the processor holds the commands of these events instead.
+	withRejections, err := store.UnfinishedWithRejections(ctx, e.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, at := range withRejections {
+		pending.Replays = append(pending.Replays, contract.ReplayRange{First: at, End: at.Offset + 1})
+	}
+
 	pending.Dropped, err = store.Dropped(ctx, e.Name)
 	return checkpoints, err
 }

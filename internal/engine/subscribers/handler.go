@@ -51,11 +51,13 @@ func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topol
 		return s.replay(ctx, queue, e, mark)
 	}
 
-	return s.call(ctx, e, &cause.Cause{})
+	return s.call(ctx, queue, e, &cause.Cause{})
 }
 
 // call calls the handlers for the event's type, and completes caused for them.
-func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, caused *cause.Cause) error {
+func (s *Subscriber) call(
+	ctx context.Context, queue pgstore.Queue, recorded *event.Recorded, caused *cause.Cause,
+) error {
 	body, ok := recorded.Body.(proto.Message)
 	if !ok { // The application no longer uses the event's type.
 		return nil
@@ -69,6 +71,7 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, caused 
 	caused.Subscriber = s.Name
 	caused.Event = &copied.Envelope
 	caused.CanWait = s.RetryFor > 0
+	caused.Rejections.Store = queue.Rejections(recorded.Offset)
 
 	callHandlers := func(ctx context.Context) (struct{}, error) {
 		for _, handler := range s.On {
@@ -89,11 +92,17 @@ func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, caused 
 		s.Log.Error("a subscriber panicked", "consumer", s.Name, "event", copied.ID(), "error", err,
 			usercode.Stack(err))
 	}
+
+	isStuck, err := caused.Rejections.End(ctx, err)
 	if errors.Is(err, personal.ErrErased) { // the handler has read a state that a retry cannot bring back
 		return errErased
 	}
 
-	if usercode.ResultOf(err) == usercode.Failed && cause.IsFinal(err) {
+	result := usercode.ResultOf(err)
+	if result == usercode.Failed && cause.IsFinal(err) {
+		return consumers.DeadLetter(err)
+	}
+	if isStuck && (result == usercode.Failed || result == usercode.Later) {
 		return consumers.DeadLetter(err)
 	}
 
