@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // cipherFeature returns the feature that encrypts personal data, or nil.
@@ -76,4 +77,8 @@ func (c unconfiguredCipher) StoreKeys(context.Context, []personal.Key) error { r
 
 func (c unconfiguredCipher) Decrypt(context.Context, personal.Purpose, []*event.Envelope) ([]*event.Envelope, error) {
 	return nil, c.err
+}
+
+func (c unconfiguredCipher) Secret(context.Context, []byte) (secret.Bytes, error) {
+	return secret.Bytes{}, c.err
 }

@@ -105,8 +105,9 @@ type PendingCommand struct {
 	ID     string         `json:"id"`
 	Type   string         `json:"type"`
 	Stream event.StreamID `json:"stream"`
-	// Count is the number of commands of this type that the event has caused.
-	Count int `json:"count"`
+	// Count and Others are those of wire.Cause.
+	Count  int    `json:"count"`
+	Others string `json:"others,omitempty"`
 }
 
 // Read calls visit once for each record of the unfinished work that is before end, in the same partition. If the

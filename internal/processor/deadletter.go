@@ -4,9 +4,13 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // shouldDeadLetter reports whether a command has failed for a reason other than a rejection by the aggregate: the
@@ -32,13 +36,29 @@ func shouldDeadLetter(o *wire.Outcome) bool {
 // cause cannot get an arbitrary command signed, but could get a real command repeated. A cause without a valid
 // signature cannot be ignored either, because its key may just have been revoked. It makes an unverified dead letter,
 // which only an operator can retry.
-func (s *step) deadLetter(part *partition, cmd *wire.Command, outcome *wire.Outcome) {
+//
+// A copy of a reactor's record has a valid signature, too, but must not add a dead letter. An error means that the
+// store has failed.
+func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, outcome *wire.Outcome) error {
+	if cmd.Cause.Reactor == "" {
+		return nil
+	}
+
 	signer := &s.scratch.sender
-	outcome.Unverified = cmd.Cause.Reactor != "" && !signer.reactor
-	// No reactor signs with a service key, or sends a copy of a record.
-	isForged := signer.serviceKey || errors.Is(signer.verifyErr, errCopiedRecord)
-	if cmd.Cause.Reactor == "" || isForged {
-		return
+	outcome.Unverified = !signer.reactor
+	// No reactor signs with a service key, uses a signature twice, or writes to the wrong partition.
+	isCopy := signer.wasRepetition || errors.Is(signer.verifyErr, errCopiedRecord)
+	isMisplaced := topology.PartitionOf(cmd.Address().RecordKey(), part.count) != part.number
+	if signer.serviceKey || isCopy || isMisplaced {
+		return nil
+	}
+
+	isDone := !shouldDeadLetter(outcome)
+	if !isDone {
+		var err error
+		if isDone, err = s.wasAccepted(part, rec, cmd); err != nil {
+			return err
+		}
 	}
 
 	letter := record.DeadLetter{
@@ -49,13 +69,12 @@ func (s *step) deadLetter(part *partition, cmd *wire.Command, outcome *wire.Outc
 		Stream:     cmd.Address().Key(),
 		Unverified: outcome.Unverified,
 	}
-	if !shouldDeadLetter(outcome) {
-		mayHaveDeadLetter := cmd.Cause.Failures > 0 || cmd.Replay != 0
-		if mayHaveDeadLetter && !letter.Unverified {
+	if isDone {
+		if mayHaveDeadLetter(cmd) && !letter.Unverified {
 			s.emit(letter.Tombstone(part.topics.DeadLetters))
 		}
 
-		return
+		return nil
 	}
 
 	letter.Cause.Failures++
@@ -81,4 +100,28 @@ func (s *step) deadLetter(part *partition, cmd *wire.Command, outcome *wire.Outc
 
 	outcome.DeadLettered = true
 	s.emit(letter.Record(part.topics.DeadLetters))
+	return nil
+}
+
+// mayHaveDeadLetter reports whether a command is a reactor's retry or replay.
+func mayHaveDeadLetter(cmd *wire.Command) bool {
+	return cmd.Cause.Reactor != "" && (cmd.Cause.Failures > 0 || cmd.Replay != 0)
+}
+
+// reactorPrincipal is the sender of the commands of all reactors.
+var reactorPrincipal = principal.Principal{Kind: principal.Service, ID: wire.ReactorService}.String()
+
+// wasAccepted reports whether a failed record contains a reactor's command that has been accepted before. A copy can
+// fail before it is recognized as a repetition: its signature may have expired, or an unsigned header may be malformed.
+func (s *step) wasAccepted(part *partition, rec *kgo.Record, cmd *wire.Command) (bool, error) {
+	accepted, err := part.lookup(commandKeyOf(cmd.Address().Key(), reactorPrincipal, cmd.ID))
+	switch {
+	case accepted == nil:
+		return false, err
+	case !accepted.HasDigest:
+		return cmd.Replay == 0, nil
+	default:
+		// The body may not have been decoded. A reactor encodes it in the same way as the digest does.
+		return accepted.Digest == s.scratch.digestOf(cmd, nil, rec.Value), nil
+	}
 }

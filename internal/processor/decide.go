@@ -136,7 +136,7 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 		return *outcome, err
 	}
 
-	s.rememberSignature(part, outcome)
+	s.rememberSignature(part, cmd, outcome)
 	if err := s.rememberAttempt(part, cmd, outcome); err != nil {
 		return *outcome, err
 	}
@@ -165,7 +165,10 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 			attribute.String("cqrsflow.code", outcome.Code))
 	}
 
-	s.deadLetter(part, cmd, outcome)
+	if err := s.deadLetter(part, rec, cmd, outcome); err != nil {
+		return *outcome, err
+	}
+
 	outcomeRecord := s.enc.Outcome(outcome, part.topics.Outcomes)
 	s.emit(outcomeRecord)
 	part.overlay.outcomes = append(part.overlay.outcomes, outcomeRecord)

@@ -109,8 +109,8 @@ type sender struct {
 	reactor bool
 	// serviceKey is true if the command claims to be signed with a service key, and not by the application.
 	serviceKey bool
-	// wasRepetition is true if an earlier record with this signature has repeated an accepted command. The signature
-	// can outlast that command in the deduplication window.
+	// wasRepetition is true if the window contains this signature for an earlier record whose outcome was "accepted".
+	// The signature can outlast the accepted command in the deduplication window.
 	wasRepetition bool
 }
 
@@ -200,10 +200,11 @@ func (s *step) isUnsigned() bool {
 }
 
 // rememberSignature adds the signature of a command to the deduplication window, unless the command has just been
-// accepted. Such a command is remembered by its ID instead.
-func (s *step) rememberSignature(part *partition, outcome *wire.Outcome) {
+// accepted. Such a command is remembered by its ID instead. That does not suffice for a command that removes its dead
+// letter, because a copy would remove a later dead letter with the same key.
+func (s *step) rememberSignature(part *partition, cmd *wire.Command, outcome *wire.Outcome) {
 	signer := &s.scratch.sender
-	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed) {
+	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed || mayHaveDeadLetter(cmd)) {
 		outcome.Signature = signer.signature[:]
 		part.remember(signer.signature, signatureEntryOf(outcome))
 	}

@@ -79,6 +79,10 @@ func signed(
 		c.ID = publish.NewCommandID()
 	}
 
+	if c.Aggregate == "" {
+		c.Aggregate = "account"
+	}
+
 	s := signature.Signer{Keys: k, As: who, Valid: time.Minute, Clock: func() time.Time { return at }}
 	if err := s.Sign(&c, record.JSON, body); err != nil {
 		t.Fatal(err)

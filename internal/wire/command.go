@@ -112,16 +112,25 @@ type Cause struct {
 	// Count is the number of commands of this type that the event has caused. The ID of a command depends on the order
 	// of the commands, so the command can be derived again only while that number is the same.
 	Count int
+	// Others is a checksum of the other ones of these commands that go to the same stream, or empty if there are none.
+	// It must stay the same, too.
+	Others string
 }
 
 // String returns the value of the header cqrs-cause: the reactor, the position of the event, the number of failures and
-// the number of commands, such as "purchases;order/3@17;0;1". It is empty for the zero value.
+// the number of commands, such as "purchases;order/3@17;0;1". Others follows, unless it is empty. The result is empty
+// for the zero value.
 func (c Cause) String() string {
 	if c.Reactor == "" {
 		return ""
 	}
 
-	return fmt.Sprintf("%s;%s;%d;%d", c.Reactor, c.Event, c.Failures, c.Count)
+	text := fmt.Sprintf("%s;%s;%d;%d", c.Reactor, c.Event, c.Failures, c.Count)
+	if c.Others != "" {
+		text += ";" + c.Others
+	}
+
+	return text
 }
 
 // CheckCommandID returns an error that wraps ErrInvalid if id is not a valid command ID.

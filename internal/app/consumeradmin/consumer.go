@@ -107,6 +107,10 @@ type DeadLetter struct {
 	Source    runner.Source `json:"source"`
 	Partition int32         `json:"partition"`
 	Offset    int64         `json:"offset"`
+	// CommandID and Command, which is a type, are set for a reactor's command. Cause is the position of its event.
+	CommandID string         `json:"commandId,omitempty"`
+	Command   string         `json:"command,omitempty"`
+	Cause     event.Position `json:"cause,omitzero"`
 	// Reason is the error message, and Attempts is the number of failed attempts.
 	Reason   string `json:"reason"`
 	Attempts int    `json:"attempts"`

@@ -164,6 +164,9 @@ func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, 
 		if !row.Dropped {
 			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
 			letter.Version = contract.EffectVersion
+			letter.CommandID = row.CommandID
+			letter.Command = row.Command
+			letter.Cause = row.Cause
 			letter.Hold = row.Hold
 			letter.Unverified = row.Unverified
 			letters = append(letters, letter)

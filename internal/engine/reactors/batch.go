@@ -100,15 +100,15 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 // polledEvent is an event that the reactor wants, with its partition.
 type polledEvent struct {
 	assigned *assignment
-	recorded *event.Recorded
+	recorded *sourceEvent
 }
 
 // readWanted returns the polled events that the reactor wants, with their personal fields decrypted. An error aborts
 // the transaction, so that the events are polled again.
 func (t *transactor) readWanted(ctx context.Context, fetches kgo.Fetches) ([]polledEvent, error) {
 	var polled []polledEvent
-	var events []*event.Recorded
-	recorded := &event.Recorded{}
+	var events []*sourceEvent
+	recorded := &sourceEvent{}
 	for it := fetches.RecordIter(); !it.Done(); {
 		rec := it.Next()
 		assigned := t.assignments.get(topicPartition{rec.Topic, rec.Partition})
@@ -126,14 +126,14 @@ func (t *transactor) readWanted(ctx context.Context, fetches kgo.Fetches) ([]pol
 
 		polled = append(polled, polledEvent{assigned: assigned, recorded: recorded})
 		events = append(events, recorded)
-		recorded = &event.Recorded{}
+		recorded = &sourceEvent{}
 	}
 
 	return polled, t.reactor.decrypt(ctx, events...)
 }
 
 // processEvent reacts to an event, or dead-letters it. It returns an error if the event must wait.
-func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorded *event.Recorded) error {
+func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorded *sourceEvent) error {
 	t.awaited = t.awaited || recorded.Awaited
 	changes := tx.change(assigned)
 	existing, exists := assigned.deadLetters.at(recorded.Offset)
@@ -197,7 +197,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 // parseIfWanted parses an event's headers into recorded, and reports whether the reactor wants the event. An event of
 // an unknown type causes an error. It must not be skipped, because a new release of the application is probably being
 // deployed, and that release may react to the event.
-func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, recorded *event.Recorded) (bool, error) {
+func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, recorded *sourceEvent) (bool, error) {
 	if rec.Attrs.IsControl() {
 		return false, nil
 	}
@@ -227,7 +227,7 @@ func (t *transactor) parseIfWanted(assigned *assignment, rec *kgo.Record, record
 }
 
 // recordsFor returns the records that an event causes, or the reason to dead-letter the event. See target.records.
-func (t *transactor) recordsFor(assigned *assignment, e *event.Recorded, wanted selection) ([]*kgo.Record, error) {
+func (t *transactor) recordsFor(assigned *assignment, e *sourceEvent, wanted selection) ([]*kgo.Record, error) {
 	if err := assigned.rejected[e.Offset]; err != nil {
 		return nil, err
 	}

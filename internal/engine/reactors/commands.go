@@ -69,7 +69,7 @@ func (c *commandTarget) await(context.Context) error { return nil }
 // rejection returns nil. The topics accept every command that deriveCommands returns, unless they are misconfigured.
 func (c *commandTarget) rejection(error) error { return nil }
 
-func (c *commandTarget) records(enc *record.Encoder, e *event.Recorded, wanted selection) ([]*kgo.Record, error) {
+func (c *commandTarget) records(enc *record.Encoder, e *sourceEvent, wanted selection) ([]*kgo.Record, error) {
 	caused, err := c.reactor.deriveCommands(e)
 	if err == nil && wanted.only != nil {
 		caused, err = selectPending(caused, wanted.only, e)
@@ -123,8 +123,8 @@ func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[str
 }
 
 // deriveCommands returns the commands that an event causes, without their signatures.
-func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
-	caused, err := decodeAndCall(&r.cfg, defaultTimeout, *recorded, r.cfg.React)
+func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
+	caused, err := decodeAndCall(&r.cfg, defaultTimeout, recorded.Recorded, r.cfg.React)
 	if err != nil {
 		return nil, err
 	}
@@ -187,5 +187,5 @@ func (r *Reactor) deriveCommands(recorded *event.Recorded) ([]outgoing, error) {
 		out = append(out, outgoing{envelope, command})
 	}
 
-	return out, nil
+	return out, r.setOthers(out, recorded)
 }

@@ -35,8 +35,9 @@
 // be registered in the processor yet. The processor then writes the command to the dead-letter topic of the command's
 // aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
 // (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
-// Later commands do not wait for a dead-lettered command. Only an operator can send a command again that the processor
-// has held, or whose signature it could not verify.
+// The reactor refuses if the current code has another command in that place (others.go). Later commands do not wait for
+// a dead-lettered command. Only an operator can send a command again that the processor has held, or whose signature it
+// could not verify.
 //
 // # Where a reactor starts
 //

@@ -54,7 +54,7 @@ func (t *transactor) reread(
 	ctx context.Context,
 	assigned *assignment,
 	due []pointer,
-) (map[int64]*event.Recorded, error) {
+) (map[int64]*sourceEvent, error) {
 	var offsets []int64
 	for _, ptr := range due {
 		if !ptr.Dropped {
@@ -68,10 +68,10 @@ func (t *transactor) reread(
 		return nil, err
 	}
 
-	events := make(map[int64]*event.Recorded, len(recs))
-	var wanted []*event.Recorded
+	events := make(map[int64]*sourceEvent, len(recs))
+	var wanted []*sourceEvent
 	for offset, rec := range recs {
-		recorded := &event.Recorded{}
+		recorded := &sourceEvent{}
 		if record.ParseEvent(rec, assigned.aggregate, &t.names, &recorded.Envelope) != nil {
 			continue // the log has lost the event, and a foreign record has taken its offset
 		}
@@ -90,7 +90,7 @@ func (t *transactor) retryEvents(
 	ctx context.Context,
 	assigned *assignment,
 	due []pointer,
-	events map[int64]*event.Recorded,
+	events map[int64]*sourceEvent,
 ) error {
 	tx, err := t.begin(ctx)
 	if err != nil {
@@ -151,7 +151,7 @@ func (t *transactor) retryEvents(
 }
 
 // reactAgain reacts to a dead letter with the current code. recorded is nil if the log has lost the event.
-func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, recorded *event.Recorded) ([]*kgo.Record, error) {
+func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, recorded *sourceEvent) ([]*kgo.Record, error) {
 	if recorded == nil {
 		return nil, fmt.Errorf("%w: the log no longer has a record at %s/%d@%d",
 			event.ErrCorrupt, assigned.topic, assigned.partition, ptr.Offset)

@@ -91,7 +91,7 @@ func (e Effects) PendingAt(ctx context.Context, system contract.System, cut cont
 		return contract.Pending{}, err
 	}
 
-	pending, err := reactor.readPending(ctx, cut, reactor.findUnverified)
+	pending, err := reactor.readPending(ctx, cut, reactor.applyOutcomes)
 	pending.HasLostPosition = isLost
 	return pending, err
 }

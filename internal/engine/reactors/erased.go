@@ -13,9 +13,10 @@ var errPartlyErased = errors.New("personal fields of the event have been erased 
 	"sent, so the remaining commands cannot be identified: drop the dead letter, and send them yourself")
 
 // decrypt decrypts the personal fields of events, and sets their field Erased.
-func (r *Reactor) decrypt(ctx context.Context, events ...*event.Recorded) error {
+func (r *Reactor) decrypt(ctx context.Context, events ...*sourceEvent) error {
 	envelopes := make([]*event.Envelope, len(events))
 	for i, e := range events {
+		e.loggedData = e.Data
 		envelopes[i] = &e.Envelope
 	}
 
@@ -30,7 +31,7 @@ func (r *Reactor) decrypt(ctx context.Context, events ...*event.Recorded) error 
 // checkErased returns an error if the reactor must not react to an event because of its erased fields. isPartial is
 // true if only some of the event's commands are to be sent. A reaction can omit commands for empty fields, and the
 // remaining commands would then get the IDs of others.
-func (r *Reactor) checkErased(e *event.Recorded, isPartial bool) error {
+func (r *Reactor) checkErased(e *sourceEvent, isPartial bool) error {
 	switch {
 	case e.Erased && isPartial:
 		return errPartlyErased

@@ -30,9 +30,11 @@ type DeadLetter struct {
 	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
 	// processed the mark yet.
 	runner.DeadLetter
-	// Hold and Unverified are those of a command (see record.DeadLetter).
-	Hold       wire.Hold
-	Unverified bool
+	// The remaining fields are those of a command (see record.DeadLetter). Cause is the position of its event.
+	CommandID, Command string
+	Cause              event.Position
+	Hold               wire.Hold
+	Unverified         bool
 }
 
 // Name returns the reactor's name.
@@ -73,6 +75,9 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 			Partition:  c.Partition,
 			Source:     Commands,
 			DeadLetter: letter,
+			CommandID:  c.CommandID,
+			Command:    c.Command,
+			Cause:      c.Cause.Event,
 			Hold:       c.Hold,
 			Unverified: c.Unverified,
 		})
@@ -92,14 +97,19 @@ func sortDeadLetters(letters []DeadLetter) []DeadLetter {
 
 // Retry marks the dead letters of a stream, or of all streams if aggregate and stream are empty. The owner of their
 // partition then retries them in order. Retry also resends the dead-lettered commands that are addressed to the stream.
-// It returns the number of these events and commands, not counting dropped events.
+// It returns the number of these events and commands, not counting dropped events. If there are commands, it fails
+// while the reactor is paused.
 func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
-	count, err := r.writeMarks(ctx, retry, aggregate, stream)
+	commands, err := r.commandsTo(ctx, aggregate, stream)
 	if err != nil {
-		return count, err
+		return 0, err
 	}
 
-	commands, err := r.commandsTo(ctx, aggregate, stream)
+	if err := r.checkMaySend(ctx, commands); err != nil {
+		return 0, err
+	}
+
+	count, err := r.writeMarks(ctx, retry, aggregate, stream)
 	if err != nil {
 		return count, err
 	}
@@ -109,7 +119,22 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 		return count, err
 	}
 
-	return count, r.resend(ctx, commands, byOperator)
+	return count, r.resend(ctx, commands)
+}
+
+// checkMaySend returns an error if there are commands, and the reactor is paused. Unlike the retry of an event, the
+// retry of a command does not wait for the partition's owner.
+func (r *Reactor) checkMaySend(ctx context.Context, commands []record.DeadLetter) error {
+	if len(commands) == 0 {
+		return nil
+	}
+
+	if err := r.cfg.CheckPause(ctx); err != nil {
+		return fmt.Errorf("nothing was changed, because %s sends no commands during a pause, which `consumer resume` "+
+			"ends: %w", r, err)
+	}
+
+	return nil
 }
 
 // withoutDropped drops the unverified commands whose cause is a dropped event or command, and returns the others.
@@ -233,10 +258,14 @@ func (r *Reactor) DropHeld(
 }
 
 // Apply releases a hold of the commands that have it, and sends them again. If a stream is given, that concerns only
-// the first such command to the stream. It returns the number of commands.
+// the first such command to the stream. It returns the number of commands, and fails during a pause.
 func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold) (int, error) {
 	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
 	if err != nil {
+		return 0, err
+	}
+
+	if err := r.checkMaySend(ctx, commands); err != nil {
 		return 0, err
 	}
 
@@ -244,7 +273,7 @@ func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.Stre
 		commands[i].Replay = commands[i].Replay.Release(hold)
 	}
 
-	return len(commands), r.resend(ctx, commands, byOperator)
+	return len(commands), r.resend(ctx, commands)
 }
 
 // writeMarks writes an operator's request (a mark) for each selected stream, and returns the number of affected events.

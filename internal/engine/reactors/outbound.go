@@ -177,10 +177,10 @@ func (o *outboundTarget) checkUnchanged(ctx context.Context) error {
 }
 
 func (o *outboundTarget) records(
-	_ *record.Encoder, e *event.Recorded, _ selection,
+	_ *record.Encoder, e *sourceEvent, _ selection,
 ) ([]*kgo.Record, error) {
 	cfg := &o.reactor.cfg
-	records, err := decodeAndCall(cfg, cmp.Or(cfg.Outbound.Timeout, defaultTimeout), *e, o.recordsOf)
+	records, err := decodeAndCall(cfg, cmp.Or(cfg.Outbound.Timeout, defaultTimeout), e.Recorded, o.recordsOf)
 	if err != nil {
 		return nil, err
 	}

@@ -21,15 +21,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// readPending returns the reactor's unfinished work. The reactor may be running. verify is findUnverified, or does
-// nothing.
+// readPending returns the reactor's unfinished work. The reactor may be running. verify is applyOutcomes, or
+// returns its commands unchanged.
 //
 // Work moves from the events topics to the dead-letter topics, and from both to the commands topics. The method reads
 // them in that order, so it misses no work that moves meanwhile. It reads no old outcomes, which expire.
 func (r *Reactor) readPending(
 	ctx context.Context,
 	decided contract.Cut,
-	verify func(context.Context, event.Position, []record.DeadLetter) error,
+	verify func(context.Context, event.Position, []record.DeadLetter) ([]record.DeadLetter, error),
 ) (pending contract.Pending, err error) {
 	partitions := decided.Partitions()
 	keepWaiting := func(context.Context) error { return nil }
@@ -89,7 +89,7 @@ func (r *Reactor) readPending(
 
 		undecided, err := r.readUndecided(ctx, position, decided[position])
 		if err == nil && len(undecided) > 0 {
-			err = verify(ctx, position, undecided)
+			undecided, err = verify(ctx, position, undecided)
 		}
 
 		if err != nil {
@@ -166,7 +166,9 @@ func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
 		decided[event.Position{Aggregate: logs[p.Topic], Partition: p.Partition}] = max(offset.At, 0)
 	})
 	// None of these commands has an outcome yet.
-	withoutOutcomes := func(context.Context, event.Position, []record.DeadLetter) error { return nil }
+	withoutOutcomes := func(_ context.Context, _ event.Position, all []record.DeadLetter) ([]record.DeadLetter, error) {
+		return all, nil
+	}
 	pending, err := r.readPending(ctx, decided, withoutOutcomes)
 	for _, command := range pending.DeadCommands {
 		if !command.Unverified && !command.Dropped {
@@ -222,39 +224,50 @@ func (r *Reactor) readUndecided(
 	return commands, err
 }
 
-// findUnverified corrects the result of readUndecided for the commands that the processor has decided by now. A backup
-// has no keys to verify signatures, so it uses the processor's result.
-func (r *Reactor) findUnverified(ctx context.Context, partition event.Position, commands []record.DeadLetter) error {
+// applyOutcomes corrects the result of readUndecided for the commands that the processor has decided by now. A backup
+// has no keys to verify signatures, so it uses the processor's result. It leaves out repetitions and other copies,
+// because their originals are either in the backup or pending themselves.
+func (r *Reactor) applyOutcomes(
+	ctx context.Context, partition event.Position, commands []record.DeadLetter,
+) ([]record.DeadLetter, error) {
 	topic := topology.TopicsOf(r.cfg.Prefix, partition.Aggregate).Outcomes
 	since := commands[0].DeadLetteredAt.Add(-wire.MaxClockSkew).UnixMilli()
 	firsts, err := partitionlog.Since(ctx, r.admin, partition.Partition, since, topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	ends, err := partitionlog.Ends(ctx, r.admin, partition.Partition, topic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	var names record.Names
+	isCopy := map[int64]bool{} // by offset
 	hasOffset := func(c record.DeadLetter, offset int64) int { return cmp.Compare(c.Offset, offset) }
 	span := partitionlog.Span{Topic: topic, Partition: partition.Partition, From: firsts[topic], To: ends[topic]}
-	return partitionlog.Read(ctx, r.cfg.Admin, span, nil, func(rec *kgo.Record) error {
+	err = partitionlog.Read(ctx, r.cfg.Admin, span, nil, func(rec *kgo.Record) error {
 		outcome, err := record.ParseOutcome(rec, partition.Aggregate, &names)
 		i, found := slices.BinarySearchFunc(commands, outcome.CommandOffset, hasOffset)
 		if err == nil && found {
 			commands[i].Unverified = outcome.Unverified
 			commands[i].Automatic = !outcome.Unverified
+
+			// The processor dead-letters every other command that fails.
+			hasFailed := outcome.Kind != event.Accepted && outcome.Kind != event.Rejected
+			isCopy[outcome.CommandOffset] = outcome.Replayed || (hasFailed && !outcome.DeadLettered)
 		}
 
 		return nil
 	})
+	return slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return isCopy[c.Offset] }), err
 }
 
 func deadCommandOf(c record.DeadLetter) contract.DeadCommand {
 	to := c.Stream.In(c.Aggregate)
-	command := contract.PendingCommand{ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count}
+	command := contract.PendingCommand{
+		ID: c.CommandID, Type: c.Command, Stream: to.Stream, Count: c.Cause.Count, Others: c.Cause.Others,
+	}
 	return contract.DeadCommand{
 		Event:          c.Cause.Event,
 		PendingCommand: command,
@@ -267,12 +280,14 @@ func deadCommandOf(c record.DeadLetter) contract.DeadCommand {
 }
 
 func pendingFormOf(c *wire.Command) contract.PendingCommand {
-	return contract.PendingCommand{ID: c.ID, Type: c.Type, Stream: c.Stream, Count: c.Cause.Count}
+	return contract.PendingCommand{
+		ID: c.ID, Type: c.Type, Stream: c.Stream, Count: c.Cause.Count, Others: c.Cause.Others,
+	}
 }
 
 // selectPending returns the commands of a restored event that were pending in the backup. It fails if the event no
 // longer causes one of them, because another command at its position may have been decided already.
-func selectPending(caused []outgoing, pending []contract.PendingCommand, e *event.Recorded) ([]outgoing, error) {
+func selectPending(caused []outgoing, pending []contract.PendingCommand, e *sourceEvent) ([]outgoing, error) {
 	missing := map[contract.PendingCommand]bool{}
 	for _, command := range pending {
 		missing[command] = true

@@ -168,7 +168,7 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 		}
 
 		sent = stillSent
-		err := r.resend(ctx, due, automatically)
+		err := r.resend(ctx, due)
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
 		}
@@ -190,17 +190,9 @@ func (r *Reactor) isResendDue(c record.DeadLetter) bool {
 	return time.Since(c.DeadLetteredAt) >= delay
 }
 
-// initiator says who has requested that a command is sent again.
-type initiator int
-
-const (
-	automatically initiator = iota
-	byOperator
-)
-
 // resend derives commands from their events again, with the current code, and sends them in order. If some commands
-// cannot be derived, it sends the others and returns an error about the first failure.
-func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter, by initiator) error {
+// cannot be derived, it sends the others and returns an error about the first failures.
+func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error {
 	if len(letters) == 0 {
 		return nil
 	}
@@ -210,7 +202,7 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter, by in
 		return err
 	}
 
-	var firstErr error
+	var failures []error
 	for chunk := range slices.Chunk(letters, drainLimit) {
 		events, err := r.readCauses(ctx, chunk)
 		if err != nil {
@@ -220,21 +212,17 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter, by in
 		var enc record.Encoder
 		var commands, tombstones []*kgo.Record
 		for _, letter := range chunk {
-			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event], by)
+			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event])
 			if err != nil {
-				if firstErr == nil {
-					firstErr = fmt.Errorf("%w: the dead-lettered command %s to %s cannot be sent again: %w",
-						event.ErrInvalid, letter.Command, letter.Stream.In(letter.Aggregate), err)
-				}
-
+				failures = append(failures,
+					fmt.Errorf("%s to %s: %w", letter.Command, letter.Stream.In(letter.Aggregate), err))
 				continue
 			}
 
 			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
-			// Normally, the processor removes the dead letter when it decides the command. If the current code sends
-			// the command to another stream, the processor may look in the wrong partition, so the dead letter is
-			// removed here. The same applies to an unverified dead letter, whose key the processor does not know.
-			if letter.Unverified || command.body.To != letter.Stream.In(letter.Aggregate) {
+			// The processor removes a dead letter when it decides the command, but does not know the key of an
+			// unverified one.
+			if letter.Unverified {
 				tombstones = append(tombstones,
 					letter.Tombstone(topology.TopicsOf(r.cfg.Prefix, letter.Aggregate).DeadLetters))
 			}
@@ -249,7 +237,14 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter, by in
 		}
 	}
 
-	return firstErr
+	if len(failures) == 0 {
+		return nil
+	}
+
+	const maxReported = 5
+	return fmt.Errorf("%w: %d of %d dead-lettered commands were sent again; the others cannot be sent:\n%w",
+		event.ErrInvalid, len(letters)-len(failures), len(letters),
+		errors.Join(failures[:min(len(failures), maxReported)]...))
 }
 
 // readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.
@@ -260,9 +255,20 @@ func (r *Reactor) readCauses(
 	// A dead letter may name an offset in an open transaction. Without a timeout, reading would wait for its end.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	topics := slices.Collect(maps.Keys(r.topics))
+	ends, err := r.admin.ListEndOffsets(ctx, topics...)
+	if err == nil {
+		err = ends.Error()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: the events of dead-lettered commands: %w", event.ErrUnavailable, r, err)
+	}
+
 	offsets := map[event.Position][]int64{} // by partition
 	for _, c := range letters {
-		if e := c.Cause.Event; r.wants[e.Aggregate] != nil {
+		// A forged cause can name any log and partition.
+		e := c.Cause.Event
+		if _, exists := ends.Lookup(topology.TopicsOf(r.cfg.Prefix, e.Aggregate).Events, e.Partition); exists {
 			partition := event.Position{Aggregate: e.Aggregate, Partition: e.Partition}
 			offsets[partition] = append(offsets[partition], e.Offset)
 		}
@@ -293,13 +299,12 @@ func (r *Reactor) deriveAgain(
 	ctx context.Context,
 	letter record.DeadLetter,
 	rec *kgo.Record,
-	by initiator,
 ) (*outgoing, error) {
 	if rec == nil {
 		return nil, fmt.Errorf("the log has no event at %s; drop the command", letter.Cause.Event)
 	}
 
-	var recorded event.Recorded
+	var recorded sourceEvent
 	if err := record.ParseEvent(rec, letter.Cause.Event.Aggregate, nil, &recorded.Envelope); err != nil {
 		return nil, err
 	}
@@ -318,7 +323,7 @@ func (r *Reactor) deriveAgain(
 		return nil, err
 	}
 
-	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.replaces(letter, by) })
+	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.replaces(letter) })
 	if i < 0 {
 		return nil, fmt.Errorf("in this release of the program, event %s does not cause the same commands; retry it "+
 			"with the release that sent it, or drop the command", recorded.ID())
@@ -332,14 +337,7 @@ func (r *Reactor) deriveAgain(
 // replaces reports whether a command that has been derived again takes the place of a dead-lettered command. The ID
 // alone does not show that: it names only a position among the event's commands to a stream, and another release may
 // put a command there that has been decided already.
-func (o *outgoing) replaces(letter record.DeadLetter, by initiator) bool {
-	if o.ID != letter.CommandID || o.Type != letter.Command || o.Cause.Count != letter.Cause.Count {
-		return false
-	}
-	if o.body.To == letter.Stream.In(letter.Aggregate) {
-		return true
-	}
-
-	// A new release may have corrected the recipient. That is unambiguous only if there is no other such command.
-	return by == byOperator && o.Cause.Count == 1
+func (o *outgoing) replaces(letter record.DeadLetter) bool {
+	return o.body.To == letter.Stream.In(letter.Aggregate) &&
+		pendingFormOf(&o.Command) == deadCommandOf(letter).PendingCommand
 }

@@ -1,7 +1,8 @@
 package reactors_test
 
 import (
-	"sync/atomic"
+	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -10,10 +11,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -109,6 +112,7 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 		"erased event":                        {paying(pay, "a", "b", "c"), true, "have been erased"},
 		"an earlier command is omitted":       {paying(pay, "b", "c"), false, "does not cause the same commands"},
 		"one command fewer, the same stream":  {paying(pay, "b", "b"), false, "does not cause the same commands"},
+		"another stream":                      {paying(pay, "a", "wrong", "c"), false, "does not cause"},
 		"another type in the command's place": {paying("customer.v1.Other", "a", "b", "c"), false, "does not cause"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,33 +146,171 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 	})
 }
 
-func TestOnlyAnOperatorRedirectsACommand(t *testing.T) {
-	t.Parallel()
-	const pay = "customer.v1.RecordPurchase"
+const purchaseType = "customer.v1.RecordPurchase"
+
+// crediting returns a reaction that sends commands with the given bodies to one customer.
+func crediting(bodies ...string) reactors.Reaction {
+	return func(*event.Recorded) (commands []reactors.Command, _ error) {
+		for _, body := range bodies {
+			to := event.Address{Aggregate: "customer", Stream: "ada"}
+			commands = append(commands, reactors.Command{
+				To: to, Type: purchaseType, ContentType: codec.ContentTypeProtobuf, Data: []byte(body),
+			})
+		}
+
+		return commands, nil
+	}
+}
+
+// reactOnce runs a reactor until it has reacted to one encrypted event. key is the secret of that event.
+func reactOnce(t *testing.T, react reactors.Reaction, key string) (*logtest.Log, reactors.Config) {
+	t.Helper()
 	log := logtest.New(t, 1, "order", "customer")
-	log.Append(t, "order", paid("o-1", "ada"))
+	log.Append(t, "order", paidEncrypted(t, "o-1", "ada"))
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
-	cfg.React = paying(pay, "wrong")
+	cfg.Cipher = &ciphertest.Cipher{Key: key}
+	cfg.React = react
 	_, stop := start(t, cfg)
 	awaitCommand(t, log)
 	stop()
+	return log, cfg
+}
+
+// retryWith retries all dead letters with another release of the reaction.
+func retryWith(t *testing.T, cfg reactors.Config, react reactors.Reaction) error {
+	t.Helper()
+	cfg.React = react
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	_, err = r.Retry(t.Context(), "", "")
+	return err
+}
+
+func TestARetryDoesNotRedirectACommand(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, paying(purchaseType, "listed"), "")
 	deadLetterCommand(t, log, commands(t, log)[0], true)
 
-	var derived atomic.Int64
-	cfg.React = func(e *event.Recorded) ([]reactors.Command, error) {
-		derived.Add(1)
-		return paying(pay, "right")(e)
-	}
-	cfg.ResendAfter = 5 * time.Millisecond
-	r, stop := start(t, cfg)
-	logtest.Until(t, "the automatic retry has derived the command", func() bool { return derived.Load() > 0 })
-	require.Len(t, listDeadLetters(t, r), 1, "the dead letter must wait for an operator")
-	stop()
-	assertSent(t, log, "wrong")
+	require.ErrorContains(t, retryWith(t, cfg, paying(purchaseType, "other")), "does not cause the same commands")
+	require.Len(t, commands(t, log), 1)
+}
 
-	_, err := r.Retry(t.Context(), "", "")
+func TestARetryNeedsTheSameOtherCommands(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("invalid 10", "20", "30"), "")
+	deadLetterCommand(t, log, commands(t, log)[0], true)
+
+	for _, bodies := range [][]string{{"20", "10", "30"}, {"20", "invalid 10", "30"}, {"10", "30", "20"}} {
+		require.ErrorContains(t, retryWith(t, cfg, crediting(bodies...)), "does not cause the same commands", bodies)
+	}
+
+	require.Len(t, commands(t, log), 3)
+
+	require.NoError(t, retryWith(t, cfg, crediting("10", "20", "30")), "the command itself may be corrected")
+	require.Equal(t, "10", string(commands(t, log)[3].Value))
+}
+
+func causeOf(t *testing.T, rec *kgo.Record) wire.Cause {
+	t.Helper()
+	command, _, err := record.ParseCommand(rec, "customer", false, nil)
 	require.NoError(t, err)
-	assertSent(t, log, "wrong", "right")
-	assertDeadLetters(t, r)
+	return command.Cause
+}
+
+func TestTheChecksumOfOtherCommandsDependsOnTheDataKeys(t *testing.T) {
+	t.Parallel()
+	first, _ := reactOnce(t, crediting("name", "name"), "one key")
+	second, _ := reactOnce(t, crediting("name", "name"), "another key")
+	require.NotEqual(t, causeOf(t, commands(t, first)[0]).Others, causeOf(t, commands(t, second)[0]).Others)
+}
+
+// pendingAtStart returns what a backup records if the processor had decided no command at the backup's end.
+func pendingAtStart(t *testing.T, log *logtest.Log, cfg reactors.Config) contract.Pending {
+	t.Helper()
+	system := contract.System{Logs: logtest.Types(t, "order", "customer"), Client: log.Admin, Kafka: log.Client()}
+	cut := contract.Cut{{Aggregate: "order"}: 0, {Aggregate: "customer"}: 0}
+	pending, err := reactors.Effects{Config: cfg}.PendingAt(t.Context(), system, cut)
+	require.NoError(t, err)
+	return pending
+}
+
+func TestABackupHasTheChecksumOfOtherCommands(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10", "20"), "")
+
+	pending := pendingAtStart(t, log, cfg)
+	require.Len(t, pending.Events, 1)
+	require.NotEmpty(t, pending.Events[0].Commands[0].Others)
+	require.Equal(t, causeOf(t, commands(t, log)[0]).Others, pending.Events[0].Commands[0].Others)
+}
+
+func TestABackupLeavesOutCopiesOfCommands(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		outcome wire.Outcome
+		pending int
+	}{
+		"an original":   {wire.Outcome{Kind: event.Accepted}, 1},
+		"a repetition":  {wire.Outcome{Kind: event.Accepted, Replayed: true}, 0},
+		"a failed copy": {wire.Outcome{Kind: event.Invalid, Code: wire.CodeWrongPartition}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log, cfg := reactOnce(t, crediting("10"), "")
+			outcome := test.outcome
+			outcome.Aggregate = "customer"
+			outcome.Stream = "ada"
+			outcome.CommandID = "any"
+			outcome.CommandOffset = commands(t, log)[0].Offset
+			outcome.RecordedTime = time.Now()
+			commit(t, log, new(record.Encoder).Outcome(&outcome, topology.TopicsOf("", "customer").Outcomes))
+
+			require.Len(t, pendingAtStart(t, log, cfg).Events, test.pending)
+		})
+	}
+}
+
+func TestAForgedCauseDoesNotStopARetry(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	deadLetterCommand(t, log, commands(t, log)[0], true)
+	for _, at := range []event.Position{
+		{Aggregate: "order", Partition: 77}, {Aggregate: "order", Offset: 1 << 62}, {Aggregate: "nothing"},
+	} {
+		forged := record.DeadLetter{
+			Cause:      wire.Cause{Reactor: cfg.Name, Event: at, Failures: 1, Count: 1},
+			CommandID:  "forged",
+			Stream:     "eve",
+			Unverified: true,
+		}
+		commit(t, log, forged.Record(topology.TopicsOf("", "customer").DeadLetters))
+	}
+
+	err := retryWith(t, cfg, cfg.React)
+	require.ErrorContains(t, err, "1 of 4 dead-lettered commands were sent again")
+	require.ErrorContains(t, err, "the log has no event at order/77@0; drop the command")
+	require.Len(t, commands(t, log), 2)
+}
+
+func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
+	require.NoError(t, err)
+	held := record.DeadLetter{
+		Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada", Hold: wire.HoldFailed,
+	}
+	commit(t, log, held.Record(topology.TopicsOf("", "customer").DeadLetters))
+
+	errPaused := errors.New("paused")
+	cfg.CheckPause = func(context.Context) error { return errPaused }
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+
+	_, err = r.Retry(t.Context(), "", "")
+	require.ErrorIs(t, err, errPaused)
+	_, err = r.Apply(t.Context(), "", "", wire.HoldFailed)
+	require.ErrorIs(t, err, errPaused)
+	require.Len(t, commands(t, log), 1)
 }

@@ -123,7 +123,9 @@ func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.
 		Aggregate: e.Restored.Address().Log(), Partition: e.Restored.Partition, Offset: e.Restored.Offset,
 	}
 	letter := record.DeadLetter{
-		Cause:          wire.Cause{Reactor: e.reactor, Event: source, Failures: 1, Count: command.Count},
+		Cause: wire.Cause{
+			Reactor: e.reactor, Event: source, Failures: 1, Count: command.Count, Others: command.Others,
+		},
 		CommandID:      e.commandID(command.ID),
 		Aggregate:      to.Log(),
 		Partition:      partition,

@@ -25,10 +25,17 @@ type target interface {
 	await(ctx context.Context) error
 	// records decodes an event and returns its records, with their topics and partitions. The records may use the
 	// memory of enc. An error dead-letters the event.
-	records(enc *record.Encoder, e *event.Recorded, wanted selection) ([]*kgo.Record, error)
+	records(enc *record.Encoder, e *sourceEvent, wanted selection) ([]*kgo.Record, error)
 	// rejection returns the reason for a dead letter if err, which a write has returned, is caused by the content of a
 	// record. Otherwise it returns nil.
 	rejection(err error) error
+}
+
+// sourceEvent is an event to which the reactor reacts.
+type sourceEvent struct {
+	event.Recorded
+	// loggedData is the body as it is in the log, before Reactor.decrypt.
+	loggedData []byte
 }
 
 // selection says which commands of an event are sent, and how.

@@ -14,8 +14,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// causePattern matches the result of wire.Cause.String.
-var causePattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,40});([^;]{1,100});([0-9]{1,9});([0-9]{1,9})$`)
+// causePattern matches the result of wire.Cause.String. The position becomes part of a dead letter's key, so it must
+// not contain keySeparator.
+var causePattern = regexp.MustCompile(
+	`^([a-z][a-z0-9_]{0,40});([\w./@-]{1,100});([0-9]{1,9});([0-9]{1,9})(?:;([0-9a-f]{16}))?$`)
 
 // parseCause parses the result of wire.Cause.String, and reports whether the text is valid.
 func parseCause(text []byte) (wire.Cause, bool) {
@@ -31,14 +33,20 @@ func parseCause(text []byte) (wire.Cause, bool) {
 
 	failures, _ := parseDigits(parts[3])
 	count, _ := parseDigits(parts[4])
-	return wire.Cause{Reactor: string(parts[1]), Event: at, Failures: int(failures), Count: int(count)}, true
+	return wire.Cause{
+		Reactor:  string(parts[1]),
+		Event:    at,
+		Failures: int(failures),
+		Count:    int(count),
+		Others:   string(parts[5]),
+	}, true
 }
 
 // DeadLetter is a reactor's command in the dead-letter queue. The queue is the ".dead-letters" topic of the command's
 // aggregate type (docs/format/dead-letters.md).
 type DeadLetter struct {
-	// Cause and CommandID are stored in the record's key, except for the numbers in Cause. Aggregate and Partition
-	// follow from the record's topic and partition.
+	// CommandID, and the reactor and the event of Cause, are stored in the record's key. Aggregate and Partition follow
+	// from the record's topic and partition.
 	Cause     wire.Cause `json:"-"`
 	CommandID string     `json:"-"`
 	Aggregate string     `json:"-"`
@@ -63,9 +71,10 @@ type DeadLetter struct {
 
 // deadLetterValue is the record's JSON.
 type deadLetterValue struct {
-	Format   int `json:"format"`
-	Attempts int `json:"attempts"`
-	Count    int `json:"count"`
+	Format   int    `json:"format"`
+	Attempts int    `json:"attempts"`
+	Count    int    `json:"count"`
+	Others   string `json:"others,omitempty"`
 	*DeadLetter
 }
 
@@ -97,6 +106,7 @@ func (letter *DeadLetter) Record(topic string) *kgo.Record {
 		Format:     deadLetterFormat,
 		Attempts:   letter.Cause.Failures,
 		Count:      letter.Cause.Count,
+		Others:     letter.Cause.Others,
 		DeadLetter: letter,
 	}
 	r.Value, _ = stdjson.Marshal(value) // only an out-of-range time could fail, and this time comes from a clock
@@ -127,6 +137,7 @@ func ParseDeadLetter(rec *kgo.Record, aggregate string) (DeadLetter, error) {
 	letter.Cause.Reactor = reactor
 	letter.Cause.Failures = value.Attempts
 	letter.Cause.Count = value.Count
+	letter.Cause.Others = value.Others
 	letter.CommandID = strings.TrimSuffix(commandID, keySeparator+string(letter.Stream))
 
 	corrupt := func(err error) error {

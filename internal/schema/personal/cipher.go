@@ -49,6 +49,10 @@ type Cipher interface {
 	// If a key cannot be read, is missing or cannot be unwrapped, the error wraps event.ErrUnavailable. The events that
 	// need such a key stay encrypted, and the caller must try them again later. The other events are decrypted.
 	Decrypt(ctx context.Context, purpose Purpose, events []*event.Envelope) (erased []*event.Envelope, err error)
+	// Secret returns a value that is derived from all data keys of an encrypted body, for the purpose ForEffects. A
+	// checksum with this key cannot confirm a guess of the personal fields once one of the data keys is destroyed. The
+	// error wraps event.ErrUnavailable if a key cannot be used.
+	Secret(ctx context.Context, body []byte) (secret.Bytes, error)
 }
 
 // Purpose is the reason for decrypting an event. It determines whether an erased key can still be used.

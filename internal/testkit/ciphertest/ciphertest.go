@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
 
@@ -21,12 +22,14 @@ const intactPrefix = personal.EncryptedPrefix + "intact"
 
 // Cipher decrypts the events of [Encrypted]. It is safe for concurrent use.
 type Cipher struct {
-	personal.Cipher // nil, because readers call only Decrypt
+	personal.Cipher // nil, because readers call only Decrypt and Secret
 
 	// Unavailable makes Decrypt fail.
 	Unavailable atomic.Bool
 	// Erased makes Decrypt report all events as erased. Their fields keep their values.
 	Erased atomic.Bool
+	// Key is the result of Secret.
+	Key string
 	// Failures counts the calls that have failed.
 	Failures atomic.Int64
 }
@@ -54,6 +57,11 @@ func (c *Cipher) Decrypt(_ context.Context, _ personal.Purpose, events []*event.
 	}
 
 	return nil, nil
+}
+
+// Secret implements personal.Cipher.
+func (c *Cipher) Secret(context.Context, []byte) (secret.Bytes, error) {
+	return secret.Of([]byte(c.Key)), nil
 }
 
 // AwaitFailures waits until Decrypt has failed three more times, which shows that its caller keeps trying.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // Cipher is a personal.Cipher that encrypts nothing.
@@ -23,3 +24,6 @@ func (Cipher) StoreKeys(context.Context, []personal.Key) error { return nil }
 func (Cipher) Decrypt(context.Context, personal.Purpose, []*event.Envelope) ([]*event.Envelope, error) {
 	return nil, nil
 }
+
+// Secret returns an empty secret.
+func (Cipher) Secret(context.Context, []byte) (secret.Bytes, error) { return secret.Bytes{}, nil }

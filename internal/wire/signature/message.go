@@ -42,6 +42,9 @@ type Message struct {
 	Cause             wire.Cause
 	After, SourceTime time.Time
 	Replay            wire.Replay
+	// Log is the aggregate type or boundary to which a reactor has sent the command, and is empty for other senders.
+	// Without it, a copy in the topic of another log would become a verified dead letter.
+	Log string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
@@ -53,12 +56,17 @@ func MessageOf(c *wire.Command, contentType string, body []byte) Message {
 		contentType = "application/json"
 	}
 
-	return Message{
+	message := Message{
 		CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
 		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,
 		Metadata: c.Metadata.String(), Prepared: c.Prepared, Body: body,
 		Cause: c.Cause, After: c.After, SourceTime: c.SourceTime, Replay: c.Replay,
 	}
+	if c.Cause.Reactor != "" {
+		message.Log = c.Address().Log()
+	}
+
+	return message
 }
 
 // signedFor is the prefix of the signed bytes of a command. It ensures that a signature that was made for another
@@ -92,7 +100,7 @@ func appendSigned(b []byte, m *Message, p *principal.Principal, keyID string, ex
 	// unambiguous, because only the hash follows, and its length is fixed.
 	optional := []string{
 		m.Deadline, m.Metadata, m.Prepared,
-		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), m.Replay.String(),
+		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), m.Replay.String(), m.Log,
 	}
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]

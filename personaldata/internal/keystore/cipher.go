@@ -3,6 +3,7 @@ package keystore
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 )
 
@@ -133,6 +135,40 @@ func (s *Store) Decrypt(
 
 	s.health.countKeyError(firstErr)
 	return erased, firstErr
+}
+
+// secretPurpose separates the result of Secret from anything else that may be derived from data keys.
+const secretPurpose = "cqrsflow event secret\n"
+
+// Secret implements personal.Cipher.
+func (s *Store) Secret(ctx context.Context, data []byte) (secret.Bytes, error) {
+	body, err := encryption.Parse(data)
+	if err != nil {
+		return secret.Bytes{}, err
+	}
+
+	var ids []encryption.KeyID
+	for _, ciphertext := range body.Subjects {
+		ids = append(ids, ciphertext.KeyID)
+	}
+
+	ring := keyring{keys: map[encryption.KeyID][]byte{}, unusable: map[encryption.KeyID]error{}}
+	if err := s.fetch(ctx, personal.ForEffects, ids, ring); err != nil {
+		s.health.countServerError(ctx)
+		return secret.Bytes{}, fmt.Errorf("read the keys of personal data: %w: %w", event.ErrUnavailable, err)
+	}
+
+	hash := sha256.New()
+	hash.Write([]byte(secretPurpose))
+	for _, id := range ids {
+		if ring.keys[id] == nil {
+			return secret.Bytes{}, fmt.Errorf("%w: the data key %x can no longer be used", event.ErrUnavailable, id)
+		}
+
+		hash.Write(ring.keys[id])
+	}
+
+	return secret.Of(hash.Sum(nil)), nil
 }
 
 // keyring contains the data keys that one call has read.

@@ -266,3 +266,20 @@ func TestLostWrappingKey(t *testing.T) {
 	current := []WrappingKeyStatus{{ID: "new", Configured: true, Current: true}}
 	require.Equal(t, Status{Erased: 1, Lost: 2, WrappingKeys: current}, status)
 }
+
+func TestTheSecretOfAnEventEndsWithItsKey(t *testing.T) {
+	g := registerGuests(t, 2)
+	first, err := g.old.Secret(t.Context(), g.events[0].Data)
+	require.NoError(t, err)
+	again, err := g.rotator(t).Secret(t.Context(), g.events[0].Data)
+	require.NoError(t, err)
+	require.Equal(t, first.Reveal(), again.Reveal())
+
+	other, err := g.old.Secret(t.Context(), g.events[1].Data)
+	require.NoError(t, err)
+	require.NotEqual(t, first.Reveal(), other.Reveal())
+
+	g.exec(t, eraseFirstGuest)
+	_, err = g.old.Secret(t.Context(), g.events[0].Data)
+	require.ErrorIs(t, err, event.ErrUnavailable)
+}

@@ -1,0 +1,90 @@
+package processor
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
+	t.Parallel()
+	const partitions = 2
+	addHeader := func(key, value string) func(*kgo.Record) {
+		return func(rec *kgo.Record) {
+			rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
+		}
+	}
+
+	for name, alter := range map[string]func(*kgo.Record){
+		"another partition":    func(rec *kgo.Record) { rec.Partition = (rec.Partition + 1) % partitions },
+		"a malformed header":   addHeader("cqrs-reactions", "many"),
+		"a malformed key":      func(rec *kgo.Record) { rec.Key = []byte("alice\x00") },
+		"an invalid signature": addHeader("cqrs-auth", "invalid"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := &replayEnv{testEnv: newTestEnv(t, partitions), t: t, keys: signature.Unkeyed(), sourceTime: time.Now()}
+			e.startProcessor(func(c *Config) { c.Principals = e.keys })
+			original := signed(t, e.keys, reactorService, time.Now(), e.caused("credit", "deposit", 0), amount(5))
+			requireNewEffect(t, e.do(e.publisher(), original, amount(5)))
+
+			partition := topology.PartitionOf(original.Address().RecordKey(), partitions)
+			copied := new(record.Encoder).Command(&original, accountTopics.Commands, partition, record.JSON, amount(5))
+			alter(copied)
+			manual := kgo.RecordPartitioner(kgo.ManualPartitioner())
+			client, err := kgo.NewClient(append(slices.Clip(e.kafka), manual)...)
+			require.NoError(t, err)
+			defer client.Close()
+			require.NoError(t, client.ProduceSync(t.Context(), copied).FirstErr())
+
+			logtest.Until(t, "the copy is decided", func() bool {
+				return len(e.committedRecords(accountTopics.Outcomes)) == 2
+			})
+			require.Empty(t, e.deadLetters())
+		})
+	}
+}
+
+func TestACopyInAnotherLogIsUnverified(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	original := e.caused("credit", "deposit", 0)
+	original.Aggregate = "wallet"
+	copied := signed(t, e.keys, reactorService, time.Now(), original, amount(5))
+	copied.Aggregate = "account"
+
+	outcome := e.do(e.commands, copied, amount(5))
+	require.Equal(t, event.Denied, outcome.Kind)
+	require.True(t, outcome.Unverified)
+}
+
+func TestACopyOfARetryRemovesNoDeadLetter(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	retry := e.caused("credit", "deposit", 0)
+	retry.Cause.Failures = 1
+	retry = signed(t, e.keys, reactorService, time.Now(), retry, amount(5))
+	requireNewEffect(t, e.do(e.commands, retry, amount(5)))
+	requireHeld(t, wire.HoldDifferent, e.react("credit", "deposit", 6, wire.Replayed))
+	e.failOver()
+
+	requireRepetition(t, e.do(e.commands, retry, amount(5)))
+	require.Len(t, e.deadLetters(), 1)
+}
+
+// The key of such a dead letter could not be parsed, which would hide all dead letters of the reactor.
+func TestACauseWithTheSeparatorOfKeysIsMalformed(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	forged := e.caused("forged", "panic", 0)
+	forged.Cause.Event.Aggregate = "a#b"
+
+	require.Equal(t, wire.CodeMalformed, e.do(e.commands, forged, amount(1)).Code)
+	require.Empty(t, e.deadLetters())
+}
