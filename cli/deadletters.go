@@ -1,35 +1,23 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 type deadLettersCmd struct {
 	List  deadLettersListCmd  `cmd:"" help:"List the events and foreign records that consumers have dead-lettered."`
-	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events, or the copy of a foreign record."`
+	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events and commands, or the copy of a foreign record."`
 	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
 	Apply deadLettersApplyCmd `cmd:"" help:"Send commands that a replay has held. They take effect in addition to any earlier ones."`
 	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, discard a command or a foreign record, or drop all dead letters of a consumer."`
@@ -120,18 +108,6 @@ func fetchDeadLetters(
 	return letters, nil
 }
 
-// deadLetterEvent is a dead letter together with the content of its event.
-type deadLetterEvent struct {
-	consumeradmin.DeadLetter
-	ID   string          `json:"id,omitempty"`
-	Type string          `json:"type,omitempty"`
-	Time string          `json:"time,omitempty"`
-	Data json.RawMessage `json:"data,omitempty"`
-	// Bytes is the raw body if the body cannot be decoded. Problem explains why the event cannot be read or decoded.
-	Bytes   []byte `json:"bytes,omitempty"`
-	Problem string `json:"problem,omitempty"`
-}
-
 type deadLettersShowCmd struct {
 	subcommand.OpsFlags
 	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
@@ -164,128 +140,32 @@ func (c *deadLettersShowCmd) Run(env *subcommand.Env) error {
 		return fmt.Errorf("%w: stream %s has no dead letters in %s", event.ErrNotFound, c.Stream, c.Consumer)
 	}
 
-	events, err := readDeadLetterEvents(env, settings, aggregate.Log(), letters)
-	if err != nil {
-		return err
-	}
-
-	return c.PrintData(env, events, func(w io.Writer) {
-		for _, letter := range events {
-			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
-			id := letter.ID
-			if id != "" && address.Tenant != "" { // The ID of an event is unique only within its tenant.
-				id = address.Tenant + "/" + address.Aggregate + "/" + id
-			}
-
-			fmt.Fprintf(w, "%s\t%s\t%s\n", id, letter.Type, letter.Time)
-			fmt.Fprintf(w, "  dead-lettered\t%s, %s: %s\n", since, countOf(letter.Attempts, "attempt"), letter.Reason)
-			if letter.Problem != "" {
-				fmt.Fprintf(w, "  body\t%q: %s\n", letter.Bytes, letter.Problem)
-			} else {
-				fmt.Fprintf(w, "  body\t%s\n", letter.Data)
-			}
-		}
-	})
-}
-
-// readDeadLetterEvents reads the events of dead letters from Kafka. logName is the aggregate type or boundary whose
-// topic contains the events. A missing or corrupt event is not an error. It is reported in the Problem field of its
-// result.
-func readDeadLetterEvents(
-	env *subcommand.Env,
-	settings *config.Settings,
-	logName string,
-	letters []consumeradmin.DeadLetter,
-) ([]deadLetterEvent, error) {
 	opts, err := settings.Kafka.Options()
 	if err != nil {
-		return nil, err
-	}
-
-	client, err := kafkaclient.New(opts...)
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-
-	topic := topology.TopicsOf(settings.General.Prefix, logName).Events
-	ends, err := kadm.NewClient(client).ListCommittedOffsets(env.Ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
-
-	if err != nil {
-		err = fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
-		return nil, subcommand.WithKafkaHint(err)
+		return err
 	}
 
 	cipher, release := env.Program.OpenCipherIfConfigured(settings)
 	defer release()
 
-	events := []deadLetterEvent{}
-	for _, letter := range letters {
-		// partitionlog.At would wait for an offset beyond the end of the partition.
-		if end, _ := ends.Lookup(topic, letter.Partition); letter.Offset >= end.Offset {
-			err := fmt.Errorf("%w: %s/%d ends at offset %d", event.ErrNotFound, topic, letter.Partition, end.Offset)
-			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
-			continue
-		}
-
-		records, err := partitionlog.At(env.Ctx, opts, topic, letter.Partition, []int64{letter.Offset})
-		if errors.Is(err, event.ErrCorrupt) {
-			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
-			continue
-		}
-
-		if err != nil {
-			return nil, err
-		}
-
-		var envelope event.Envelope
-		if err := record.ParseEvent(records[0], logName, nil, &envelope); err != nil {
-			events = append(events, deadLetterEvent{DeadLetter: letter, Problem: err.Error()})
-			continue
-		}
-
-		events = append(events, decodeDeadLetterEvent(env, cipher, letter, envelope))
-	}
-
-	return events, nil
-}
-
-// decodeDeadLetterEvent combines a dead letter with its event, and converts the event's body to JSON if possible.
-func decodeDeadLetterEvent(
-	env *subcommand.Env,
-	cipher personal.Cipher,
-	letter consumeradmin.DeadLetter,
-	envelope event.Envelope,
-) deadLetterEvent {
-	result := deadLetterEvent{
-		DeadLetter: letter,
-		ID:         envelope.ID(),
-		Type:       envelope.Type,
-		Time:       envelope.Time.Format(time.RFC3339Nano),
-	}
-
-	if err := personal.Decrypt(env.Ctx, cipher, &envelope); err != nil {
-		result.Bytes = bytes.Clone(envelope.Data)
-		result.Problem = err.Error()
-		return result
-	}
-
-	// The lookup cannot fail: the aggregate type was checked when the stream argument was parsed.
-	aggregate, _ := env.Program.Lookup(envelope.Aggregate)
-	body, err := aggregate.Codec.DecodeEvent(&envelope)
-	if err == nil {
-		result.Data, err = aggregate.Codec.JSON(body)
-	}
-
+	reader := deadLetterReader{program: env.Program, kafka: opts, prefix: settings.General.Prefix, cipher: cipher}
+	shown, err := reader.readAll(env.Ctx, aggregate.Log(), letters)
 	if err != nil {
-		result.Bytes = bytes.Clone(envelope.Data)
-		result.Problem = err.Error()
+		return err
 	}
 
-	return result
+	return c.PrintData(env, shown, func(w io.Writer) {
+		for _, letter := range shown {
+			since := letter.DeadLetteredAt.Format(deadLetterTimeLayout)
+			fmt.Fprintf(w, "%s\t%s\t%s\n", cmp.Or(letter.label, letter.ID), letter.Type, letter.Time)
+			fmt.Fprintf(w, "  dead-lettered\t%s, %s: %s\n", since, countOf(letter.Attempts, "attempt"), letter.Reason)
+			fmt.Fprintf(w, "  body\t%s\n", letter.bodyText())
+			if cause := letter.Event; cause != nil {
+				fmt.Fprintf(w, "  caused by\t%s %s %s %s\n", letter.Cause, cause.label, cause.Type, cause.Time)
+				fmt.Fprintf(w, "  its body\t%s\n", cause.bodyText())
+			}
+		}
+	})
 }
 
 type deadLettersRetryCmd struct {

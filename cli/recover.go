@@ -127,10 +127,10 @@ const (
 Now start the roles. Command processors stop using the old local stores of these partitions and continue with the remaining log.
 Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them
 with ` + "`cqrsflow projection rebuild NAME`" + `.
-Commands that were published since the loss and have no outcome must be published again, with the same IDs.
+Callers must repeat their own commands that have no outcome since the loss, with the same IDs.
 `
 	nextStepsAfterCopy = `
 Now start the roles. Command processors rebuild their stores, and projections rebuild their rows, from the events.
-Publish commands that have no outcome again, with the same IDs.
+Callers must repeat their own commands that have no outcome, with the same IDs.
 `
 )

@@ -1,0 +1,229 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// shownDeadLetter is a dead letter together with the content of its event or command.
+type shownDeadLetter struct {
+	consumeradmin.DeadLetter
+	recordContent
+	// Event is the event that has caused a command.
+	Event *recordContent `json:"event,omitempty"`
+}
+
+// recordContent is the content of an event or a command.
+type recordContent struct {
+	ID   string          `json:"id,omitempty"`
+	Type string          `json:"type,omitempty"`
+	Time string          `json:"time,omitempty"`
+	Data json.RawMessage `json:"data,omitempty"`
+	// Bytes is the raw body if the body cannot be decoded. Problem explains why there is no Data.
+	Bytes   []byte `json:"bytes,omitempty"`
+	Problem string `json:"problem,omitempty"`
+
+	// label is the ID of an event, with its tenant if it has one.
+	label string
+	// isIntact is true for an event that has been read, and has no erased or encrypted fields.
+	isIntact bool
+}
+
+func (c *recordContent) bodyText() string {
+	switch {
+	case c.Problem == "":
+		return string(c.Data)
+	case len(c.Bytes) == 0:
+		return c.Problem
+	default:
+		return fmt.Sprintf("%q: %s", c.Bytes, c.Problem)
+	}
+}
+
+// deadLetterReader reads the events and commands of dead letters from Kafka. A missing or corrupt record is not an
+// error. It is reported in the field Problem.
+type deadLetterReader struct {
+	program *app.Program
+	kafka   []kgo.Opt
+	prefix  string
+	cipher  personal.Cipher
+}
+
+// readAll returns the content of dead letters. logName is the aggregate type or boundary of their stream.
+func (r deadLetterReader) readAll(
+	ctx context.Context, logName string, letters []consumeradmin.DeadLetter,
+) ([]shownDeadLetter, error) {
+	var all []shownDeadLetter
+	for _, letter := range letters {
+		var err error
+		shown := shownDeadLetter{DeadLetter: letter}
+		at := event.Position{Aggregate: logName, Partition: letter.Partition, Offset: letter.Offset}
+		switch letter.Source {
+		case reactors.Commands:
+			err = r.addCommand(ctx, &shown, at)
+		case runner.Outcomes:
+			shown.Problem = "the dead letter is the outcome of a command, not an event"
+		default:
+			shown.recordContent, err = r.readEvent(ctx, at)
+		}
+
+		if err != nil {
+			return nil, err
+		}
+
+		all = append(all, shown)
+	}
+
+	return all, nil
+}
+
+// addCommand adds the command at a position, and its event, to a dead letter.
+func (r deadLetterReader) addCommand(ctx context.Context, shown *shownDeadLetter, at event.Position) error {
+	shown.ID = shown.CommandID
+	shown.Type = shown.Command
+	cause, err := r.readEvent(ctx, shown.Cause)
+	if err != nil {
+		return err
+	}
+
+	// A command is not encrypted, and can contain the personal data of its event in any field.
+	shown.Event = &cause
+	if !cause.isIntact {
+		shown.Problem = "not shown, because its event has erased fields or cannot be read"
+		return nil
+	}
+
+	shown.Problem = "the commands topic no longer has the command"
+	rec, err := r.readRecord(ctx, topology.TopicsOf(r.prefix, at.Aggregate).Commands, at)
+	if rec == nil {
+		return err
+	}
+
+	// After a restore, another command has the offset. A malformed header does not hide the rest of the command.
+	address := shown.Stream.In(at.Aggregate)
+	command, contentType, _ := record.ParseCommand(rec, at.Aggregate, address.Boundary != "", nil)
+	if command.ID != shown.CommandID || command.Address() != address {
+		return nil
+	}
+
+	if !command.Time.IsZero() {
+		shown.Time = command.Time.Format(time.RFC3339Nano)
+	}
+
+	// The lookup cannot fail: the aggregate type was checked when the stream argument was parsed.
+	aggregate, _ := r.program.Lookup(address.Aggregate)
+	body, err := aggregate.Codec.DecodeCommand(command.Type, contentType, rec.Value)
+	if err == nil {
+		shown.Data, err = aggregate.Codec.JSON(body)
+	}
+
+	shown.Problem = ""
+	if err != nil {
+		shown.Bytes = rec.Value
+		shown.Problem = err.Error()
+	}
+
+	return nil
+}
+
+// readEvent returns the event at a position.
+func (r deadLetterReader) readEvent(ctx context.Context, at event.Position) (recordContent, error) {
+	rec, err := r.readRecord(ctx, topology.TopicsOf(r.prefix, at.Aggregate).Events, at)
+	if rec == nil {
+		return recordContent{Problem: "the log has no event at " + at.String()}, err
+	}
+
+	return r.decodeEvent(ctx, rec, at.Aggregate), nil
+}
+
+// decodeEvent returns the content of an event's record, and converts its body to JSON if possible.
+func (r deadLetterReader) decodeEvent(ctx context.Context, rec *kgo.Record, logName string) recordContent {
+	var envelope event.Envelope
+	if err := record.ParseEvent(rec, logName, nil, &envelope); err != nil {
+		return recordContent{Problem: err.Error()}
+	}
+
+	content := recordContent{
+		ID:    envelope.ID(),
+		Type:  envelope.Type,
+		Time:  envelope.Time.Format(time.RFC3339Nano),
+		label: envelope.ID(),
+	}
+	if envelope.Tenant != "" { // The ID of an event is unique only within its tenant.
+		content.label = envelope.Tenant + "/" + envelope.Aggregate + "/" + envelope.ID()
+	}
+
+	erased, err := personal.DecryptFor(ctx, r.cipher, personal.ForState, &envelope)
+	if err == nil {
+		content.isIntact = !erased[&envelope] && !personal.IsEncrypted(envelope.Data)
+		content.Data, err = r.eventJSON(&envelope)
+	}
+
+	if err != nil {
+		content.Bytes = envelope.Data
+		content.Problem = err.Error()
+	}
+
+	return content
+}
+
+func (r deadLetterReader) eventJSON(envelope *event.Envelope) ([]byte, error) {
+	aggregate, isKnown := r.program.Lookup(envelope.Aggregate)
+	if !isKnown {
+		return nil, fmt.Errorf("%w: the program has no aggregate type %s", event.ErrUnknownType, envelope.Aggregate)
+	}
+
+	body, err := aggregate.Codec.DecodeEvent(envelope)
+	if err != nil {
+		return nil, err
+	}
+
+	return aggregate.Codec.JSON(body)
+}
+
+// readRecord returns the record with the partition and the offset of a position, or nil if there is none. The topic
+// need not exist, because the cause of a command may be forged.
+func (r deadLetterReader) readRecord(ctx context.Context, topic string, at event.Position) (*kgo.Record, error) {
+	client, err := kafkaclient.New(r.kafka...)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+
+	admin := kadm.NewClient(client)
+	ends, err := admin.ListEndOffsets(ctx, topic)
+	if err == nil {
+		err = ends.Error()
+	}
+
+	_, hasPartition := ends.Lookup(topic, at.Partition)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || (err == nil && !hasPartition) {
+		return nil, nil
+	}
+	if err != nil {
+		err = fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
+		return nil, subcommand.WithKafkaHint(err)
+	}
+
+	records, err := partitionlog.Existing(ctx, admin, r.kafka, topic, at.Partition, []int64{at.Offset})
+	return records[at.Offset], err
+}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+func TestShowADeadLetteredCommand(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", ciphertest.Encrypted(t, "o-1", &orderv1.OrderPaid{Customer: "ada"}))
+	command := wire.Command{ID: "c-1", Type: "customer.v1.RecordPurchase", Aggregate: "customer", Stream: "ada"}
+	rec := new(record.Encoder).Command(
+		&command, topology.TopicsOf("", "customer").Commands, 0, record.JSON, []byte(`{"order": "o-1"}`))
+	client, err := kgo.NewClient(log.Client()...)
+	require.NoError(t, err)
+	defer client.Close()
+	require.NoError(t, client.ProduceSync(t.Context(), rec).FirstErr())
+
+	show := func(t *testing.T, isErased bool, commandID string, cause event.Position) shownDeadLetter {
+		t.Helper()
+		cipher := &ciphertest.Cipher{}
+		cipher.Erased.Store(isErased)
+		reader := deadLetterReader{program: documentedProgram(), kafka: log.Client(), cipher: cipher}
+		letter := consumeradmin.DeadLetter{
+			Source: reactors.Commands, Stream: "ada", CommandID: commandID, Command: command.Type, Cause: cause,
+		}
+		shown, err := reader.readAll(t.Context(), "customer", []consumeradmin.DeadLetter{letter})
+		require.NoError(t, err)
+		require.Equal(t, command.Type, shown[0].Type)
+		return shown[0]
+	}
+	paid := event.Position{Aggregate: "order"}
+
+	t.Run("with its event", func(t *testing.T) {
+		shown := show(t, false, command.ID, paid)
+		require.Contains(t, string(shown.Data), "o-1", shown.Problem)
+		require.Equal(t, "order.v1.OrderPaid", shown.Event.Type)
+		require.Contains(t, string(shown.Event.Data), "ada")
+	})
+
+	t.Run("an erasure hides the body", func(t *testing.T) {
+		shown := show(t, true, command.ID, paid)
+		require.Empty(t, shown.Data)
+		require.Empty(t, shown.Bytes)
+	})
+
+	t.Run("another command has its offset", func(t *testing.T) {
+		require.Equal(t, "the commands topic no longer has the command", show(t, false, "restored", paid).Problem)
+	})
+
+	t.Run("a forged cause", func(t *testing.T) {
+		for _, cause := range []event.Position{{Aggregate: "order", Partition: 77}, {Aggregate: "nothing"}} {
+			require.Contains(t, show(t, false, command.ID, cause).Event.Problem, "the log has no event")
+		}
+	})
+}
