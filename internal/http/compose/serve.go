@@ -15,6 +15,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 )
 
 // maxPartBytes is the maximum size of a part's response.
@@ -134,7 +135,7 @@ func (r Route) fetch(
 	}
 
 	partRequest.Header.Set("Accept", "application/json")
-	response := &recorder{header: http.Header{}}
+	response := &recorder{}
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
@@ -147,8 +148,8 @@ func (r Route) fetch(
 	}()
 	select {
 	case <-served:
-		res.body = response.body.Bytes()
-		res.header = response.header
+		res.body = response.Body.Bytes()
+		res.header = response.Header()
 		res.problem = response.problem(part)
 	case <-ctx.Done():
 		res.problem = timeoutProblem(part)
@@ -246,41 +247,31 @@ func (r Route) value(
 
 // recorder keeps the response of a part.
 type recorder struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
+	httpwriter.Buffer
 	// incomplete is set if the response was aborted or is too large.
 	incomplete bool
-}
-
-func (w *recorder) Header() http.Header { return w.header }
-
-func (w *recorder) WriteHeader(status int) {
-	if w.status == 0 && status >= http.StatusOK {
-		w.status = status
-	}
 }
 
 var errTooLarge = errors.New("the response of a part is too large")
 
 func (w *recorder) Write(b []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
-	w.incomplete = w.incomplete || w.body.Len()+len(b) > maxPartBytes
+	w.incomplete = w.incomplete || w.Body.Len()+len(b) > maxPartBytes
 	if w.incomplete {
 		return 0, errTooLarge
 	}
 
-	return w.body.Write(b)
+	return w.Body.Write(b)
 }
 
 // problem returns the problem that the response represents, or nil if the response is usable.
 func (w *recorder) problem(p Part) *httpproblem.Problem {
 	if !w.incomplete {
-		isSuccess := w.status >= http.StatusOK && w.status < http.StatusMultipleChoices
-		if isSuccess && json.Valid(w.body.Bytes()) {
+		isSuccess := w.Status >= http.StatusOK && w.Status < http.StatusMultipleChoices
+		if isSuccess && json.Valid(w.Body.Bytes()) {
 			return nil
 		}
-		if w.status >= http.StatusBadRequest {
+		if w.Status >= http.StatusBadRequest {
 			return w.decodeProblem()
 		}
 	}
@@ -292,13 +283,13 @@ func (w *recorder) problem(p Part) *httpproblem.Problem {
 // decodeProblem converts an error response to a problem.
 func (w *recorder) decodeProblem() *httpproblem.Problem {
 	var decoded httpproblem.Problem
-	_ = json.Unmarshal(w.body.Bytes(), &decoded) // a third-party backend may use another format
+	_ = json.Unmarshal(w.Body.Bytes(), &decoded) // a third-party backend may use another format
 
 	code := cmp.Or(decoded.Code, "part_failed")
-	title := cmp.Or(decoded.Title, http.StatusText(w.status))
-	problem := httpproblem.New(w.status, code, title, decoded.Detail, decoded.Errors...)
+	title := cmp.Or(decoded.Title, http.StatusText(w.Status))
+	problem := httpproblem.New(w.Status, code, title, decoded.Detail, decoded.Errors...)
 	for _, name := range []string{"Retry-After", "WWW-Authenticate"} {
-		if value := w.header.Get(name); value != "" {
+		if value := w.Header().Get(name); value != "" {
 			problem = problem.With(name, value)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
@@ -22,7 +23,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now()
 	call := &Call{Conn: w, Trace: trace.Of(r.Header), proxies: s.cfg.Proxies}
 	call.span = call.Trace.Begin(s.cfg.Tracer, r, "api")
-	out := &recorder{ResponseWriter: w}
+	out := &httpwriter.Recorder{ResponseWriter: w}
 	call.Writer, call.Request = out, r
 	header := out.Header()
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -41,7 +42,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			failure = s.handlePanic(call, out, recovered)
 		}
 
-		trace.End(call.span, r.Method, call.pattern, out.status)
+		trace.End(call.span, r.Method, call.pattern, out.Status)
 		s.logAccess(call, out, start, failure)
 	}()
 	defer func() {
@@ -107,9 +108,9 @@ func (s *Server) Report(call *Call, err error) Problem {
 }
 
 // writeProblem responds with the problem for err.
-func (s *Server) writeProblem(call *Call, out *recorder, err error) {
+func (s *Server) writeProblem(call *Call, out *httpwriter.Recorder, err error) {
 	problem := s.Report(call, err)
-	if out.status != 0 {
+	if out.Status != 0 {
 		// The response has already begun, so only a broken connection can show that it is incomplete.
 		panic(http.ErrAbortHandler)
 	}
@@ -133,7 +134,7 @@ func (s *Server) writeProblem(call *Call, out *recorder, err error) {
 }
 
 // handlePanic logs a panic with its stack, responds with an internal error, and returns that error.
-func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
+func (s *Server) handlePanic(c *Call, out *httpwriter.Recorder, recovered any) error {
 	s.cfg.Logger.Error("request panicked", "method", c.Request.Method, "path", c.Request.URL.Path,
 		"traceId", c.Trace.TraceID, "panic", redact.Panic(recovered), "stack", string(debug.Stack()))
 	err := NewProblem(CodeInternal, "Something went wrong in the server.")
@@ -142,7 +143,7 @@ func (s *Server) handlePanic(c *Call, out *recorder, recovered any) error {
 }
 
 // logAccess logs a finished request at debug level.
-func (s *Server) logAccess(call *Call, out *recorder, start time.Time, err error) {
+func (s *Server) logAccess(call *Call, out *httpwriter.Recorder, start time.Time, err error) {
 	ctx := call.Request.Context()
 	if !s.cfg.Logger.Enabled(ctx, slog.LevelDebug) {
 		return
@@ -151,8 +152,8 @@ func (s *Server) logAccess(call *Call, out *recorder, start time.Time, err error
 	attrs := []slog.Attr{
 		slog.String("method", call.Request.Method),
 		slog.String("path", call.Request.URL.Path),
-		slog.Int("status", out.status),
-		slog.Int64("bytes", out.bytes),
+		slog.Int("status", out.Status),
+		slog.Int64("bytes", out.Bytes),
 		slog.Duration("took", time.Since(start)),
 		slog.String("traceId", call.Trace.TraceID),
 	}
@@ -171,34 +172,6 @@ func (s *Server) logAccess(call *Call, out *recorder, start time.Time, err error
 
 	s.cfg.Logger.LogAttrs(ctx, slog.LevelDebug, "request", attrs...)
 }
-
-// recorder records the status and the size of a response.
-type recorder struct {
-	http.ResponseWriter
-	status int
-	bytes  int64
-}
-
-func (r *recorder) WriteHeader(status int) {
-	if r.status == 0 {
-		r.status = status
-	}
-
-	r.ResponseWriter.WriteHeader(status)
-}
-
-func (r *recorder) Write(b []byte) (int, error) {
-	if r.status == 0 {
-		r.status = http.StatusOK
-	}
-
-	n, err := r.ResponseWriter.Write(b)
-	r.bytes += int64(n)
-	return n, err
-}
-
-// Unwrap lets http.ResponseController reach the connection.
-func (r *recorder) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
 // WriteJSON responds with a JSON body.
 func (c *Call) WriteJSON(status int, body any) error {

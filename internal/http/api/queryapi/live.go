@@ -1,7 +1,6 @@
 package queryapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -15,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -128,7 +128,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 		return err
 	}
 
-	maps.Copy(q.w.Header(), result.header)
+	maps.Copy(q.w.Header(), result.Header())
 	q.w.Header().Del("ETag")
 	sse.Begin(q.w)
 
@@ -136,7 +136,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 	// first, and the second run does not wait for a change.
 	var moved <-chan struct{}
 	for {
-		if err := q.send(result.Bytes()); err != nil {
+		if err := q.send(result.Body.Bytes()); err != nil {
 			return nil // the caller has disconnected
 		}
 
@@ -154,7 +154,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 
 // rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
 // be out of date.
-func (q *liveQuery) rerun(ctx context.Context) (result *responseBuffer, moved <-chan struct{}, err error) {
+func (q *liveQuery) rerun(ctx context.Context) (result *httpwriter.Buffer, moved <-chan struct{}, err error) {
 	positions, moved := q.handler.cfg.Live.Watch(readstore.Model{
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,
@@ -175,14 +175,14 @@ func (q *liveQuery) rerun(ctx context.Context) (result *responseBuffer, moved <-
 }
 
 // run runs the ordinary query, with these values of Cqrs-After.
-func (q *liveQuery) run(ctx context.Context, after ...string) (*responseBuffer, error) {
+func (q *liveQuery) run(ctx context.Context, after ...string) (*httpwriter.Buffer, error) {
 	defer func() {
 		if q.endTurn != nil {
 			q.endTurn()
 			q.endTurn = nil
 		}
 	}()
-	out := &responseBuffer{header: http.Header{}}
+	out := &httpwriter.Buffer{}
 	call := *q.request
 	call.Writer = out
 	call.Live = q
@@ -282,12 +282,3 @@ func (q *liveQuery) sendProblem(ctx context.Context, err error) {
 	text, _ := json.Marshal(problem)     // cannot fail: a query's problem contains only strings and numbers
 	_ = sse.Send(q.w, sse.Problem, text) // fails only if the caller has disconnected
 }
-
-// responseBuffer is an http.ResponseWriter that stores the response of a run. The status is always 200.
-type responseBuffer struct {
-	bytes.Buffer
-	header http.Header
-}
-
-func (b *responseBuffer) Header() http.Header { return b.header }
-func (*responseBuffer) WriteHeader(int)       {}

@@ -66,7 +66,7 @@ func (h *Handler) Serve(call *apicore.Call) error {
 	}
 
 	response.sendTo(call.Writer)
-	h.cfg.Observe(h.route.Pattern(), response.status, time.Since(began))
+	h.cfg.Observe(h.route.Pattern(), response.Status, time.Since(began))
 	return nil
 }
 
@@ -147,7 +147,7 @@ func (h *Handler) run(call *apicore.Call, request *http.Request, body bufferedBo
 	traceID := call.Trace.TraceID
 	ctx := request.Context()
 	request.Body = io.NopCloser(bytes.NewReader(body.data))
-	response := &bufferedResponse{header: http.Header{}}
+	response := &bufferedResponse{}
 	returned := usercode.Go(func() error {
 		defer endCall()
 		defer body.release()

@@ -1,22 +1,16 @@
 package routeapi
 
 import (
-	"bytes"
 	"fmt"
 	"maps"
 	"net/http"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 )
 
 // bufferedResponse is the http.ResponseWriter of a custom handler. Nothing is sent until the handler has succeeded, so
 // an error, a panic or a timeout can always replace a partial response with a problem.
-type bufferedResponse struct {
-	header http.Header
-	// status is 0 until the handler has set it, or has begun the body.
-	status int
-	body   bytes.Buffer
-}
-
-func (b *bufferedResponse) Header() http.Header { return b.header }
+type bufferedResponse struct{ httpwriter.Buffer }
 
 // WriteHeader ignores informational responses (1xx). Like net/http, it panics if the status is invalid.
 func (b *bufferedResponse) WriteHeader(status int) {
@@ -24,14 +18,7 @@ func (b *bufferedResponse) WriteHeader(status int) {
 		panic(fmt.Sprintf("invalid status %d", status))
 	}
 
-	if b.status == 0 && status >= http.StatusOK {
-		b.status = status
-	}
-}
-
-func (b *bufferedResponse) Write(data []byte) (int, error) {
-	b.WriteHeader(http.StatusOK)
-	return b.body.Write(data)
+	b.Buffer.WriteHeader(status)
 }
 
 // sendTo writes the response. It is not cached, unless the handler has set Cache-Control, because it usually depends
@@ -40,11 +27,11 @@ func (b *bufferedResponse) Write(data []byte) (int, error) {
 func (b *bufferedResponse) sendTo(w http.ResponseWriter) {
 	b.WriteHeader(http.StatusOK)
 	w.Header().Set("Cache-Control", "no-store")
-	if b.body.Len() > 0 {
+	if b.Body.Len() > 0 {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	}
 
-	maps.Copy(w.Header(), b.header)
-	w.WriteHeader(b.status)
-	_, _ = w.Write(b.body.Bytes()) // fails only if the caller has disconnected
+	maps.Copy(w.Header(), b.Header())
+	w.WriteHeader(b.Status)
+	_, _ = w.Write(b.Body.Bytes()) // fails only if the caller has disconnected
 }

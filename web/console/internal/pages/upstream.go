@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 )
 
 // deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that
@@ -239,41 +240,21 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		incoming.Body = http.NoBody
 	}
 
-	w := &recorder{header: http.Header{}}
+	w := &httpwriter.Buffer{}
 	t.ServeHTTP(w, incoming)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
 
 	return &http.Response{
-		Status:        http.StatusText(w.status),
-		StatusCode:    max(w.status, http.StatusOK),
+		Status:        http.StatusText(w.Status),
+		StatusCode:    max(w.Status, http.StatusOK),
 		Proto:         "HTTP/1.1",
 		ProtoMajor:    1,
 		ProtoMinor:    1,
-		Header:        w.header,
-		Body:          io.NopCloser(&w.body),
-		ContentLength: int64(w.body.Len()),
+		Header:        w.Header(),
+		Body:          io.NopCloser(&w.Body),
+		ContentLength: int64(w.Body.Len()),
 		Request:       r,
 	}, nil
-}
-
-// recorder is an http.ResponseWriter that stores the response in memory.
-type recorder struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-}
-
-func (w *recorder) Header() http.Header { return w.header }
-
-func (w *recorder) WriteHeader(status int) {
-	if w.status == 0 && status >= http.StatusOK {
-		w.status = status
-	}
-}
-
-func (w *recorder) Write(b []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	return w.body.Write(b)
 }

@@ -25,9 +25,9 @@ func (g *Gateway) logRequest(call *call) {
 		method = "other" // otherwise clients could create any number of metric labels
 	}
 
-	trace.End(call.span, method, pattern, call.w.status)
+	trace.End(call.span, method, pattern, call.w.Status)
 	if g.cfg.OnResponse != nil {
-		response := Response{Route: pattern, Method: method, Status: call.w.status, Took: took}
+		response := Response{Route: pattern, Method: method, Status: call.w.Status, Took: took}
 		if !call.streamBegan.IsZero() {
 			response.Took = call.streamBegan.Sub(call.began)
 		}
@@ -35,11 +35,11 @@ func (g *Gateway) logRequest(call *call) {
 		g.cfg.OnResponse(response)
 	}
 
-	rejected := call.w.status == http.StatusUnauthorized || call.w.status == http.StatusForbidden ||
-		call.w.status == http.StatusTooManyRequests
+	rejected := call.w.Status == http.StatusUnauthorized || call.w.Status == http.StatusForbidden ||
+		call.w.Status == http.StatusTooManyRequests
 	logAudit := rejected || call.route != nil && call.route.Audit
 	// A request that the client has cancelled is not a failure of the server.
-	failed := call.w.status >= http.StatusInternalServerError && call.err != nil && call.r.Context().Err() == nil
+	failed := call.w.Status >= http.StatusInternalServerError && call.err != nil && call.r.Context().Err() == nil
 	ctx := context.WithoutCancel(call.r.Context())
 	level := slog.LevelInfo
 	if failed {
@@ -55,8 +55,8 @@ func (g *Gateway) logRequest(call *call) {
 		slog.String("method", truncate(call.r.Method)),
 		slog.String("path", truncate(path)),
 		slog.String("route", pattern),
-		slog.Int("status", call.w.status),
-		slog.Int64("bytes", call.w.bytes),
+		slog.Int("status", call.w.Status),
+		slog.Int64("bytes", call.w.Bytes),
 		slog.Duration("took", took),
 		slog.String("address", call.source.String()),
 		slog.String("principal", call.caller.OutsideTenant().String()),
@@ -78,7 +78,7 @@ func (g *Gateway) logRequest(call *call) {
 
 	if logAudit {
 		// the reason is logged, but not sent to the caller
-		if call.w.status == http.StatusUnauthorized && call.err != nil {
+		if call.w.Status == http.StatusUnauthorized && call.err != nil {
 			attrs = append(attrs, slog.String("reason", call.err.Error()))
 		}
 

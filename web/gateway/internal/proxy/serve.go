@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
@@ -22,7 +23,7 @@ import (
 
 // call is a request on its way through the gateway.
 type call struct {
-	w *responseWriter
+	w *httpwriter.Recorder
 	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
 	// large.
 	conn  http.ResponseWriter
@@ -58,7 +59,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	call := &call{
-		w:           &responseWriter{ResponseWriter: w},
+		w:           &httpwriter.Recorder{ResponseWriter: w, Filter: removeInternalResponseHeaders},
 		conn:        w,
 		r:           r,
 		trace:       trace.Of(r.Header),
@@ -87,7 +88,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	if g.origins.CORS != nil {
 		g.origins.CORS.HandlerFunc(call.w, r)
-		if call.w.status != 0 { // the CORS handler has responded to a preflight request
+		if call.w.Status != 0 { // the CORS handler has responded to a preflight request
 			return
 		}
 	}
@@ -98,7 +99,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.serve(call, call.w)
 	}
 
-	if call.w.status == 0 { // as in net/http, a handler that writes nothing responds with 200
+	if call.w.Status == 0 { // as in net/http, a handler that writes nothing responds with 200
 		call.w.WriteHeader(http.StatusOK)
 	}
 }
@@ -277,7 +278,7 @@ func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 	}
 
 	call.code, call.err = p.Code, err
-	if call.w.status != 0 {
+	if call.w.Status != 0 {
 		panic(http.ErrAbortHandler) // the response has begun, and only a broken connection shows that it is incomplete
 	}
 
