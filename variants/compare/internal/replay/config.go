@@ -3,7 +3,6 @@ package replay
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -140,6 +139,3 @@ func (c Config) withDefaults() (Config, error) {
 func (c *Config) inRange(t time.Time) bool {
 	return (c.From.IsZero() || !t.Before(c.From)) && (c.To.IsZero() || t.Before(c.To))
 }
-
-// tempDir creates the folder for states that do not fit into memory.
-func tempDir() (string, error) { return os.MkdirTemp("", "cqrsflow-compare-") }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -260,7 +260,9 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 		return built, "unreadable", nil //nolint:nilerr // the format must have changed since it was decided
 	}
 
-	body, err := r.decode(&command, contentType, rec.command.Value)
+	body, err := usercode.CatchResult(func() (any, error) {
+		return r.cfg.Log.Member(command.Aggregate).Codec.DecodeCommand(command.Type, contentType, rec.command.Value)
+	})
 	if err != nil {
 		return built, "unreadable", nil //nolint:nilerr // as above
 	}
@@ -335,17 +337,6 @@ func (rec *recordedCommand) principal() string {
 	return rec.events[0].Principal
 }
 
-// decode decodes a command. A panic of the codec becomes an error.
-func (r *replay) decode(c *wire.Command, content string, data []byte) (body any, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			body = nil
-			err = fmt.Errorf("%w: panic: %v", event.ErrMalformed, reason)
-		}
-	}()
-	return r.cfg.Log.Member(c.Aggregate).Codec.DecodeCommand(c.Type, content, data)
-}
-
 // fold applies a recorded event to its stream, under both variants.
 func (r *replay) fold(env *recordedEvent) error {
 	stream, err := r.states.get(env.Key())
@@ -367,7 +358,9 @@ func (r *replay) fold(env *recordedEvent) error {
 	r.tally.folded++
 	snapshots := stream.snapshotCount()
 	for i := range snapshots {
-		stream.snapshots[i], err = r.extend(stream.typ, stream.snapshots[i], &env.Envelope, r.cfg.Diverge)
+		stream.snapshots[i], err = usercode.CatchResult(func() (aggregates.Snapshot, error) {
+			return r.extend(stream.typ, stream.snapshots[i], &env.Envelope, r.cfg.Diverge)
+		})
 		if errors.Is(err, event.ErrCorrupt) {
 			return fmt.Errorf("partition %d: %w", r.partition, err)
 		}
@@ -382,19 +375,14 @@ func (r *replay) fold(env *recordedEvent) error {
 	return nil
 }
 
-// extend applies an event to a snapshot. A panic becomes an error. If ignoreVersion is set, the event may have any
-// stream version, because with Diverge a variant's stream may have more or fewer events than the live stream.
+// extend applies an event to a snapshot. If ignoreVersion is set, the event may have any stream version, because with
+// Diverge a variant's stream may have more or fewer events than the live stream.
 func (r *replay) extend(
 	typ *aggregates.Type,
 	snapshot aggregates.Snapshot,
 	env *event.Envelope,
 	ignoreVersion bool,
-) (next aggregates.Snapshot, err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("%w: fold %s: panic: %s", event.ErrUndecodable, env.ID(), redact.Panic(reason))
-		}
-	}()
+) (aggregates.Snapshot, error) {
 	snapshot.State = typ.Funcs.Copy(snapshot.State) // variants may still be reading the old state
 	if !ignoreVersion {
 		return typ.Extend(snapshot, env)

@@ -150,7 +150,7 @@ func (s *states) trim() error {
 // spill writes an entry to the temporary database, which it creates on first use.
 func (s *states) spill(stream *entry) (err error) {
 	if s.db == nil {
-		if s.dir, err = tempDir(); err != nil {
+		if s.dir, err = os.MkdirTemp("", "cqrsflow-compare-"); err != nil {
 			return err
 		}
 
@@ -278,11 +278,7 @@ func (s *states) decode(buf []byte, stream *entry) error {
 // close closes the temporary database and deletes its folder.
 func (s *states) close() error {
 	if s.db == nil {
-		if s.dir != "" {
-			return os.RemoveAll(s.dir)
-		}
-
-		return nil
+		return os.RemoveAll(s.dir) // does nothing if there is no folder
 	}
 
 	return errors.Join(s.db.Close(), os.RemoveAll(s.dir))
