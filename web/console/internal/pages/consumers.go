@@ -10,69 +10,15 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
 
 // consumersPath is the API's path of the consumers. Unlike GET /v1/pipeline, it includes the removed consumers.
 const consumersPath = "/v1/pipeline/consumers"
 
-// consumer is the status of a consumer of any kind.
-type consumer struct {
-	Name, Kind string
-	// State is running, failing, stopped, pausing, paused or removed.
-	State   string
-	Running bool
-	// Pause is nil unless an operator has paused the consumer.
-	Pause *struct {
-		Since      time.Time
-		By, Reason string
-	}
-	// Topic is set for an inbound or outbound topic. Problem explains why the consumer cannot continue.
-	Topic, Problem string
-	Reads          []consumerInput
-	Lag, Waiting   int64
-	// Rate is in records per second. P50 and P99 are percentiles of the time until an event is applied, in seconds.
-	Rate, P50, P99 float64
-	DeadLettered   int `json:"deadLetters"` // the number of dead-lettered streams
-	Streams        []blockedStream
-	// Rebuild is the progress of the current rebuild, or nil.
-	Rebuild     *struct{ Version, Done, Total int64 }
-	Rebuildable bool
-	// Inbound is nil unless the consumer reads a foreign topic. DeadLettered then counts records.
-	Inbound *inboundTopic
-}
-
-// blockedStream is a stream with an event that a consumer could not handle.
-type blockedStream struct {
-	Aggregate, Stream, Reason string
-	Events                    int
-	Since                     time.Time
-	Retry                     bool
-	// Waiting is set if the events are retried automatically. Otherwise they are dead letters.
-	Waiting *struct {
-		Key      string
-		Attempts int
-		RetryAt  time.Time
-	}
-}
-
-// inboundTopic is the progress of a consumer in a foreign topic.
-type inboundTopic struct {
-	Partitions []partition
-	Records    []struct {
-		ID, Offset          int64
-		Partition, Attempts int
-		Key, Reason         string
-		Waiting             bool
-		Since               time.Time
-	}
-}
-
-// consumerInput is an aggregate type whose events a consumer reads, with the consumer's lag in these events.
-type consumerInput struct {
-	Aggregate  string
-	Lag        int64
-	Partitions []partition
-}
+// consumer is the status of a consumer of any kind, with the methods that the templates need.
+type consumer pipelineapi.Consumer
 
 // Path returns the path of the consumer's page.
 func (c *consumer) Path() string { return consumerPagePath(c.Name) }
@@ -83,7 +29,7 @@ func consumerPagePath(name string) string { return Root + "/pipeline/" + url.Pat
 // fine.
 func (c *consumer) Health() string {
 	switch {
-	case c.State == "removed":
+	case c.State == pipelineapi.StateRemoved:
 		return "removed"
 	case c.Pause != nil:
 		return "paused"
@@ -245,22 +191,8 @@ type seekData struct {
 	To          string
 	All         bool
 	// Plan is nil before the form is sent, and if there is a Problem.
-	Plan    *seekPlan
+	Plan    *seek.Plan
 	Problem *problem
-}
-
-// seekPlan describes what a seek repeats and skips.
-type seekPlan struct {
-	Moves []struct {
-		Topic              string
-		Partition          int32
-		From               *int64
-		To, Repeats, Skips int64
-	}
-	Repeats, Skips, DeadLetters int64
-	UpperBound, Executed        bool
-	Old                         int64
-	Notes                       []string
 }
 
 // seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
@@ -300,7 +232,7 @@ type streamBlocks struct {
 
 // streamBlock is a stream's dead letters or waiting events in one consumer.
 type streamBlock struct {
-	blockedStream
+	pipelineapi.BlockedStream
 	Consumer string
 	Paused   bool
 }
@@ -329,7 +261,7 @@ func (c *call) blocksOf(agg *aggregate, id, path string) streamBlocks {
 	blocks := streamBlocks{Unknown: ignoreRejection(err) != nil}
 	for _, item := range list.Items {
 		for _, stream := range item.Streams {
-			block := streamBlock{blockedStream: stream, Consumer: item.Name, Paused: item.Pause != nil}
+			block := streamBlock{BlockedStream: stream, Consumer: item.Name, Paused: item.Pause != nil}
 			blocks.Items = append(blocks.Items, block)
 		}
 	}

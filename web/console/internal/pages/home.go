@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
 
 // pipeline is the API's response to GET /v1/pipeline.
@@ -19,26 +21,7 @@ type pipeline struct {
 }
 
 // flow contains the statistics of command processing for one aggregate type.
-type flow struct {
-	Aggregate        string
-	Commands, Events float64 // per second
-	P50, P99         float64 // percentiles of the time that callers waited for an outcome, in seconds
-	Minute           []int   // the number of events in each second of the last minute
-	Waiting          int64   // the number of commands that have not been decided yet
-	Rejected         int     `json:"refused"`
-	Partitions       []partition
-	Rejections       []struct {
-		Stream, CommandID, Command, Code, Detail string
-		Time                                     time.Time
-	} `json:"refusals"`
-}
-
-// partition is the status of a Kafka partition. Owner is empty if no process handles the partition.
-type partition struct {
-	Partition int32
-	Owner     string
-	Lag       int64
-}
+type flow pipelineapi.AggregateFlow
 
 // lagThreshold is the lag, in records, at which command processing or a consumer counts as behind. A smaller lag is
 // normal.
@@ -50,7 +33,7 @@ const liveInterval = 2
 // State returns the health of command processing: stopped, behind or fine.
 func (f *flow) State() string {
 	switch {
-	case slices.ContainsFunc(f.Partitions, func(p partition) bool { return p.Owner == "" }):
+	case slices.ContainsFunc(f.Partitions, func(p pipelineapi.FlowPartition) bool { return p.Owner == "" }):
 		return "stopped"
 	case f.Waiting >= lagThreshold:
 		return "behind"

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 // listData is the data of a list's page.
@@ -27,14 +29,8 @@ type listResponse struct {
 	Items  []map[string]json.RawMessage
 	Total  *int64
 	More   bool
-	Facets map[string][]count
+	Facets map[string][]queryapi.Facet
 	Cursor string
-}
-
-// count is an entry of a facet: a value of a field, and the number of rows with that value.
-type count struct {
-	Value string
-	Count int64
 }
 
 // money is an amount as the API writes it.

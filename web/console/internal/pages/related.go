@@ -3,7 +3,8 @@ package pages
 import (
 	"net/url"
 	"strconv"
-	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 // relatedEvent is an event in the API's list of events with the same correlation ID.
@@ -31,16 +32,10 @@ type cause struct {
 type relatedData struct {
 	ID       string
 	Causes   []*cause
-	Rejected []rejectedCommand
+	Rejected []queryapi.RelatedCommand
 	Count    int    // the number of events and rejected commands on this page
 	Next     string // the cursor of the next page
 	Continue bool   // this is not the first page
-}
-
-// rejectedCommand is a rejected command to any stream.
-type rejectedCommand struct {
-	Aggregate, Stream, CommandID, Code, Detail string
-	Time                                       time.Time
 }
 
 // related shows everything with one correlation ID, in all streams: commands, their events, and the commands that
@@ -55,7 +50,7 @@ func (c *call) related() error {
 
 	var found struct {
 		Items    []*relatedEvent
-		Rejected []rejectedCommand `json:"refused"`
+		Rejected []queryapi.RelatedCommand `json:"refused"`
 		Cursor   string
 	}
 	if err := c.get("/v1/events?"+query.Encode(), &found); err != nil {

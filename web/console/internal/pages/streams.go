@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 // streamEvent is an event as the API lists it.
@@ -113,17 +115,12 @@ type streamRejection struct {
 	Times int
 }
 
-// preview is the outcome that a command would have now.
-type preview struct {
-	Command, Code, Detail string
-	Accepted              bool
-}
-
-type previews []preview
+// previews are the outcomes that commands would have now.
+type previews []queryapi.Preview
 
 // WithAccepted returns the previews whose Accepted field has the given value.
 func (p previews) WithAccepted(accepted bool) previews {
-	return slices.DeleteFunc(slices.Clone(p), func(candidate preview) bool { return candidate.Accepted != accepted })
+	return slices.DeleteFunc(slices.Clone(p), func(v queryapi.Preview) bool { return v.Accepted != accepted })
 }
 
 // RejectedAfter returns the commands that were rejected after an event, the oldest first.

@@ -11,8 +11,8 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -78,7 +78,7 @@ func parseViews() (views, error) {
 		// "stream" returns a stream's address, from the aggregate or boundary name and the key in the pipeline's
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
-		"group":  func(n int64) string { return groupDigits(strconv.FormatInt(n, 10)) },
+		"group":  formatInteger,
 		"device": deviceName,
 		"dict":   dict,
 	}
@@ -113,6 +113,11 @@ func parseViews() (views, error) {
 	}
 
 	return parsed, nil
+}
+
+// formatInteger formats an integer of any size, or a pointer to one, with groupDigits.
+func formatInteger(n any) string {
+	return groupDigits(fmt.Sprint(reflect.Indirect(reflect.ValueOf(n))))
 }
 
 // groupDigits inserts a comma between every three digits of a number's whole part.
