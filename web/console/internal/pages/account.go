@@ -70,10 +70,6 @@ func (c *call) accountPage(data *accountData) error {
 
 // changeAccount performs an action on the user's own account.
 func (c *call) changeAccount() error {
-	if err := c.r.ParseForm(); err != nil {
-		return badRequest("The form could not be read.")
-	}
-
 	form := c.r.PostForm
 	action := c.r.PathValue("action")
 	data := &accountData{}

@@ -129,26 +129,26 @@ func (c *Console) routes() http.Handler {
 	private("GET "+Root+"/find", (*call).find)
 	private("GET "+Root+"/pipeline/{name}", (*call).consumerPage)
 	private("GET "+Root+"/pipeline/{name}/commands", (*call).flowPage)
-	private("GET "+Root+"/pipeline/{name}/seek", (*call).seek)
-	private("POST "+Root+"/pipeline/{name}/seek", (*call).seek)
-	private("POST "+Root+"/pipeline/{name}/{action}", (*call).changeConsumer)
+	private("GET "+Root+"/pipeline/{name}/seek", withForm((*call).seek))
+	private("POST "+Root+"/pipeline/{name}/seek", withForm((*call).seek))
+	private("POST "+Root+"/pipeline/{name}/{action}", withForm((*call).changeConsumer))
 	private("GET "+Root+"/consumers", (*call).consumers)
 	private("GET "+Root+"/schedules", (*call).schedules)
-	private("POST "+Root+"/schedules/{name}/{action}", (*call).changeSchedule)
+	private("POST "+Root+"/schedules/{name}/{action}", withForm((*call).changeSchedule))
 	private("GET "+Root+"/streams/{aggregate}/{id}", (*call).stream)
 	private("GET "+Root+"/outcomes/{aggregate}/{id}", (*call).outcome)
 	private("GET "+Root+"/related", (*call).related)
 	private("GET "+Root+"/send", (*call).sendPage)
-	private("POST "+Root+"/send", (*call).send)
+	private("POST "+Root+"/send", withForm((*call).send))
 	private("GET "+Root+"/lists/{aggregate}", (*call).list)
 	private("GET "+Root+"/queries/{query...}", (*call).query)
 	private("GET "+Root+"/experiments", (*call).experiments)
 	private("GET "+Root+"/experiments/{id}", (*call).experiment)
 	private("GET "+Root+"/users", (*call).users)
 	private("GET "+Root+"/users/{id}", (*call).user)
-	private("POST "+Root+"/users/{id}/{action}", (*call).administer)
+	private("POST "+Root+"/users/{id}/{action}", withForm((*call).administer))
 	private("GET "+Root+"/account", (*call).account)
-	private("POST "+Root+"/account/{action}", (*call).changeAccount)
+	private("POST "+Root+"/account/{action}", withForm((*call).changeAccount))
 	private(Root+"/", func(*call) error { return notFound("This page does not exist.") })
 	mux.Handle("GET "+Root, http.RedirectHandler(Root+"/", http.StatusSeeOther))
 	mux.Handle("GET /{$}", http.RedirectHandler(Root+"/", http.StatusSeeOther)) // a gateway has no other page there
@@ -229,6 +229,17 @@ func requireLogin(handle func(*call) error) func(*call) error {
 		}
 
 		return err
+	}
+}
+
+// withForm parses the request's form before it calls the handler.
+func withForm(handle func(*call) error) func(*call) error {
+	return func(c *call) error {
+		if err := c.r.ParseForm(); err != nil {
+			return badRequest("The form could not be read.")
+		}
+
+		return handle(c)
 	}
 }
 

@@ -143,10 +143,6 @@ var consumerActions = map[string][]string{
 
 // changeConsumer carries out one of consumerActions.
 func (c *call) changeConsumer() error {
-	if err := c.r.ParseForm(); err != nil {
-		return badRequest("The form could not be read.")
-	}
-
 	name, action := c.r.PathValue("name"), c.r.PathValue("action")
 	fields, exists := consumerActions[action]
 	if !exists {
@@ -198,10 +194,6 @@ type seekData struct {
 // seek shows the form that moves a consumer. For a POST, it also shows the plan. Only the form below the plan has the
 // field "yes", with which the API executes the plan.
 func (c *call) seek() error {
-	if err := c.r.ParseForm(); err != nil {
-		return badRequest("The form could not be read.")
-	}
-
 	found, err := c.findConsumer()
 	if err != nil {
 		return err

@@ -20,28 +20,15 @@ type listedExperiment struct {
 
 // experiments shows the list of experiments.
 func (c *call) experiments() error {
-	query := url.Values{"limit": {"50"}}
-	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
-		query.Set("cursor", cursor)
-	}
-
-	var list struct {
-		Items  []listedExperiment
-		Cursor string
-	}
-	if err := c.get("/v1/experiments?"+query.Encode(), &list); err != nil {
+	items, next, err := getPage[listedExperiment](c, "/experiments", c.pageQuery())
+	if err != nil {
 		return err
-	}
-
-	next := ""
-	if list.Cursor != "" {
-		next = Root + "/experiments?" + url.Values{"cursor": {list.Cursor}}.Encode()
 	}
 
 	return c.render("experiments", page{
 		Title:  "Experiments",
 		Active: "experiments",
-		Data:   map[string]any{"Items": list.Items, "Next": next},
+		Data:   map[string]any{"Items": items, "Next": next},
 	})
 }
 

@@ -30,10 +30,6 @@ func (c *call) schedules() error {
 
 // changeSchedule runs a schedule now, or skips its next occurrence.
 func (c *call) changeSchedule() error {
-	if err := c.r.ParseForm(); err != nil {
-		return badRequest("The form could not be read.")
-	}
-
 	action := c.r.PathValue("action")
 	path := schedulesPath + "/" + url.PathEscape(c.r.PathValue("name")) + "/" + action
 	switch action {

@@ -34,9 +34,6 @@ func (c *call) sendPage() error {
 	if err != nil {
 		return err
 	}
-	if data.Command == nil {
-		return notFound("This command does not exist.")
-	}
 
 	var example map[string]any
 	_ = json.Unmarshal(data.Command.Example, &example) // without an example, the form is empty
@@ -50,10 +47,10 @@ func (c *call) sendPage() error {
 	}
 
 	data.Fields = data.Catalog.fields(data.Command.Schema, example)
-	return c.render("send", page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data})
+	return c.renderSend(data, http.StatusOK)
 }
 
-// sendData builds the page's data from URL or form parameters. Its Command is nil if there is no such command.
+// sendData builds the page's data from URL or form parameters. It fails if there is no such command.
 func (c *call) sendData(params url.Values) (*sendData, error) {
 	known, err := c.loadCatalog()
 	if err != nil {
@@ -75,26 +72,21 @@ func (c *call) sendData(params url.Values) (*sendData, error) {
 	if data.Aggregate != nil {
 		data.Command = data.Aggregate.findCommand(params.Get("command"))
 	}
-	if data.Command != nil {
-		data.Path = "/v1/" + data.Aggregate.Plural + "/" + url.PathEscape(data.ID) + "/" + data.Command.Name
+	if data.Command == nil {
+		return nil, notFound("This command does not exist.")
 	}
+
+	data.Path = "/v1/" + data.Aggregate.Plural + "/" + url.PathEscape(data.ID) + "/" + data.Command.Name
 
 	return data, nil
 }
 
 // send sends the command, and shows the outcome above the form.
 func (c *call) send() error {
-	if err := c.r.ParseForm(); err != nil {
-		return badRequest("The form could not be read.")
-	}
-
 	form := c.r.PostForm
 	data, err := c.sendData(form)
 	if err != nil {
 		return err
-	}
-	if data.Command == nil {
-		return notFound("This command does not exist.")
 	}
 
 	filled := data.Catalog.readForm(data.Command.Schema, form, "")
@@ -106,7 +98,7 @@ func (c *call) send() error {
 
 	switch {
 	case form.Get("more") != "": // the user wants one more item in a list
-		return c.render("send", page{Title: data.Command.Summary, Active: data.Aggregate.Plural, Data: data})
+		return c.renderSend(data, http.StatusOK)
 	case data.ID == "":
 		problems = append(problems, fieldError{"ID", "is missing"})
 	}
@@ -118,19 +110,14 @@ func (c *call) send() error {
 			Detail: "Some fields are invalid.",
 			Errors: problems,
 		}
-		return c.render("send", page{
-			Title:  data.Command.Summary,
-			Active: data.Aggregate.Plural,
-			Status: data.Problem.Status,
-			Data:   data,
-		})
+		return c.renderSend(data, data.Problem.Status)
 	}
 
 	if err := c.deliver(data, body); err != nil {
 		return err
 	}
 
-	status := 0
+	status := http.StatusOK
 	switch result := data.Outcome; {
 	case result == nil:
 		status = min(data.Problem.Status, http.StatusInternalServerError)
@@ -146,12 +133,12 @@ func (c *call) send() error {
 		data.Key = newKey() // submitting the form again sends a new command
 	}
 
-	return c.render("send", page{
-		Title:  data.Command.Summary,
-		Active: data.Aggregate.Plural,
-		Status: status,
-		Data:   data,
-	})
+	return c.renderSend(data, status)
+}
+
+func (c *call) renderSend(data *sendData, status int) error {
+	title := data.Command.Summary
+	return c.render("send", page{Title: title, Active: data.Aggregate.Plural, Status: status, Data: data})
 }
 
 // deliver sends the command, and sets data.Outcome or data.Problem. A problem that the page can show next to the form

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"net/url"
@@ -23,33 +24,22 @@ func (u *user) Has(role string) bool { return slices.Contains(u.Roles, role) }
 
 // users shows a page of users, or the user with a given email address.
 func (c *call) users() error {
-	query := url.Values{"limit": {"50"}}
-	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
-		query.Set("cursor", cursor)
-	}
+	query := c.pageQuery()
 
 	email := strings.TrimSpace(c.r.URL.Query().Get("email"))
 	if email != "" {
 		query = url.Values{"email": {email}}
 	}
 
-	var list struct {
-		Items  []user
-		Cursor string
-	}
-	if err := c.get("/v1/users?"+query.Encode(), &list); err != nil {
+	items, next, err := getPage[user](c, "/users", query)
+	if err != nil {
 		return err
-	}
-
-	next := ""
-	if list.Cursor != "" {
-		next = Root + "/users?" + url.Values{"cursor": {list.Cursor}}.Encode()
 	}
 
 	return c.render("users", page{
 		Title:  "Users",
 		Active: "users",
-		Data:   map[string]any{"Items": list.Items, "Next": next, "Email": email},
+		Data:   map[string]any{"Items": items, "Next": next, "Email": email},
 	})
 }
 
@@ -87,10 +77,7 @@ func (c *call) userPage(rejection *problem) error {
 		status = rejection.Status
 	}
 
-	title := data.User.Name
-	if title == "" {
-		title = data.User.ID
-	}
+	title := cmp.Or(data.User.Name, data.User.ID)
 
 	return c.render("user", page{Title: title, Active: "users", Status: status, Data: data})
 }
@@ -99,10 +86,6 @@ func (c *call) userPage(rejection *problem) error {
 func (c *call) administer() error {
 	id := c.r.PathValue("id")
 	action := c.r.PathValue("action")
-	if err := c.r.ParseForm(); err != nil {
-		return badRequest("The form could not be read.")
-	}
-
 	var body any = struct{}{}
 	switch action {
 	case "lock":
