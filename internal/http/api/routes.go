@@ -110,7 +110,7 @@ func (a *API) addPipelineRoutes() {
 		a.add(nil, apicore.Route{
 			Method: operation.Method,
 			Path:   operation.Path,
-			Query:  operation.QueryParams(),
+			Query:  apicore.TextParams(operation.Query),
 			Handle: func(call *apicore.Call) error { return pipeline.ServeOperation(call, operation) },
 		})
 	}
@@ -182,7 +182,7 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 		a.add(documents.DescribeCustomQuery(custom), apicore.Route{
 			Method: http.MethodGet,
 			Path:   custom.Path,
-			Query:  queryapi.CustomQueryParams(custom),
+			Query:  apicore.TextParams(custom.Params),
 			Live:   true,
 			Handle: func(call *apicore.Call) error { return queries.RunCustomQuery(call, custom) },
 		})

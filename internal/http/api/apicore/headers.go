@@ -78,12 +78,8 @@ func (p Preferences) Timeout() time.Duration { return max(p.wait, queryservice.M
 
 // ParseNatural parses a whole number without a sign.
 func ParseNatural(s string) (int64, bool) {
-	if s == "" || strings.Trim(s, "0123456789") != "" {
-		return 0, false
-	}
-
-	n, err := strconv.ParseInt(s, 10, 64)
-	return n, err == nil
+	n, err := strconv.ParseUint(s, 10, 63)
+	return int64(n), err == nil
 }
 
 // SplitList splits headers whose values are comma-separated lists.

@@ -1,6 +1,9 @@
 package apicore
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
@@ -29,6 +32,15 @@ func (p QueryParam) Repeated() QueryParam {
 // TextParam returns a parameter that accepts any text.
 func TextParam(name, description string) QueryParam {
 	return QueryParam{Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString}}
+}
+
+// TextParams returns a TextParam for each name and description in a map, sorted by name.
+func TextParams(descriptions map[string]string) (params []QueryParam) {
+	for _, name := range slices.Sorted(maps.Keys(descriptions)) {
+		params = append(params, TextParam(name, descriptions[name]))
+	}
+
+	return params
 }
 
 // FormattedParam returns a parameter that accepts a text in a JSON Schema format, such as "date-time".

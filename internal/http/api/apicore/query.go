@@ -9,8 +9,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// QueryRequest reads the headers that all queries have in common.
+// QueryRequest reads the headers that all queries have in common. Call it after reading the query parameters, because
+// it also reports the first malformed parameter.
 func QueryRequest(call *Call) (queryservice.Request, error) {
+	if err := call.Params.Err(); err != nil {
+		return queryservice.Request{}, err
+	}
+
 	after, err := wire.ParsePositions(strings.Join(call.Request.Header.Values("Cqrs-After"), ","))
 	if err != nil {
 		return queryservice.Request{}, Malformed("Cqrs-After",

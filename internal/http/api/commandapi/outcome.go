@@ -230,10 +230,6 @@ func (h *Handler) ListOutcomes(call *apicore.Call) error {
 		before = int64(call.Params.Version("cursor", 0))
 	}
 
-	if err := call.Params.Err(); err != nil {
-		return err
-	}
-
 	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
@@ -295,9 +291,6 @@ func (h *Handler) GetOutcome(call *apicore.Call) error {
 	}
 
 	withContent := call.Params.OneOf("content", "true") != ""
-	if err := call.Params.Err(); err != nil {
-		return err
-	}
 
 	req, err := apicore.QueryRequest(call)
 	if err != nil {

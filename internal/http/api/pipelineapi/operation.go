@@ -18,16 +18,6 @@ type Operation struct {
 	Handle func(ctx context.Context, args map[string]string) (any, error)
 }
 
-// QueryParams returns the query parameters that the operation accepts.
-func (o Operation) QueryParams() []apicore.QueryParam {
-	var params []apicore.QueryParam
-	for name, about := range o.Query {
-		params = append(params, apicore.TextParam(name, about))
-	}
-
-	return params
-}
-
 // ServeOperation checks the caller's permission, and serves an operation of a feature.
 func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error {
 	if err := h.checkOperation(call, operation); err != nil {

@@ -2,8 +2,6 @@ package queryapi
 
 import (
 	"errors"
-	"maps"
-	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
@@ -44,14 +42,4 @@ func customQueryError(err error) error {
 	}
 
 	return err
-}
-
-// CustomQueryParams returns the query parameters that a custom query accepts.
-func CustomQueryParams(custom queryservice.CustomQuery) []apicore.QueryParam {
-	var out []apicore.QueryParam
-	for _, name := range slices.Sorted(maps.Keys(custom.Params)) {
-		out = append(out, apicore.TextParam(name, custom.Params[name]))
-	}
-
-	return out
 }

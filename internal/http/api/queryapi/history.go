@@ -29,10 +29,6 @@ func (h *Handler) ListEvents(call *apicore.Call) error {
 		after = params.Version("cursor", 0)
 	}
 
-	if err := params.Err(); err != nil {
-		return err
-	}
-
 	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
@@ -72,9 +68,6 @@ func (h *Handler) GetState(call *apicore.Call) error {
 		Version:     call.Params.Version("version", 1),
 		RecordedAt:  call.Params.Time("recordedAt"),
 		EffectiveAt: call.Params.Time("effectiveAt"),
-	}
-	if err := call.Params.Err(); err != nil {
-		return err
 	}
 
 	req, err := apicore.QueryRequest(call)

@@ -50,9 +50,6 @@ func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 		Search: call.Params.Text("q"),
 		Count:  true,
 	}
-	if err := call.Params.Err(); err != nil {
-		return err
-	}
 
 	req, err := apicore.QueryRequest(call)
 	if err != nil {

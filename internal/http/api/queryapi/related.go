@@ -36,10 +36,6 @@ func (h *Handler) ListRelated(call *apicore.Call) error {
 		call.Params.Fail("correlation", "it is missing; it must be a correlation ID, or the ID of a command")
 	}
 
-	if err := call.Params.Err(); err != nil {
-		return err
-	}
-
 	req, err := apicore.QueryRequest(call)
 	if err != nil {
 		return err
