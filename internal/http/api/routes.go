@@ -79,7 +79,7 @@ func (a *API) addCustomRoutes() {
 }
 
 func (a *API) addPipelineRoutes() {
-	pipeline := pipelineapi.New(pipelineapi.Config{Aggregates: a.cfg.Aggregates, Pipeline: a.cfg.Pipeline}, a.service)
+	pipeline := pipelineapi.New(a.cfg.Aggregates, a.cfg.Pipeline, a.service)
 	a.add(documents.DescribePipeline, apicore.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/pipeline",

@@ -74,7 +74,7 @@ func (h *Handler) Consumers(call *apicore.Call) error {
 		return err
 	}
 
-	consumers, err := h.cfg.Pipeline.Consumers(call.Request.Context(), aggregate, stream)
+	consumers, err := h.pipeline.Consumers(call.Request.Context(), aggregate, stream)
 	if err != nil {
 		return err
 	}
@@ -103,23 +103,23 @@ func streamParams(call *apicore.Call) (aggregate string, stream event.StreamKey)
 // Pause is POST /v1/pipeline/{consumer}/pause.
 func (h *Handler) Pause(call *apicore.Call) error {
 	reason := call.Params.Text("reason")
-	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.cfg.Pipeline.Pause(ctx, consumer, reason)
+	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
+		return Changed{Consumer: consumer}, h.pipeline.Pause(ctx, consumer, reason)
 	})
 }
 
 // Resume is POST /v1/pipeline/{consumer}/resume.
 func (h *Handler) Resume(call *apicore.Call) error {
-	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.cfg.Pipeline.Resume(ctx, consumer)
+	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
+		return Changed{Consumer: consumer}, h.pipeline.Resume(ctx, consumer)
 	})
 }
 
 // Forget is POST /v1/pipeline/{consumer}/forget.
 func (h *Handler) Forget(call *apicore.Call) error {
 	yes := flagParam(call, "yes")
-	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.cfg.Pipeline.Forget(ctx, ForgetRequest{Consumer: consumer, Yes: yes})
+	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
+		return Changed{Consumer: consumer}, h.pipeline.Forget(ctx, ForgetRequest{Consumer: consumer, Yes: yes})
 	})
 }
 
@@ -134,9 +134,9 @@ func (h *Handler) Seek(call *apicore.Call) error {
 		}
 	}
 
-	return h.control(call, func(ctx context.Context, consumer string) (any, error) {
+	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
 		request.Consumer = consumer
-		return h.cfg.Pipeline.Seek(ctx, request)
+		return h.pipeline.Seek(ctx, request)
 	})
 }
 
@@ -149,9 +149,9 @@ func flagParam(call *apicore.Call, name string) bool {
 	return value == "true"
 }
 
-// control checks the caller's permission, changes the consumer in the path, and responds with the result.
-func (h *Handler) control(call *apicore.Call, change func(context.Context, string) (any, error)) error {
-	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.control"); err != nil {
+// change checks that the caller has the permission, changes the consumer in the path, and responds with the result.
+func (h *Handler) change(call *apicore.Call, permission string, do func(context.Context, string) (any, error)) error {
+	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), permission); err != nil {
 		return err
 	}
 
@@ -159,7 +159,7 @@ func (h *Handler) control(call *apicore.Call, change func(context.Context, strin
 		return err
 	}
 
-	result, err := change(call.Request.Context(), call.Vars["consumer"])
+	result, err := do(call.Request.Context(), call.Vars["consumer"])
 	if err != nil {
 		return operatorProblem(err)
 	}

@@ -7,22 +7,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// Config configures a Handler. The fields are documented in api.Config.
-type Config struct {
-	Aggregates []*aggregates.Type
-	Pipeline   Pipeline
-}
-
 // Handler has one method for each operation. It is safe for concurrent use.
 type Handler struct {
-	cfg     Config
-	service *queryservice.Service
+	aggregates []*aggregates.Type
+	pipeline   Pipeline
+	service    *queryservice.Service
 }
 
-// New returns a Handler that uses the service for permissions and reads.
-func New(cfg Config, service *queryservice.Service) *Handler {
-	return &Handler{
-		cfg:     cfg,
-		service: service,
-	}
+// New returns a Handler that uses the service for permissions and reads. types are the types that the API serves.
+func New(types []*aggregates.Type, pipeline Pipeline, service *queryservice.Service) *Handler {
+	return &Handler{aggregates: types, pipeline: pipeline, service: service}
 }

@@ -3,7 +3,6 @@ package pipelineapi
 import (
 	"context"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -151,7 +150,7 @@ func (h *Handler) Status(call *apicore.Call) error {
 		return err
 	}
 
-	status, err := h.cfg.Pipeline.Status(call.Request.Context())
+	status, err := h.pipeline.Status(call.Request.Context())
 	if err != nil {
 		return err
 	}
@@ -212,11 +211,11 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 
 	// For the types that this API serves, the caller needs the permission for the history. The types of a boundary
 	// share one entry (typ.Log), so the caller needs that permission for each of them.
-	for _, typ := range h.cfg.Aggregates {
+	for _, typ := range h.aggregates {
 		visible[typ.Log()] = true
 	}
 
-	for _, typ := range h.cfg.Aggregates {
+	for _, typ := range h.aggregates {
 		maySeeAllTenants := !typ.Tenanted || caller.MayChooseTenant() // only services may choose any tenant
 		visible[typ.Log()] = visible[typ.Log()] && mayForAllStreams(typ.Plural+".history") && maySeeAllTenants
 	}
@@ -236,35 +235,21 @@ func (h *Handler) Retry(call *apicore.Call) error {
 		return err
 	}
 
-	return h.repair(call, func(ctx context.Context, consumer string) (r Repair, err error) {
+	return h.change(call, "pipeline.repair", func(ctx context.Context, consumer string) (any, error) {
 		if call.Params.Has("record") {
-			r.Events, err = h.cfg.Pipeline.RetryRecord(ctx, consumer, record)
-			return r, err
+			events, err := h.pipeline.RetryRecord(ctx, consumer, record)
+			return Repair{Events: events}, err
 		}
 
-		r.Events, err = h.cfg.Pipeline.Retry(ctx, consumer, aggregate, stream)
-		return r, err
+		events, err := h.pipeline.Retry(ctx, consumer, aggregate, stream)
+		return Repair{Events: events}, err
 	})
 }
 
 // Rebuild is POST /v1/pipeline/{consumer}/rebuild.
 func (h *Handler) Rebuild(c *apicore.Call) error {
-	return h.repair(c, func(ctx context.Context, consumer string) (r Repair, err error) {
-		r.Version, err = h.cfg.Pipeline.Rebuild(ctx, consumer)
-		return r, err
+	return h.change(c, "pipeline.repair", func(ctx context.Context, consumer string) (any, error) {
+		version, err := h.pipeline.Rebuild(ctx, consumer)
+		return Repair{Version: version}, err
 	})
-}
-
-// repair checks the caller's permission, starts a repair of the consumer in the path, and responds with the result.
-func (h *Handler) repair(call *apicore.Call, start func(context.Context, string) (Repair, error)) error {
-	if err := h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.repair"); err != nil {
-		return err
-	}
-
-	started, err := start(call.Request.Context(), call.Vars["consumer"])
-	if err != nil {
-		return operatorProblem(err)
-	}
-
-	return call.WriteJSON(http.StatusOK, started)
 }
