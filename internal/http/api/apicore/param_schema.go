@@ -13,6 +13,8 @@ import (
 type QueryParam struct {
 	Name, Description string
 	Schema            huma.Schema
+	// Required is only for the document. The handler must reject a request without the parameter.
+	Required bool
 }
 
 // SchemaOf returns a pointer to a copy of the parameter's schema.
@@ -27,6 +29,12 @@ func (p QueryParam) Repeated() QueryParam {
 		MaxItems: new(queryservice.MaxValues),
 	}
 	return QueryParam{Name: p.Name, Description: p.Description, Schema: array}
+}
+
+// AsRequired returns a copy of the parameter that is documented as required.
+func (p QueryParam) AsRequired() QueryParam {
+	p.Required = true
+	return p
 }
 
 // TextParam returns a parameter that accepts any text.

@@ -73,12 +73,7 @@ func Build(cfg Config) (*Documents, error) {
 	builder.problemKinds = slices.Clone(apicore.ProblemKinds)
 	for _, p := range cfg.Problems {
 		if !slices.ContainsFunc(builder.problemKinds, func(k apicore.ProblemKind) bool { return k.Code == p.Code }) {
-			builder.problemKinds = append(builder.problemKinds, apicore.ProblemKind{
-				Code:   p.Code,
-				Status: p.Status,
-				Title:  p.Title,
-				Text:   p.Text,
-			})
+			builder.problemKinds = append(builder.problemKinds, apicore.ProblemKind(p))
 		}
 	}
 
@@ -296,18 +291,12 @@ func jsonBody(s *huma.Schema) map[string]*huma.MediaType {
 	return map[string]*huma.MediaType{"application/json": {Schema: s}}
 }
 
-// addQuery adds a query operation. id is the operation ID, and tag is the group in which /docs lists the operation.
-// body is the schema of the response, and vars are the variables of the path.
-func (d *Builder) addQuery(
-	route *apicore.Route,
-	path, id, tag, summary, about string,
-	body *huma.Schema,
-	vars []*huma.Param,
-	problems ...string,
-) {
+// newOperation returns the operation of a route, without responses. Its parameters are vars, which are the variables of
+// the path, and the route's query parameters.
+func newOperation(route *apicore.Route, id, tag, summary, about string, vars []*huma.Param) *huma.Operation {
 	op := &huma.Operation{
 		Method:      route.Method,
-		Path:        path,
+		Path:        route.Path,
 		OperationID: id,
 		Tags:        []string{tag},
 		Summary:     summary,
@@ -318,11 +307,32 @@ func (d *Builder) addQuery(
 		op.Parameters = append(op.Parameters, &huma.Param{
 			Name:        p.Name,
 			In:          "query",
+			Required:    p.Required,
 			Description: p.Description,
 			Schema:      p.SchemaOf(),
 		})
 	}
 
+	return op
+}
+
+// addJSONOperation adds an operation whose only successful response is a 200 with the given body.
+func (d *Builder) addJSONOperation(op *huma.Operation, body *huma.Schema, problems ...string) {
+	op.Responses = map[string]*huma.Response{"200": {Description: "OK", Content: jsonBody(body)}}
+	d.addOperation(op, problems...)
+}
+
+// addQuery adds a query operation. id is the operation ID, and tag is the group in which /docs lists the operation.
+// body is the schema of the response, and vars are the variables of the path.
+func (d *Builder) addQuery(
+	route *apicore.Route,
+	path, id, tag, summary, about string,
+	body *huma.Schema,
+	vars []*huma.Param,
+	problems ...string,
+) {
+	op := newOperation(route, id, tag, summary, about, vars)
+	op.Path = path
 	op.Parameters = append(op.Parameters, queryHeaders...)
 	op.Responses = map[string]*huma.Response{
 		"200": {
@@ -343,18 +353,9 @@ func (d *Builder) addQuery(
 
 // DescribePrincipal describes the operation that returns the caller.
 func DescribePrincipal(builder *Builder, route *apicore.Route) {
-	op := &huma.Operation{
-		Method:      route.Method,
-		Path:        route.Path,
-		OperationID: "getPrincipal",
-		Tags:        []string{"principal"},
-		Summary:     "Get the caller",
-		Description: "The caller's identity and effective roles, regardless of how the caller was authenticated.",
-	}
-	op.Responses = map[string]*huma.Response{
-		"200": {Description: "OK", Content: jsonBody(dtoOf[queryapi.Principal](builder))},
-	}
-	builder.addOperation(op)
+	op := newOperation(route, "getPrincipal", "principal", "Get the caller",
+		"The caller's identity and effective roles, regardless of how the caller was authenticated.", nil)
+	builder.addJSONOperation(op, dtoOf[queryapi.Principal](builder))
 }
 
 // DescribeEvents describes, for each aggregate type, the operation that lists a stream's events.

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -65,11 +66,7 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 
 	response := &huma.Response{Description: "OK"}
 	if external.Response != nil {
-		media := external.ContentType
-		if media == "" {
-			media = "application/json"
-		}
-
+		media := cmp.Or(external.ContentType, "application/json")
 		var err error
 		response.Content, err = d.bodyWithExample(external.Response, media)
 		if err != nil {

@@ -27,15 +27,6 @@ func DescribeRelated(builder *Builder, route *apicore.Route) {
 			"request, or else the ID of the first command. Events of aggregates whose history the caller may not "+
 			"see are omitted.",
 		dtoOf[queryapi.RelatedList](builder), nil)
-	// addQuery has added the operation with optional query parameters, but "correlation" is required.
-	parameters := builder.operations[len(builder.operations)-1].Parameters
-	for i, parameter := range parameters {
-		if parameter.Name == "correlation" {
-			required := *parameter // parameters can be shared by the documents of all Apps in a process
-			required.Required = true
-			parameters[i] = &required
-		}
-	}
 }
 
 // DescribePreview describes, for each aggregate type, the operation that previews its commands.
@@ -160,48 +151,21 @@ func (d *Builder) routeBody(body reflect.Type, dir direction) map[string]*huma.M
 
 // DescribePipeline describes the operation that returns the status of the pipeline.
 func DescribePipeline(builder *Builder, route *apicore.Route) {
-	op := &huma.Operation{
-		Method:      route.Method,
-		Path:        route.Path,
-		OperationID: "getPipeline",
-		Tags:        []string{"pipeline"},
-		Summary:     "Get the status of the pipeline",
-		Description: "The throughput of commands and events, and the progress of all consumers, in all processes.",
-	}
-	op.Responses = map[string]*huma.Response{
-		"200": {Description: "OK", Content: jsonBody(dtoOf[pipelineapi.PipelineStatus](builder))},
-	}
-	builder.addOperation(op, apicore.CodeUnavailable)
+	op := newOperation(route, "getPipeline", "pipeline", "Get the status of the pipeline",
+		"The throughput of commands and events, and the progress of all consumers, in all processes.", nil)
+	builder.addJSONOperation(op, dtoOf[pipelineapi.PipelineStatus](builder))
 }
 
 // DescribeConsumerOperation describes an operation on consumers, whose response has the type T.
 func DescribeConsumerOperation[T any](id, summary, about string) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
-		op := &huma.Operation{
-			Method:      route.Method,
-			Path:        route.Path,
-			OperationID: id,
-			Tags:        []string{"pipeline"},
-			Summary:     summary,
-			Description: about,
-		}
+		var vars []*huma.Param
 		if strings.Contains(route.Path, "{consumer}") {
-			op.Parameters = append(op.Parameters, pathParam("consumer", "The name of the consumer."))
+			vars = append(vars, pathParam("consumer", "The name of the consumer."))
 		}
 
-		for _, p := range route.Query {
-			op.Parameters = append(op.Parameters, &huma.Param{
-				Name:        p.Name,
-				In:          "query",
-				Description: p.Description,
-				Schema:      p.SchemaOf(),
-			})
-		}
-
-		op.Responses = map[string]*huma.Response{
-			"200": {Description: "OK", Content: jsonBody(dtoOf[T](builder))},
-		}
-		builder.addOperation(op, apicore.CodeNotFound, apicore.CodeUnavailable)
+		op := newOperation(route, id, "pipeline", summary, about, vars)
+		builder.addJSONOperation(op, dtoOf[T](builder), apicore.CodeNotFound)
 	}
 }
 
@@ -227,10 +191,5 @@ func DescribeEndpoint(endpoint queryapi.Endpoint) func(*Builder, *apicore.Route)
 		op.Parameters = slices.DeleteFunc(op.Parameters, func(p *huma.Param) bool {
 			return endpoint.Reads.Name == "" && (p.Name == "Cqrs-After" || p.Name == "Prefer")
 		})
-		for _, p := range op.Parameters {
-			p.Required = p.Required || slices.ContainsFunc(endpoint.Params, func(declared queryapi.Param) bool {
-				return declared.Name == p.Name && declared.OneOf == nil // a parameter without choices is a required ID
-			})
-		}
 	}
 }

@@ -161,7 +161,7 @@ func (e Endpoint) QueryParams() []apicore.QueryParam {
 		if p.OneOf != nil {
 			out = append(out, apicore.ChoiceParam(p.Name, p.About, p.OneOf...))
 		} else {
-			out = append(out, apicore.TextParam(p.Name, p.About))
+			out = append(out, apicore.TextParam(p.Name, p.About).AsRequired())
 		}
 	}
 

@@ -22,7 +22,7 @@ var (
 	RelatedParams = []apicore.QueryParam{
 		apicore.TextParam("correlation",
 			"A correlation ID, or the ID of any command. If a request has no correlation ID, the ID of its first "+
-				"command is used. Required."),
+				"command is used. Required.").AsRequired(),
 		apicore.LimitParam,
 		apicore.CursorParam,
 		orderParam,
