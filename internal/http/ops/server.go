@@ -26,9 +26,6 @@ import (
 type Config struct {
 	// Logger defaults to slog.Default.
 	Logger *slog.Logger
-	// Registry contains the metrics that /metrics serves. The default is a new registry with the collectors for the Go
-	// runtime and the process.
-	Registry *prometheus.Registry
 	// Token is the token that the endpoints of Handle require, as "Authorization: Bearer TOKEN". If it is empty, these
 	// endpoints always respond with 403.
 	Token string
@@ -67,16 +64,14 @@ func New(cfg Config) *Server {
 		cfg.Logger = slog.Default()
 	}
 
-	if cfg.Registry == nil {
-		cfg.Registry = prometheus.NewRegistry()
-		cfg.Registry.MustRegister(collectors.NewGoCollector(),
-			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
-	s := &Server{cfg: cfg, registry: cfg.Registry, mux: http.NewServeMux()}
+	s := &Server{cfg: cfg, registry: registry, mux: http.NewServeMux()}
 	s.mu.checks = map[string]probe{}
-	cfg.Registry.MustRegister(readyCollector{s})
-	s.mux.Handle("GET /metrics", promhttp.HandlerFor(cfg.Registry, promhttp.HandlerOpts{Registry: cfg.Registry}))
+	registry.MustRegister(readyCollector{s})
+	s.mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{Registry: registry}))
 	s.mux.HandleFunc("GET /nonce", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, cfg.Nonce) })
 	s.mux.HandleFunc("GET /livez", s.livez)
 	s.mux.HandleFunc("GET /readyz", s.readyz)

@@ -27,8 +27,8 @@ func SingleHeader(h http.Header, name string) (string, bool, error) {
 // Preferences contains the supported preferences of the header Prefer (RFC 7240). Other preferences are ignored, as the
 // RFC requires.
 type Preferences struct {
-	// wait is the value of "wait=N", or the default. See Timeout.
-	wait time.Duration
+	// Wait is the value of "wait=N", or the default. See Timeout.
+	Wait time.Duration
 	// Async is set by "respond-async".
 	Async bool
 	// HasWait is set if the header contains "wait", even with the default value.
@@ -37,9 +37,9 @@ type Preferences struct {
 	Minimal bool
 }
 
-// ParsePreferences parses the header Prefer.
+// ParsePreferences parses the header Prefer. With an error, it returns the default of Wait.
 func ParsePreferences(h http.Header) (Preferences, error) {
-	prefer := Preferences{wait: queryservice.DefaultWait}
+	prefer := Preferences{Wait: queryservice.DefaultWait}
 	returnValue := ""
 	for _, preference := range SplitList(h.Values("Prefer")) {
 		preference, _, _ = strings.Cut(preference, ";")
@@ -66,7 +66,7 @@ func ParsePreferences(h http.Header) (Preferences, error) {
 			}
 
 			prefer.HasWait = true
-			prefer.wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
+			prefer.Wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
 		}
 	}
 
@@ -74,7 +74,7 @@ func ParsePreferences(h http.Header) (Preferences, error) {
 }
 
 // Timeout returns how long to wait, which is at least queryservice.MinWait.
-func (p Preferences) Timeout() time.Duration { return max(p.wait, queryservice.MinWait) }
+func (p Preferences) Timeout() time.Duration { return max(p.Wait, queryservice.MinWait) }
 
 // ParseNatural parses a whole number without a sign.
 func ParseNatural(s string) (int64, bool) {

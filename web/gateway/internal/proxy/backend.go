@@ -45,10 +45,7 @@ func newBackend(cfg Backend) (*backend, error) {
 			return nil, configError("the address %q %w", secret.RedactURL(cfg.URL), err)
 		}
 
-		out.url, err = url.Parse(text)
-		if err != nil {
-			return nil, configError("the address %q %w", secret.RedactURL(cfg.URL), err)
-		}
+		out.url, _ = url.Parse(text) // parseBaseURL has checked it
 	}
 
 	out.transport = &http.Transport{

@@ -10,12 +10,12 @@ import (
 	"net/http/httputil"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 )
 
@@ -177,31 +177,9 @@ func (rt *route) wait(h http.Header) time.Duration {
 		return 0
 	}
 
-	wait := defaultWait
-	for preference := range strings.SplitSeq(strings.Join(h.Values("Prefer"), ","), ",") {
-		preference, _, _ = strings.Cut(preference, ";")
-		name, value, _ := strings.Cut(preference, "=")
-		if !strings.EqualFold(strings.TrimSpace(name), "wait") {
-			continue
-		}
-
-		value = strings.Trim(strings.TrimSpace(value), `"`)
-		// The limit of 31 bits keeps the multiplication from overflowing.
-		if seconds, err := strconv.ParseUint(value, 10, 31); err == nil {
-			wait = min(time.Duration(seconds)*time.Second, maxWait)
-		}
-
-		break // only the first preference counts
-	}
-
-	return wait
+	prefer, _ := apicore.ParsePreferences(h) // the backend reports a malformed header
+	return prefer.Wait
 }
-
-// defaultWait applies to requests without Prefer: wait. maxWait is the longest wait that a request can have.
-const (
-	defaultWait = 10 * time.Second
-	maxWait     = 60 * time.Second
-)
 
 // buffers provides the buffers through which bodies are copied.
 type buffers struct{}

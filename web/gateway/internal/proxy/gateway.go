@@ -46,8 +46,6 @@ type Config struct {
 	Logger *slog.Logger
 	// Audit logs rejected requests, and all requests to routes that set Route.Audit. It defaults to Logger.
 	Audit *slog.Logger
-	// Now defaults to time.Now.
-	Now func() time.Time
 }
 
 // Response describes a finished request, for metrics.
@@ -86,9 +84,7 @@ func New(cfg Config) (*Gateway, error) {
 	if g.cfg.Streams == nil {
 		g.cfg.Streams = sse.New(sse.Config{Proxies: cfg.Proxies})
 	}
-	if g.cfg.Now == nil {
-		g.cfg.Now = time.Now
-	}
+
 	if (cfg.Authenticator == nil) != cfg.Unguarded {
 		return nil, fmt.Errorf("%w: gateway: set either Authenticator or Unguarded", event.ErrConfig)
 	}

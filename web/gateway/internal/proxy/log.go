@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
@@ -14,7 +15,7 @@ import (
 // X-Request-Id, because they may be secret. Text from a client is logged only in attributes. slog quotes attributes, so
 // a client cannot forge a log line by sending a line break.
 func (g *Gateway) logRequest(call *call) {
-	took := g.cfg.Now().Sub(call.began)
+	took := time.Since(call.began)
 	path, pattern := call.r.URL.Path, ""
 	if call.route != nil {
 		pattern = call.route.Path

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -64,7 +65,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r:           r,
 		trace:       trace.Of(r.Header),
 		source:      g.cfg.Proxies.SourceOf(r),
-		began:       g.cfg.Now(),
+		began:       time.Now(),
 		wantsStream: sse.Requested(r),
 	}
 	call.span = call.trace.Begin(g.cfg.Tracer, r, "gateway")
@@ -262,13 +263,7 @@ func (g *Gateway) prepare(call *call) {
 }
 
 // requestID returns the client's request ID, or the trace ID if there is none.
-func (c *call) requestID() string {
-	if c.trace.RequestID != "" {
-		return c.trace.RequestID
-	}
-
-	return c.trace.TraceID
-}
+func (c *call) requestID() string { return cmp.Or(c.trace.RequestID, c.trace.TraceID) }
 
 // fail responds with the problem in err.
 func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {

@@ -36,7 +36,7 @@ func (g *Gateway) serveStream(call *call, w http.ResponseWriter, original *http.
 		Began: func() {
 			timer.Stop()
 			call.slot.release()
-			call.streamBegan = g.cfg.Now()
+			call.streamBegan = time.Now()
 		},
 	}
 	if call.caller.Kind != principal.Anonymous {

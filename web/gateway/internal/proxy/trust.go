@@ -19,7 +19,7 @@ func (g *Gateway) signRequest(call *call, out *http.Request) {
 		return
 	}
 
-	expiry := g.cfg.Now().Add(signatureLifetime)
+	expiry := time.Now().Add(signatureLifetime)
 	target := out.URL.RequestURI()
 	if call.source.IsValid() {
 		out.Header.Set(signature.SourceHeader, keys.SignSource(call.source, out.Method, target, expiry))
