@@ -125,7 +125,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, command ag
 	}
 	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, publish.NewCommandID(), command.Name)
 	body := []byte(cmp.Or(command.Example, "{}"))
-	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, new(rawBody))
+	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, nil)
 	if problem, ok := errors.AsType[*subcommand.Problem](err); ok {
 		if problem.Code == wire.CodeVersionConflict || problem.Code == wire.CodeInvalid {
 			return "rejected, as intended: " + problem.Code, nil
@@ -150,13 +150,4 @@ func (r *smokeRunner) queryList(list *listing.List, query url.Values) (string, e
 	}
 
 	return fmt.Sprintf("%d found", page.Total), nil
-}
-
-// rawBody is a response body that is not decoded.
-type rawBody []byte
-
-// Write appends p.
-func (b *rawBody) Write(p []byte) (int, error) {
-	*b = append(*b, p...)
-	return len(p), nil
 }

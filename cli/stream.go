@@ -20,6 +20,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/streamcheck"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 type streamCmd struct {
@@ -120,7 +122,7 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 
 	var decodeErr error
 	err = c.PrintData(env, items, func(w io.Writer) {
-		events := make([]shownEvent, len(items))
+		events := make([]apicore.Event, len(items))
 		for i, raw := range items {
 			decodeErr = errors.Join(decodeErr, json.Unmarshal(raw, &events[i]))
 		}
@@ -130,23 +132,9 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 	return errors.Join(err, decodeErr)
 }
 
-// shownEvent contains the fields of an event that are printed.
-type shownEvent struct {
-	Type         string          `json:"type"`
-	RecordedType string          `json:"recordedType"`
-	Sequence     int64           `json:"sequence"`
-	Time         string          `json:"time"`
-	RecordedTime string          `json:"recordedTime"`
-	Data         json.RawMessage `json:"data"`
-	Assignment   *struct {
-		Experiment string `json:"experiment"`
-		Variant    string `json:"variant"`
-	} `json:"assignment"`
-}
-
 // showEvents prints events. It prints the VARIANT column only if an event has a variant.
-func showEvents(w io.Writer, events []shownEvent) {
-	hasVariants := slices.ContainsFunc(events, func(shown shownEvent) bool { return shown.Assignment != nil })
+func showEvents(w io.Writer, events []apicore.Event) {
+	hasVariants := slices.ContainsFunc(events, func(shown apicore.Event) bool { return shown.Assignment != nil })
 	variantColumn := func(text string) string {
 		if !hasVariants {
 			return ""
@@ -157,8 +145,8 @@ func showEvents(w io.Writer, events []shownEvent) {
 	fmt.Fprintln(w, "VERSION\tTYPE\tTIME\tRECORDED\t"+variantColumn("VARIANT")+"DATA")
 	for _, shown := range events {
 		// The API returns a retired or unreadable event without data, under a substitute type. Show both types.
-		if shown.RecordedType != "" && string(shown.Data) == "null" {
-			shown.Type = shown.RecordedType + " (" + shown.Type + ")"
+		if shown.Recorded != "" && string(shown.Data) == "null" {
+			shown.Type = shown.Recorded + " (" + shown.Type + ")"
 		}
 
 		assignment := "-"
@@ -178,13 +166,6 @@ type streamStateCmd struct {
 	EffectiveAt time.Time `xor:"at" name:"effective-at" help:"Print the state that was effective at this time (RFC 3339), including events that were recorded later."`
 }
 
-// stateResponse is the HTTP API's response that contains a state.
-type stateResponse struct {
-	Version    int64           `json:"version"`
-	RecordedAt string          `json:"recordedAt"`
-	State      json.RawMessage `json:"state"`
-}
-
 func (c *streamStateCmd) Run(env *subcommand.Env) error {
 	api, path, err := c.open(env, "stream state")
 	if err != nil {
@@ -201,7 +182,7 @@ func (c *streamStateCmd) Run(env *subcommand.Env) error {
 		query.Set("effectiveAt", c.EffectiveAt.Format(time.RFC3339Nano))
 	}
 
-	var response stateResponse
+	var response queryapi.StateAt
 	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return err
 	}
@@ -262,7 +243,7 @@ func fetchState(env *subcommand.Env, api subcommand.Client, path string, version
 		return nil, nil
 	}
 
-	var response stateResponse
+	var response queryapi.StateAt
 	query := url.Values{"version": {strconv.FormatInt(version, 10)}}
 	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return nil, fmt.Errorf("version %d: %w", version, err)
