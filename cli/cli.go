@@ -72,7 +72,7 @@ func newCLI(program *app.Program) *cli {
 		Restore:     newRestoreCmd(program),
 		Recover:     newRecoverCmd(program),
 		Doctor:      newDoctorCmd(program),
-		Ready:       newReadyCmd(),
+		Ready:       readyCmd{newOpsFlags()},
 		Smoke:       newSmokeCmd(),
 	}
 }
@@ -100,14 +100,13 @@ func grammar(program *app.Program) (any, []kong.Option) {
 	return newCLI(program), append(options, hideUnusedImport)
 }
 
-// newOpsFlags returns the flags of a subcommand that calls the operations port. extraSections names further sections of
-// the settings whose flags the subcommand needs, such as "Kafka".
-func newOpsFlags(extraSections ...string) subcommand.OpsFlags {
-	sections := append([]string{"General", "Client"}, extraSections...)
-	return subcommand.OpsFlags{Settings: subcommand.NewSettings(sections...)}
+// newOpsFlags returns the flags of a subcommand that calls the operations port.
+func newOpsFlags() subcommand.OpsFlags {
+	return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
 }
 
-// newEventReaderFlags is like newOpsFlags, for a subcommand that also reads events from Kafka.
+// newEventReaderFlags is like newOpsFlags, for a subcommand that also reads events from Kafka. extraSections names
+// further sections of the settings whose flags the subcommand needs, such as "Postgres".
 func newEventReaderFlags(program *app.Program, extraSections ...string) subcommand.OpsFlags {
 	sections := append([]string{"General", "Client", "Kafka"}, extraSections...)
 	return subcommand.OpsFlags{Settings: subcommand.DecryptingSettings(program, sections...)}

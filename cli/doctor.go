@@ -30,9 +30,7 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 
 	// Check all roles unless the settings select some.
 	if !settings.Has("roles") {
-		for _, role := range env.Program.Schema.Roles {
-			settings.Roles.Roles = append(settings.Roles.Roles, role.Name)
-		}
+		settings.Roles.Roles = env.Program.Schema.RoleNames()
 	}
 
 	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.

@@ -34,7 +34,7 @@ func newProjectionCmd(program *app.Program) projectionCmd {
 	return projectionCmd{
 		List:     projectionListCmd{OpsFlags: newOpsFlags()},
 		Verify:   projectionVerifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
-		Rebuild:  newRebuildCmd(),
+		Rebuild:  rebuildCmd{OpsFlags: newOpsFlags()},
 		Rollback: rollbackCmd{OpsFlags: newOpsFlags()},
 		Cancel:   projectionCancelCmd{OpsFlags: newOpsFlags()},
 		Drop:     projectionDropCmd{OpsFlags: newOpsFlags()},
@@ -90,13 +90,8 @@ type projectionCancelCmd struct {
 }
 
 func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
-	api, err := c.Ops(env, "projection cancel")
-	if err != nil {
-		return err
-	}
-
 	request := consumeradmin.VersionRequest{Projection: c.Projection}
-	return postVersionRequest(c.OpsFlags, env, api, "/projections/cancel", request,
+	return postVersionRequest(c.OpsFlags, env, "cancel", request,
 		"%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
 }
 
@@ -107,13 +102,8 @@ type projectionDropCmd struct {
 }
 
 func (c *projectionDropCmd) Run(env *subcommand.Env) error {
-	api, err := c.Ops(env, "projection drop")
-	if err != nil {
-		return err
-	}
-
 	request := consumeradmin.VersionRequest{Projection: c.Projection, Version: c.Version}
-	return postVersionRequest(c.OpsFlags, env, api, "/projections/drop", request, "%s: version %d is removed\n")
+	return postVersionRequest(c.OpsFlags, env, "drop", request, "%s: version %d is removed\n")
 }
 
 // postVersionRequest sends a request to the operations port, and prints the result. format is a Printf format whose
@@ -121,13 +111,17 @@ func (c *projectionDropCmd) Run(env *subcommand.Env) error {
 func postVersionRequest(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
-	api subcommand.Client,
-	path string,
+	action string,
 	request consumeradmin.VersionRequest,
 	format string,
 ) error {
+	api, err := flags.Ops(env, "projection "+action)
+	if err != nil {
+		return err
+	}
+
 	var result consumeradmin.VersionResult
-	if err := api.Post(env.Ctx, path, request, &result); err != nil {
+	if err := api.Post(env.Ctx, "/projections/"+action, request, &result); err != nil {
 		return err
 	}
 

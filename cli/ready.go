@@ -16,12 +16,7 @@ import (
 )
 
 // readyCmd is the health check for containers without a shell and curl.
-type readyCmd struct {
-	subcommand.OutputFlags
-	Settings subcommand.Settings `embed:""`
-}
-
-func newReadyCmd() readyCmd { return readyCmd{Settings: subcommand.NewSettings("General", "Client")} }
+type readyCmd struct{ subcommand.OpsFlags }
 
 // readyTimeout is the timeout of the request. /readyz responds without waiting for anything.
 const readyTimeout = 5 * time.Second

@@ -25,10 +25,6 @@ type rebuildCmd struct {
 	NoWait      bool     `name:"no-wait" help:"Do not wait until the new versions are live."`
 }
 
-func newRebuildCmd() rebuildCmd {
-	return rebuildCmd{OpsFlags: newOpsFlags()}
-}
-
 // rebuildResult is the result of a rebuild.
 type rebuildResult struct {
 	Projection string `json:"projection"`

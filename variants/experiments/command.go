@@ -195,13 +195,18 @@ func (c *experimentQuery) api(env *subcommand.Env, name string) (subcommand.Clie
 	return subcommand.API(settings), nil
 }
 
-// experimentPath returns the API path of an experiment, followed by suffix.
-func experimentPath(id, suffix string) (string, error) {
-	if err := event.CheckStreamID(event.StreamID(id)); err != nil {
-		return "", subcommand.UsageError{Err: fmt.Errorf("the experiment's ID: %w", err)}
+// get requests a part of an experiment, such as "results". The part is also the name of the subcommand.
+func (c *experimentQuery) get(env *subcommand.Env, id, part string, query url.Values, result any) error {
+	api, err := c.api(env, part)
+	if err != nil {
+		return err
 	}
 
-	return "/v1/experiments/" + url.PathEscape(id) + suffix, nil
+	if err := event.CheckStreamID(event.StreamID(id)); err != nil {
+		return subcommand.UsageError{Err: fmt.Errorf("the experiment's ID: %w", err)}
+	}
+
+	return api.Call(env.Ctx, http.MethodGet, "/v1/experiments/"+url.PathEscape(id)+"/"+part, query, nil, result)
 }
 
 type experimentListCmd struct {
@@ -255,18 +260,8 @@ type experimentResultsCmd struct {
 }
 
 func (c *experimentResultsCmd) Run(env *subcommand.Env) error {
-	api, err := c.api(env, "results")
-	if err != nil {
-		return err
-	}
-
-	path, err := experimentPath(c.Experiment, "/results")
-	if err != nil {
-		return err
-	}
-
 	report := new(experiment.Report)
-	if err := api.Call(env.Ctx, http.MethodGet, path, nil, nil, report); err != nil {
+	if err := c.get(env, c.Experiment, "results", nil, report); err != nil {
 		return err
 	}
 	if c.JSON {
@@ -283,18 +278,8 @@ type experimentAssignmentCmd struct {
 }
 
 func (c *experimentAssignmentCmd) Run(env *subcommand.Env) error {
-	api, err := c.api(env, "assignment")
-	if err != nil {
-		return err
-	}
-
-	path, err := experimentPath(c.Experiment, "/assignment")
-	if err != nil {
-		return err
-	}
-
 	var shown experiment.Shown
-	if err := api.Call(env.Ctx, http.MethodGet, path, url.Values{"unit": {c.Unit}}, nil, &shown); err != nil {
+	if err := c.get(env, c.Experiment, "assignment", url.Values{"unit": {c.Unit}}, &shown); err != nil {
 		return err
 	}
 

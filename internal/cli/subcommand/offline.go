@@ -71,12 +71,5 @@ func (s *Settings) withLocalSecrets(env *Env, started *config.Settings) (*config
 
 	fallback["kafka.brokers"] = started.Kafka.Brokers[0]
 	fallback["postgres.url"] = started.Postgres.URL
-	flags, file := s.flags.Given()
-	return config.Load(config.Input{
-		Schema:   env.Program.Schema,
-		Flags:    flags,
-		Environ:  env.Environ,
-		File:     file,
-		Fallback: fallback,
-	})
+	return s.load(env, false /* useDevDefaults */, fallback)
 }

@@ -53,19 +53,25 @@ func DecryptingSettings(program *app.Program, sections ...string) Settings {
 
 // Load reads the settings. If useDevDefaults is true, the defaults are those of `cqrsflow dev`.
 func (s *Settings) Load(env *Env, useDevDefaults bool) (*config.Settings, error) {
-	flags, file := s.flags.Given()
-	settings, err := config.Load(config.Input{
-		Schema:  env.Program.Schema,
-		Flags:   flags,
-		Environ: env.Environ,
-		File:    file,
-		Dev:     useDevDefaults,
-	})
+	settings, err := s.load(env, useDevDefaults, nil)
 	if err != nil {
 		return nil, UsageError{Err: err}
 	}
 
 	return settings, nil
+}
+
+// load reads the settings. fallback contains values, by key, for the settings that are given nowhere else.
+func (s *Settings) load(env *Env, useDevDefaults bool, fallback map[string]string) (*config.Settings, error) {
+	flags, file := s.flags.Given()
+	return config.Load(config.Input{
+		Schema:   env.Program.Schema,
+		Flags:    flags,
+		Environ:  env.Environ,
+		File:     file,
+		Dev:      useDevDefaults,
+		Fallback: fallback,
+	})
 }
 
 // Find reads the settings of a client subcommand that requires the given keys. If a key is missing, Find falls back to
@@ -106,15 +112,7 @@ func (s *Settings) Find(env *Env, subcommandName string, keys ...string) (*confi
 			strings.Join(given, ", "), settings.General.Data)
 	}
 
-	flags, file := s.flags.Given()
-	settings, err = config.Load(config.Input{
-		Schema:   env.Program.Schema,
-		Flags:    flags,
-		Environ:  env.Environ,
-		File:     file,
-		Dev:      true,
-		Fallback: runningDev.Settings(),
-	})
+	settings, err = s.load(env, true /* useDevDefaults */, runningDev.Settings())
 	if err != nil {
 		return nil, UsageError{Err: err}
 	}
