@@ -2,8 +2,6 @@ package bench
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"net/http"
 	"os"
@@ -14,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
 // componentPartitions is the number of partitions of each topic in the benchmarks "inbound" and "personal".
@@ -89,7 +88,7 @@ func (c Shop) applicationConfig(db *Database, env *environment) cqrsflow.Config 
 	cfg.ProcessRoles = []string{"command", "project", "react", "api"}
 	cfg.StartWait = time.Minute
 	cfg.PolicyMode = "enforce"
-	cfg.PrincipalKeys = "bench:" + base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32])
+	cfg.PrincipalKeys = secret.GenerateText("bench")
 	cfg.Authenticate = func(*http.Request) (principal.Principal, error) {
 		return principal.Principal{Kind: principal.User, ID: "bench", Roles: []string{"clerk"}}, nil
 	}

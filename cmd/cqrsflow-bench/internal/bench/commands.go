@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,15 +56,15 @@ type Commands struct {
 func (c Commands) withDefaults() Commands {
 	c.Run = c.Run.withDefaults()
 	if c.Rate > 0 {
-		setDefault(&c.Count, 20*c.Rate)
+		c.Count = cmp.Or(c.Count, 20*c.Rate)
 	}
 
-	setDefault(&c.Count, 1_000_000)
-	setDefault(&c.Partitions, int(topology.DefaultPartitions))
-	setDefault(&c.Workers, 1)
-	setDefault(&c.Replication, 1)
-	setDefault(&c.Rounds, 3)
-	setDefault(&c.Limit, 3*time.Minute)
+	c.Count = cmp.Or(c.Count, 1_000_000)
+	c.Partitions = cmp.Or(c.Partitions, int(topology.DefaultPartitions))
+	c.Workers = cmp.Or(c.Workers, 1)
+	c.Replication = cmp.Or(c.Replication, 1)
+	c.Rounds = cmp.Or(c.Rounds, 3)
+	c.Limit = cmp.Or(c.Limit, 3*time.Minute)
 	return c
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -130,19 +129,11 @@ func (b *inboundBench) throughClient(ctx context.Context) (time.Duration, error)
 		return 0, err
 	}
 
-	began := time.Now()
-	var started atomic.Int64
-	err = Each(ctx, inboundCallers, func(ctx context.Context, _ int) error {
-		for started.Add(1) <= int64(b.count) {
-			next := b.nextOrder()
-			if _, err := orders.Do(ctx, event.StreamID(next.ID), next.command()); err != nil {
-				return err
-			}
-		}
-
-		return nil
+	return timeCalls(ctx, inboundCallers, b.count, func(ctx context.Context) error {
+		next := b.nextOrder()
+		_, err := orders.Do(ctx, event.StreamID(next.ID), next.command())
+		return err
 	})
-	return time.Since(began), err
 }
 
 // throughTopic includes the time for writing the records, which overlaps with reading them.
@@ -161,21 +152,16 @@ func (b *inboundBench) throughTopic(ctx context.Context) (time.Duration, error) 
 
 	b.written += int64(b.count)
 	schema := pgx.Identifier{pgschema.Names{Prefix: b.env.prefix}.Of("inbound")}.Sanitize()
-	for {
+	err := poll(ctx, func() (bool, error) {
 		var read, stored int64
 		err := b.db.Store.Pool().QueryRow(ctx, `SELECT coalesce(sum(next), 0), (SELECT count(*) FROM `+schema+`.records)
 			FROM `+schema+`.inbounds, unnest(offsets) AS next`).Scan(&read, &stored)
-		switch {
-		case err != nil:
-			return 0, err
-		case stored > 0:
-			return 0, fmt.Errorf("%d records were not accepted", stored)
-		case read >= b.written:
-			return time.Since(began), nil
+		if err == nil && stored > 0 {
+			err = fmt.Errorf("%d records were not accepted", stored)
 		}
 
-		if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
-			return 0, err
-		}
-	}
+		return read >= b.written, err
+	})
+
+	return time.Since(began), err
 }

@@ -132,9 +132,15 @@ func (t *target) place(ctx context.Context, number int64, id string) error {
 	return t.execute(ctx, number, id, "place", body)
 }
 
-// execute sends a command, and returns when the order's row can be read. A rejection is an error.
+// execute sends a command to an order with sendAndRead.
 func (t *target) execute(ctx context.Context, number int64, id, name string, body []byte) error {
-	header, err := t.call(ctx, http.MethodPost, id+"/"+name, body, http.Header{
+	return sendAndRead(ctx, t.url+"/v1/orders/"+id, name, number, body)
+}
+
+// sendAndRead sends a command to the stream at a URL, and returns when the stream's row can be read. A rejection is an
+// error.
+func sendAndRead(ctx context.Context, url, command string, number int64, body []byte) error {
+	header, err := request(ctx, http.MethodPost, url+"/"+command, body, http.Header{
 		"Content-Type":    {"application/json"},
 		"Idempotency-Key": {fmt.Sprint("c-", number)},
 	})
@@ -147,13 +153,8 @@ func (t *target) execute(ctx context.Context, number int64, id, name string, bod
 		return nil
 	}
 
-	_, err = t.call(ctx, http.MethodGet, id, nil, http.Header{"Cqrs-After": {position}})
+	_, err = request(ctx, http.MethodGet, url, nil, http.Header{"Cqrs-After": {position}})
 	return err
-}
-
-// call sends a request to a path below /v1/orders/.
-func (t *target) call(ctx context.Context, method, path string, body []byte, header http.Header) (http.Header, error) {
-	return request(ctx, method, t.url+"/v1/orders/"+path, body, header)
 }
 
 // request sends a request, and returns the response's header. A status other than 200 is an error.

@@ -36,12 +36,12 @@ type Orders struct {
 }
 
 func (o Orders) withDefaults() Orders {
-	setDefault(&o.Count, 100_000)
-	setDefault(&o.Partitions, 8)
-	setDefault(&o.Batch, 5_000)
-	setDefault(&o.PaymentDelay, 1_000)
-	setDefault(&o.Rounds, 5)
-	setDefault(&o.Limit, 3*time.Minute)
+	o.Count = cmp.Or(o.Count, 100_000)
+	o.Partitions = cmp.Or(o.Partitions, 8)
+	o.Batch = cmp.Or(o.Batch, 5_000)
+	o.PaymentDelay = cmp.Or(o.PaymentDelay, 1_000)
+	o.Rounds = cmp.Or(o.Rounds, 5)
+	o.Limit = cmp.Or(o.Limit, 3*time.Minute)
 	return o
 }
 

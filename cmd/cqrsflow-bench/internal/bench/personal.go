@@ -2,12 +2,9 @@ package bench
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"slices"
@@ -22,11 +19,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -175,7 +172,6 @@ func RunPersonal(ctx context.Context, cfg Personal) (*PersonalReport, error) {
 }
 
 func (b *personalBench) parts() []cqrsflow.Part {
-	key := base64.StdEncoding.EncodeToString([]byte(rand.Text() + rand.Text())[:32])
 	keepProcess := func(p *app.Process) error {
 		b.process = p
 		return nil
@@ -184,7 +180,7 @@ func (b *personalBench) parts() []cqrsflow.Part {
 		cqrsflow.Aggregate(markedPersons, cqrsflow.List("email", "country")),
 		cqrsflow.Aggregate(plainPersons, cqrsflow.List("email", "country")),
 		cqrsflow.Policies(`@id("bench") permit (principal, action, resource);`),
-		personaldata.Config{Keys: "bench:" + key}.Part(),
+		personaldata.Config{Keys: secret.GenerateText("bench")}.Part(),
 		app.FeaturePart(app.Feature{Name: "bench", Start: keepProcess}),
 	}
 }
@@ -229,18 +225,7 @@ func (b *personalBench) compare(
 
 // sendCommands records new persons, and reads their rows.
 func (b *personalBench) sendCommands(ctx context.Context, typ *aggregates.Type) (time.Duration, error) {
-	began := time.Now()
-	var started atomic.Int64
-	err := Each(ctx, b.Clients, func(ctx context.Context, _ int) error {
-		for started.Add(1) <= int64(b.Commands) {
-			if err := b.recordPerson(ctx, typ); err != nil {
-				return err
-			}
-		}
-
-		return nil
-	})
-	return time.Since(began), err
+	return timeCalls(ctx, b.Clients, b.Commands, func(ctx context.Context) error { return b.recordPerson(ctx, typ) })
 }
 
 func (b *personalBench) recordPerson(ctx context.Context, typ *aggregates.Type) error {
@@ -248,16 +233,7 @@ func (b *personalBench) recordPerson(ctx context.Context, typ *aggregates.Type) 
 	url := fmt.Sprintf("%s/v1/%s/p-%d", b.server.URL, typ.Plural, number)
 	body := fmt.Appendf(nil, `{"name": "Person %d", "email": "person-%[1]d@example.org", `+
 		`"address": "%[1]d Long Street, 12345 Springfield", "country": "DE"}`, number)
-	header, err := request(ctx, http.MethodPost, url+"/record", body, http.Header{
-		"Content-Type":    {"application/json"},
-		"Idempotency-Key": {fmt.Sprint("c-", number)},
-	})
-	if err != nil {
-		return err
-	}
-
-	_, err = request(ctx, http.MethodGet, url, nil, http.Header{"Cqrs-After": {header.Get("Cqrs-Position")}})
-	return err
+	return sendAndRead(ctx, url, "record", number, body)
 }
 
 // rebuildList builds a new version of a list. The time includes a few seconds in which the version waits for its start
@@ -277,16 +253,12 @@ func (b *personalBench) rebuildList(ctx context.Context, typ *aggregates.Type) (
 	}
 
 	isActive := func(v rebuild.Version) bool { return v.Number == building.Number && v.State == rebuild.Active }
-	for {
+	err = poll(ctx, func() (bool, error) {
 		all, err := versions.Versions(ctx)
-		if err != nil || slices.ContainsFunc(all, isActive) {
-			return time.Since(began), err
-		}
+		return slices.ContainsFunc(all, isActive), err
+	})
 
-		if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
-			return 0, err
-		}
-	}
+	return time.Since(began), err
 }
 
 // restoreStores runs a processor until it has restored all partitions. The aggregate has a new version each time, so

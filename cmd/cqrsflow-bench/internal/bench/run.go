@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -30,14 +31,6 @@ func (r Run) withDefaults() Run {
 	}
 
 	return r
-}
-
-// setDefault sets *value to fallback if *value is zero.
-func setDefault[T comparable](value *T, fallback T) {
-	var zero T
-	if *value == zero {
-		*value = fallback
-	}
 }
 
 // Name returns a unique name, so that benchmarks do not touch anything else on the servers.
@@ -90,6 +83,23 @@ func Each(ctx context.Context, n int, f func(ctx context.Context, i int) error) 
 	}
 
 	return all.Wait()
+}
+
+// timeCalls calls f count times from concurrent callers, and returns how long that took.
+func timeCalls(ctx context.Context, callers, count int, f func(context.Context) error) (time.Duration, error) {
+	began := time.Now()
+	var started atomic.Int64
+	err := Each(ctx, callers, func(ctx context.Context, _ int) error {
+		for started.Add(1) <= int64(count) {
+			if err := f(ctx); err != nil {
+				return err
+			}
+		}
+
+		return nil
+	})
+
+	return time.Since(began), err
 }
 
 // median returns the median of rates, or 0 if there are none.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -117,16 +118,16 @@ func (c *Shop) resolve(ctx context.Context) (ShopInputs, error) {
 
 	c.Run = c.Run.withDefaults()
 	c.Count = 1 // The databases need no log of orders.
-	setDefault(&c.Rounds, 1)
-	setDefault(&c.Turns, 1)
-	setDefault(&c.Turn, 5*time.Second)
-	setDefault(&c.TableConnections, 8)
+	c.Rounds = cmp.Or(c.Rounds, 1)
+	c.Turns = cmp.Or(c.Turns, 1)
+	c.Turn = cmp.Or(c.Turn, 5*time.Second)
+	c.TableConnections = cmp.Or(c.TableConnections, 8)
 	brokers, err := countBrokers(ctx, c.Kafka)
 	if err != nil {
 		return ShopInputs{}, fmt.Errorf("%w: Kafka: %w", event.ErrUnavailable, err)
 	}
 
-	setDefault(&c.Replication, int16(min(brokers, 3)))
+	c.Replication = cmp.Or(c.Replication, int16(min(brokers, 3)))
 	settings, err := config.Load(config.Input{AppConfig: c.tuning(), Environ: os.Environ()})
 	if err != nil {
 		return ShopInputs{}, err
