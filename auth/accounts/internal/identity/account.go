@@ -78,6 +78,16 @@ func (s *Service) effectiveRoles(u *userv1.UserState, authMethods []string) []st
 	return u.GetRoles()
 }
 
+// readEmail reads a body that is an EmailForm, and returns the normalised address.
+func (c *call) readEmail() (string, error) {
+	var in EmailForm
+	if err := c.readJSON(&in); err != nil {
+		return "", err
+	}
+
+	return parseEmailField(in.Email)
+}
+
 // parseEmailField returns the normalised address, or an error response that marks the request field "email" as invalid.
 func parseEmailField(email string) (string, error) {
 	normal, err := normaliseEmail(email)

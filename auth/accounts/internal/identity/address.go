@@ -34,12 +34,7 @@ func (s *Service) changeName(c *call) error {
 // response must not reveal whether the address belongs to another user. That check therefore runs after the response,
 // and only the owner of the address is notified of the result.
 func (s *Service) requestAddress(c *call) error {
-	var in EmailForm
-	if err := c.readJSON(&in); err != nil {
-		return err
-	}
-
-	email, err := parseEmailField(in.Email)
+	email, err := c.readEmail()
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package identity
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -141,7 +142,7 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 			// The result is unknown, so the login fails. If the attempt is still open, withdraw it: the secret was
 			// correct, so the attempt must not count as a failure.
 			a.service.runLater("withdraw an attempt", retryWhileUnavailable(func(ctx context.Context) error {
-				return a.endAtUser(ctx, withdrawn, noVersion, nil)
+				return a.endAtUser(ctx, withdrawn, noVersion)
 			}))
 		}
 
@@ -160,7 +161,7 @@ func (a *attempt) succeed(ctx context.Context, version int64, proof func(*userv1
 func (a *attempt) fail(ctx context.Context, version int64) {
 	var userErr, sourceErr error
 	runInParallel(
-		func() { userErr = a.endAtUser(ctx, failed, version, nil) },
+		func() { userErr = a.endAtUser(ctx, failed, version) },
 		func() { sourceErr = a.endAtSource(ctx, failed) },
 	)
 	for _, err := range []error{userErr, sourceErr} {
@@ -184,7 +185,7 @@ func (a *attempt) withdraw() {
 // withdrawAtUser withdraws the account's half of the attempt, after the response.
 func (a *attempt) withdrawAtUser() {
 	a.service.runLater("withdraw an attempt", func(ctx context.Context) error {
-		return a.endAtUser(ctx, withdrawn, noVersion, nil)
+		return a.endAtUser(ctx, withdrawn, noVersion)
 	})
 }
 
@@ -210,13 +211,8 @@ func (a *attempt) complete(
 }
 
 // endAtUser calls complete and ignores rejections, because the attempt may not have begun.
-func (a *attempt) endAtUser(
-	ctx context.Context,
-	result string,
-	version int64,
-	proof func(*userv1.CompleteAttempt),
-) error {
-	_, err := a.complete(ctx, result, version, proof)
+func (a *attempt) endAtUser(ctx context.Context, result string, version int64) error {
+	_, err := a.complete(ctx, result, version, nil)
 	if rejectionCode(err) != "" {
 		return nil
 	}
@@ -251,12 +247,8 @@ func (a *attempt) log(result string, extraArgs ...any) {
 
 // runInParallel runs two functions concurrently and waits for both.
 func runInParallel(first, second func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		second()
-	}()
-
+	var running sync.WaitGroup
+	running.Go(second)
 	first()
-	<-done
+	running.Wait()
 }

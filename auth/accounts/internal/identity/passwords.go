@@ -99,12 +99,7 @@ func (s *Service) checkNewPassword(u *userv1.UserState, plain secret.Text) error
 // requestReset handles POST /v1/auth/password/reset. Only the owner of the address learns whether an account exists.
 // The additional work for an existing account happens after the response.
 func (s *Service) requestReset(c *call) error {
-	var in EmailForm
-	if err := c.readJSON(&in); err != nil {
-		return err
-	}
-
-	email, err := parseEmailField(in.Email)
+	email, err := c.readEmail()
 	if err != nil {
 		return err
 	}

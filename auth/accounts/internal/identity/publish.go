@@ -85,8 +85,8 @@ func (s *Service) publishChange(ctx context.Context, change accountdb.Change) er
 	return s.cfg.Accounts.MarkSent(ctx, change)
 }
 
-// runMaintenance publishes pending changes and cleans up the tables until ctx ends.
-func (s *Service) runMaintenance(ctx context.Context) {
+// Run publishes pending changes to Kafka and deletes obsolete rows until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
 	var lastCleanup time.Time
 	for ctx.Err() == nil {
 		if err := s.publishChanges(ctx, ""); err != nil && ctx.Err() == nil {
@@ -103,6 +103,8 @@ func (s *Service) runMaintenance(ctx context.Context) {
 
 		_ = backoff.Sleep(ctx, publishInterval) // The loop condition handles the end of ctx.
 	}
+
+	return nil
 }
 
 // cleanUp deletes rows that are no longer needed, and encrypts the seeds of second factors with the current key.

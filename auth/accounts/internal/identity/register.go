@@ -45,12 +45,7 @@ type invitation struct {
 // the password, so an attacker cannot prepare an account for another person. Only the owner of the address learns
 // whether the address has an account.
 func (s *Service) register(c *call) error {
-	var in EmailForm
-	if err := c.readJSON(&in); err != nil {
-		return err
-	}
-
-	email, err := parseEmailField(in.Email)
+	email, err := c.readEmail()
 	if err != nil {
 		return err
 	}

@@ -76,12 +76,6 @@ func New(cfg Config) (*Service, error) {
 	return s, nil
 }
 
-// Run publishes pending changes to Kafka and deletes obsolete rows until ctx ends.
-func (s *Service) Run(ctx context.Context) error {
-	s.runMaintenance(ctx)
-	return nil
-}
-
 // Wait waits for the tasks that continue after responses, most of which send mails. They take at most about 40 s. Wait
 // must not be called concurrently.
 func (s *Service) Wait() {
