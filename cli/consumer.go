@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -56,7 +56,7 @@ func (f *consumerFlags) post(env *subcommand.Env, action string, request, result
 }
 
 // fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(ctx context.Context, ops subcommand.Client, name string) (all []api.Consumer, err error) {
+func fetchConsumers(ctx context.Context, ops subcommand.Client, name string) (all []pipelineapi.Consumer, err error) {
 	err = ops.Call(ctx, http.MethodGet, "/consumers", url.Values{"consumer": {name}}, nil, &all)
 	return all, err
 }
@@ -91,13 +91,13 @@ func (c *consumerListCmd) Run(env *subcommand.Env) error {
 }
 
 // remarkOn returns the problem of a consumer, or else explains its state.
-func remarkOn(status api.Consumer) string {
+func remarkOn(status pipelineapi.Consumer) string {
 	switch {
-	case status.State == api.StateRemoved:
+	case status.State == pipelineapi.StateRemoved:
 		return "it is not in the program; `consumer forget " + status.Name + "` deletes its state"
 	case status.Pause != nil:
 		return strings.TrimSuffix(describePause(*status.Pause)+"; "+status.Problem, "; ")
-	case status.State == api.StateStopped:
+	case status.State == pipelineapi.StateStopped:
 		return "no process runs it"
 	case status.Problem == "" && status.Waiting > 0:
 		return "`consumer list " + status.Name + "` shows why events wait"
@@ -120,7 +120,7 @@ func describePause(pause consumerstate.Pause) string {
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-func printStreams(w io.Writer, streams []api.BlockedStream) {
+func printStreams(w io.Writer, streams []pipelineapi.BlockedStream) {
 	if len(streams) == 0 {
 		return
 	}
@@ -139,7 +139,7 @@ func printStreams(w io.Writer, streams []api.BlockedStream) {
 	}
 }
 
-func printRecords(w io.Writer, topic *api.InboundTopic) {
+func printRecords(w io.Writer, topic *pipelineapi.InboundTopic) {
 	if topic == nil || len(topic.Records) == 0 {
 		return
 	}
@@ -221,7 +221,7 @@ type consumerForgetCmd struct {
 
 func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
 	var forgotten consumeradmin.ConsumerRequest
-	request := api.ForgetRequest{Consumer: c.Name, Yes: c.Yes}
+	request := pipelineapi.ForgetRequest{Consumer: c.Name, Yes: c.Yes}
 	if err := c.post(env, "forget", request, &forgotten); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ type consumerSeekCmd struct {
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
 	var plan seek.Plan
-	request := api.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
+	request := pipelineapi.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
 	request.SendMissing = c.SendMissing
 	request.MaxDeadLetters = c.MaxDeadLetters
 	if err := c.post(env, "seek", request, &plan); err != nil {

@@ -5,11 +5,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
 
 func TestRemarkOnWaitingEvents(t *testing.T) {
-	assert.Equal(t, "-", remarkOn(api.Consumer{Name: "mail"}))
-	assert.Contains(t, remarkOn(api.Consumer{Name: "mail", Waiting: 2}), "`consumer list mail`")
-	assert.Equal(t, "no route", remarkOn(api.Consumer{Name: "mail", Waiting: 2, Problem: "no route"}))
+	assert.Equal(t, "-", remarkOn(pipelineapi.Consumer{Name: "mail"}))
+	assert.Contains(t, remarkOn(pipelineapi.Consumer{Name: "mail", Waiting: 2}), "`consumer list mail`")
+	assert.Equal(t, "no route", remarkOn(pipelineapi.Consumer{Name: "mail", Waiting: 2, Problem: "no route"}))
 }

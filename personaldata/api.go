@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
@@ -34,7 +34,7 @@ const (
 )
 
 // operations returns the HTTP operations.
-func (s service) operations() []api.Operation {
+func (s service) operations() []pipelineapi.Operation {
 	const (
 		aboutSubject = "The ID of the data subject."
 		aboutWait    = "How long to wait for commands and read models, from 1s to 50s. The default is 30s."
@@ -74,7 +74,7 @@ func (s service) operations() []api.Operation {
 		Response: exampleData(),
 		Problems: []string{apicore.CodeBehind},
 	})
-	return []api.Operation{erase, preview, export}
+	return []pipelineapi.Operation{erase, preview, export}
 }
 
 // newOperation returns an operation that parses its parameters and calls run, which checks the caller's permission.
@@ -82,7 +82,7 @@ func newOperation[Result any](
 	s service,
 	run func(context.Context, erasure.Target, time.Duration) (Result, error),
 	description apidoc.Operation,
-) api.Operation {
+) pipelineapi.Operation {
 	description.Tag = "personal data"
 	description.Private = true
 	description.Status = http.StatusOK
@@ -108,7 +108,7 @@ func newOperation[Result any](
 		return result, err
 	}
 
-	return api.Operation{Operation: description, ChecksPermission: true, Handle: handle}
+	return pipelineapi.Operation{Operation: description, ChecksPermission: true, Handle: handle}
 }
 
 // parseTarget returns the target that the parameters "subject" and "stream" select.

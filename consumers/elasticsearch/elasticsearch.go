@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -70,7 +70,9 @@ func (c Config) connect(prefix string) (*elastic.Client, error) {
 type searcher struct{ client *elastic.Client }
 
 // Search returns a reader of the list that uses the index for full-text search.
-func (s searcher) Search(rows *readstore.States) api.States { return mirror.NewStates(rows, s.client) }
+func (s searcher) Search(rows *readstore.States) queryservice.States {
+	return mirror.NewStates(rows, s.client)
+}
 
 // start creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
 func start(process *app.Process) error {

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 )
 
@@ -26,8 +26,8 @@ type scheduleList struct {
 }
 
 // operations returns the HTTP operations for operators, which the subcommand and the console use.
-func operations(schedules *scheduler.Scheduler, log *slog.Logger) []api.Operation {
-	list := api.Operation{
+func operations(schedules *scheduler.Scheduler, log *slog.Logger) []pipelineapi.Operation {
+	list := pipelineapi.Operation{
 		Operation: apidoc.Operation{
 			Method:   http.MethodGet,
 			Path:     schedulesPath,
@@ -68,7 +68,7 @@ func operations(schedules *scheduler.Scheduler, log *slog.Logger) []api.Operatio
 		})
 	reset.About = "Gives up all occurrences that are due. If the application still has the schedule, it starts now."
 
-	return []api.Operation{list, run, skip, reset}
+	return []pipelineapi.Operation{list, run, skip, reset}
 }
 
 // exampleStatus is shown in the API documentation.
@@ -85,8 +85,8 @@ func action(
 	log *slog.Logger,
 	verb, summary string,
 	change func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error),
-) api.Operation {
-	return api.Operation{
+) pipelineapi.Operation {
+	return pipelineapi.Operation{
 		Operation: apidoc.Operation{
 			Method:   http.MethodPost,
 			Path:     schedulesPath + "/{name}/" + verb,

@@ -10,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -31,10 +31,10 @@ func (c consumer) Groups() []consumerstate.Group {
 }
 
 // Status counts an occurrence that is due as waiting.
-func (c consumer) Status(ctx context.Context, m *consumeradmin.Measurement) (api.Consumer, error) {
+func (c consumer) Status(ctx context.Context, m *consumeradmin.Measurement) (pipelineapi.Consumer, error) {
 	all, err := c.schedules.List(ctx)
 	if err != nil {
-		return api.Consumer{}, err
+		return pipelineapi.Consumer{}, err
 	}
 
 	var own scheduler.ScheduleStatus
@@ -44,7 +44,7 @@ func (c consumer) Status(ctx context.Context, m *consumeradmin.Measurement) (api
 
 	// This process runs every schedule of the program that is not paused.
 	isRunning := own.Owner != "" || (own.State != "removed" && !m.IsPaused(c.name))
-	status := api.Consumer{Running: isRunning, Problem: own.Error}
+	status := pipelineapi.Consumer{Running: isRunning, Problem: own.Error}
 	if own.State == "due" || own.State == "failing" {
 		status.Waiting = 1
 	}

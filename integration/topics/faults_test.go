@@ -23,7 +23,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -99,7 +99,7 @@ func TestForeignRecordsUnderFaults(t *testing.T) {
 	first.start()
 	live.serve(roles)
 	ownerAt := func(percentage int) *process {
-		status := live.await("credits", fmt.Sprint(percentage, " % are read"), func(status api.Consumer) bool {
+		status := live.await("credits", fmt.Sprint(percentage, " % are read"), func(status pipelineapi.Consumer) bool {
 			return status.Running && status.Inbound.Read >= int64(count*percentage/100)
 		})
 		t.Logf("fault at %d records, with a lag of %d and %d waiting",
@@ -129,7 +129,7 @@ func TestForeignRecordsUnderFaults(t *testing.T) {
 		slices.Reverse(live.processes)
 	}
 
-	live.await("credits", "another owner", func(status api.Consumer) bool {
+	live.await("credits", "another owner", func(status pipelineapi.Consumer) bool {
 		return status.Running && status.Inbound.Partitions[0].Owner != frozen.name
 	})
 	team.must(syscall.Kill(frozen.PID(), syscall.SIGCONT))
@@ -274,7 +274,7 @@ func (s *system) awaitOutbound() {
 	began := time.Now()
 	harness.Eventually(s.t, longTimeout, "the outbound topic has caught up", func() error {
 		return harness.Target{API: s.processes[0].api}.Get(s.t.Context(), "/v1/pipeline", func(body []byte) error {
-			var status api.PipelineStatus
+			var status pipelineapi.PipelineStatus
 			if err := json.Unmarshal(body, &status); err != nil {
 				return err
 			}

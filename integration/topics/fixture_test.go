@@ -19,7 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -163,22 +163,25 @@ func (s *system) serve(roles string) *process {
 }
 
 // status returns the status of an inbound, as the first process reports it.
-func (s *system) status(inbound string) (status api.Consumer, err error) {
+func (s *system) status(inbound string) (status pipelineapi.Consumer, err error) {
 	path := "/consumers?consumer=" + inbound
 	err = harness.Target{API: s.processes[0].ops}.Get(s.t.Context(), path, func(body []byte) error {
-		var all []api.Consumer
+		var all []pipelineapi.Consumer
 		if err := json.Unmarshal(body, &all); err != nil {
 			return err
 		}
 
-		status = all[slices.IndexFunc(all, func(c api.Consumer) bool { return c.Name == inbound })]
+		status = all[slices.IndexFunc(all, func(c pipelineapi.Consumer) bool { return c.Name == inbound })]
 		return nil
 	})
 	return status, err
 }
 
 // await waits until the status of an inbound satisfies a condition.
-func (s *system) await(inbound, description string, condition func(api.Consumer) bool) (status api.Consumer) {
+func (s *system) await(
+	inbound, description string,
+	condition func(pipelineapi.Consumer) bool,
+) (status pipelineapi.Consumer) {
 	s.t.Helper()
 	harness.Eventually(s.t, longTimeout, inbound+": "+description, func() (err error) {
 		status, err = s.status(inbound)
@@ -194,7 +197,7 @@ func (s *system) await(inbound, description string, condition func(api.Consumer)
 // awaitRead waits until an inbound has read its whole topic, and has the given number of waiting records.
 func (s *system) awaitRead(inbound string, waiting int) {
 	s.t.Helper()
-	s.await(inbound, fmt.Sprintf("no lag, and %d waiting records", waiting), func(status api.Consumer) bool {
+	s.await(inbound, fmt.Sprintf("no lag, and %d waiting records", waiting), func(status pipelineapi.Consumer) bool {
 		return len(status.Inbound.Partitions) > 0 && status.Lag == 0 && status.Waiting == waiting
 	})
 }

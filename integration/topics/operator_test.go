@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -141,7 +141,9 @@ func TestMissingTopicStopsNothingElse(t *testing.T) {
 	s.serve(strings.Join(harness.AllRoles, ","))
 	team.open("ada")
 	s.awaitRead("openings", 0)
-	s.await("credits", missing, func(status api.Consumer) bool { return strings.Contains(status.Problem, missing) })
+	s.await("credits", missing, func(status pipelineapi.Consumer) bool {
+		return strings.Contains(status.Problem, missing)
+	})
 
 	team.create("credits")
 	team.write("credits", creditRecord("ada", 1))

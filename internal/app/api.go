@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -72,7 +73,7 @@ func (p *Process) startAPI(context.Context) error {
 	cfg.MaxBatchBody = max(minBatchBodyLimit, cfg.MaxBody)
 	for _, aggregateType := range p.Program.Logs {
 		names := topology.TopicsOf(p.Settings.General.Prefix, aggregateType.Name)
-		cfg.Topics = append(cfg.Topics, api.Topics{
+		cfg.Topics = append(cfg.Topics, documents.Topics{
 			Type:     aggregateType,
 			Commands: names.Commands,
 			Events:   names.Events,
@@ -113,7 +114,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 
 	for _, list := range p.Program.Lists {
 		rows := readstore.NewStates(pool, list)
-		apiList := api.List{List: list, States: rows}
+		apiList := queryservice.List{List: list, States: rows}
 		if p.Searcher != nil && len(list.SearchFields) > 0 {
 			apiList.States = p.Searcher.Search(rows)
 		}
@@ -122,7 +123,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 	}
 
 	for _, custom := range p.Program.Queries {
-		cfg.CustomQueries = append(cfg.CustomQueries, api.CustomQuery{
+		cfg.CustomQueries = append(cfg.CustomQueries, queryservice.CustomQuery{
 			Operation: custom.Operation,
 			Reads:     custom.Reads,
 			Action:    custom.Action,

@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -78,7 +78,7 @@ type Feature struct {
 // Searcher is a search index.
 type Searcher interface {
 	// Search returns a list that reads from rows, but uses the index for full-text search.
-	Search(rows *readstore.States) api.States
+	Search(rows *readstore.States) queryservice.States
 }
 
 // Command is a subcommand of the command line.

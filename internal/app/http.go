@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
@@ -130,7 +130,7 @@ func (p *Process) Authenticator() (auth.Authenticator, error) {
 }
 
 // Authenticate returns the Authenticator as the function type that backends use.
-func (p *Process) Authenticate() (api.Authenticate, error) {
+func (p *Process) Authenticate() (apicore.Authenticate, error) {
 	authenticator, err := p.Authenticator()
 	if err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -24,7 +24,7 @@ type Consumer interface {
 	Groups() []consumerstate.Group
 	// Status measures the progress. Admin completes the name, the kind, the state, the pause and the total lag, and the
 	// problem unless it is set.
-	Status(context.Context, *Measurement) (api.Consumer, error)
+	Status(context.Context, *Measurement) (pipelineapi.Consumer, error)
 	// DeadLetters lists all dead letters.
 	DeadLetters(context.Context) ([]DeadLetter, error)
 	// Retry and Drop act on the selected dead letters, and return their number.
@@ -48,7 +48,7 @@ type RecordConsumer interface {
 
 // RecordCopy is the stored copy of a record of an inbound topic.
 type RecordCopy struct {
-	api.InboundRecord
+	pipelineapi.InboundRecord
 	Topic string `json:"topic"`
 	// Timestamp is in Unix milliseconds.
 	Timestamp int64          `json:"timestamp"`

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -29,13 +29,13 @@ func (Due) Kind() contract.Kind { return contract.Deadline }
 func (Due) Groups() []consumerstate.Group { return nil }
 
 // Status implements Consumer.
-func (d Due) Status(_ context.Context, m *Measurement) (api.Consumer, error) {
+func (d Due) Status(_ context.Context, m *Measurement) (pipelineapi.Consumer, error) {
 	if m.IsPaused(d.Name()) {
-		return api.Consumer{}, nil
+		return pipelineapi.Consumer{}, nil
 	}
 
 	report := d.Report()
-	return api.Consumer{Running: true, Waiting: report.Waiting}, nil
+	return pipelineapi.Consumer{Running: true, Waiting: report.Waiting}, nil
 }
 
 // Report returns the state of the consumer in this process.

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -155,8 +155,8 @@ func (m *Measurement) IsPaused(consumer string) bool {
 }
 
 // Lag returns the lag in each partition of a topic, for a consumer group whose progress is in Kafka.
-func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []api.FlowPartition {
-	partitions := []api.FlowPartition{}
+func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []pipelineapi.FlowPartition {
+	partitions := []pipelineapi.FlowPartition{}
 	for number, end := range m.Ends[topic] {
 		var next int64
 		if committed, ok := m.offsets[groupID].Fetched.Lookup(topic, number); ok {
@@ -164,7 +164,7 @@ func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []api.Flow
 		}
 
 		key := groupPartition{group: groupID, topic: topic, partition: number}
-		partitions = append(partitions, api.FlowPartition{
+		partitions = append(partitions, pipelineapi.FlowPartition{
 			Partition: number,
 			Owner:     m.groups[groupID].owners[topic][number],
 			Lag:       m.admin.lags.count(ctx, m.admin.Client, key, next, end.Offset),
@@ -177,8 +177,8 @@ func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []api.Flow
 
 // Statuses returns the statuses of the consumers in the scope. It measures them concurrently, because each may have to
 // wait for a timeout.
-func (m *Measurement) Statuses(ctx context.Context) ([]api.Consumer, error) {
-	statuses := make([]api.Consumer, len(m.Consumers))
+func (m *Measurement) Statuses(ctx context.Context) ([]pipelineapi.Consumer, error) {
+	statuses := make([]pipelineapi.Consumer, len(m.Consumers))
 	var reads errgroup.Group
 	for i, consumer := range m.Consumers {
 		reads.Go(func() (err error) {
@@ -192,11 +192,11 @@ func (m *Measurement) Statuses(ctx context.Context) ([]api.Consumer, error) {
 }
 
 // complete sets the parts of a status that are the same for every kind.
-func (m *Measurement) complete(consumer Consumer, status *api.Consumer) {
+func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) {
 	status.Name = consumer.Name()
 	status.Kind = string(consumer.Kind())
-	status.Reads = append([]api.ConsumerOf{}, status.Reads...)
-	status.Streams = append([]api.BlockedStream{}, status.Streams...)
+	status.Reads = append([]pipelineapi.ConsumerOf{}, status.Reads...)
+	status.Streams = append([]pipelineapi.BlockedStream{}, status.Streams...)
 	for _, input := range status.Reads {
 		status.Lag += input.Lag
 	}
@@ -209,21 +209,21 @@ func (m *Measurement) complete(consumer Consumer, status *api.Consumer) {
 
 	switch {
 	case !slices.Contains(m.admin.Names, status.Name):
-		status.State = api.StateRemoved
+		status.State = pipelineapi.StateRemoved
 	case status.Pause != nil && status.Running:
-		status.State = api.StatePausing
+		status.State = pipelineapi.StatePausing
 	case status.Pause != nil:
-		status.State = api.StatePaused
+		status.State = pipelineapi.StatePaused
 	case status.Problem != "":
-		status.State = api.StateFailing
+		status.State = pipelineapi.StateFailing
 	case !status.Running:
-		status.State = api.StateStopped
+		status.State = pipelineapi.StateStopped
 	default:
-		status.State = api.StateRunning
+		status.State = pipelineapi.StateRunning
 	}
 }
 
 // newInput returns the progress of a consumer in one of the logs that it reads.
-func newInput(aggregate string, partitions []api.FlowPartition) api.ConsumerOf {
-	return api.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
+func newInput(aggregate string, partitions []pipelineapi.FlowPartition) pipelineapi.ConsumerOf {
+	return pipelineapi.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -19,7 +19,7 @@ const maxReasonBytes = 500
 var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
 
 // List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones.
-func (a *Admin) List(ctx context.Context, name string) ([]api.Consumer, error) {
+func (a *Admin) List(ctx context.Context, name string) ([]pipelineapi.Consumer, error) {
 	consumers := a.Consumers
 	if name != "" {
 		consumer, _, err := a.find(ctx, name)
@@ -139,7 +139,7 @@ func (a *Admin) requireStopped(ctx context.Context, name string) error {
 
 // Forget deletes the progress, the dead letters and the pause of a consumer that was removed from the program.
 // Without request.Yes, it changes nothing, and the error says what would be deleted.
-func (a *Admin) Forget(ctx context.Context, request api.ForgetRequest) (ConsumerRequest, error) {
+func (a *Admin) Forget(ctx context.Context, request pipelineapi.ForgetRequest) (ConsumerRequest, error) {
 	result := ConsumerRequest{Consumer: request.Consumer}
 	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {

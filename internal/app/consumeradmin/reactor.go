@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
@@ -29,7 +29,7 @@ type Transactional struct {
 
 	// mu is held while the dead letters are read for a status.
 	mu      sync.Mutex
-	streams []api.BlockedStream
+	streams []pipelineapi.BlockedStream
 	readAt  time.Time
 }
 
@@ -56,9 +56,9 @@ func (t *Transactional) Groups() []consumerstate.Group {
 }
 
 // Status implements Consumer.
-func (t *Transactional) Status(ctx context.Context, m *Measurement) (api.Consumer, error) {
+func (t *Transactional) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
 	group := t.reactor.Group()
-	status := api.Consumer{Running: m.groups[group].hasMembers, Topic: t.reactor.Topic()}
+	status := pipelineapi.Consumer{Running: m.groups[group].hasMembers, Topic: t.reactor.Topic()}
 	for _, log := range m.admin.Logs {
 		topic := m.topicsOf(log).Events
 		if _, readsTopic := m.offsets[group].Fetched[topic]; readsTopic {
@@ -86,7 +86,7 @@ func (t *Transactional) Status(ctx context.Context, m *Measurement) (api.Consume
 }
 
 // blockedStreams returns the dead-lettered streams. If they cannot be read, it also returns the previous ones.
-func (t *Transactional) blockedStreams(ctx context.Context, isFresh bool) ([]api.BlockedStream, error) {
+func (t *Transactional) blockedStreams(ctx context.Context, isFresh bool) ([]pipelineapi.BlockedStream, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !isFresh && time.Since(t.readAt) < reactorRefreshInterval {
@@ -116,12 +116,12 @@ func (t *Transactional) expire() {
 }
 
 // groupByStream returns the streams of dead letters, sorted by aggregate and stream.
-func groupByStream(letters []DeadLetter) (streams []api.BlockedStream) {
-	byStream := map[string]*api.BlockedStream{}
+func groupByStream(letters []DeadLetter) (streams []pipelineapi.BlockedStream) {
+	byStream := map[string]*pipelineapi.BlockedStream{}
 	for _, letter := range letters {
 		key := letter.Aggregate + "/" + string(letter.Stream)
 		if byStream[key] == nil {
-			byStream[key] = &api.BlockedStream{
+			byStream[key] = &pipelineapi.BlockedStream{
 				Aggregate: letter.Aggregate,
 				Stream:    string(letter.Stream),
 				Reason:    letter.Reason,

@@ -8,12 +8,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
-func (a *Admin) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, error) {
+func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek.Plan, error) {
 	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
 		return seek.Plan{}, err

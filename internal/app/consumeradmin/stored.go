@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -71,8 +71,8 @@ func (s *Stored) groupID(version int) string {
 }
 
 // Status implements Consumer.
-func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, error) {
-	status := api.Consumer{
+func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
+	status := pipelineapi.Consumer{
 		Rebuildable: s.kind != contract.Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()],
 	}
 	s.addProgress(ctx, m, &status)
@@ -82,7 +82,7 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, erro
 		}
 
 		status.DeadLettered = stream.All
-		status.Streams = append(status.Streams, api.BlockedStream{
+		status.Streams = append(status.Streams, pipelineapi.BlockedStream{
 			Aggregate: stream.Aggregate,
 			Stream:    string(stream.Stream),
 			Events:    stream.Events,
@@ -97,13 +97,13 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, erro
 			continue
 		}
 
-		status.Streams = append(status.Streams, api.BlockedStream{
+		status.Streams = append(status.Streams, pipelineapi.BlockedStream{
 			Aggregate: stream.Aggregate,
 			Stream:    string(stream.Stream),
 			Events:    stream.Events,
 			Reason:    stream.Reason,
 			Since:     stream.Since.UTC(),
-			Waiting:   &api.Wait{Key: stream.Key, Attempts: stream.Attempts, RetryAt: stream.RetryAt},
+			Waiting:   &pipelineapi.Wait{Key: stream.Key, Attempts: stream.Attempts, RetryAt: stream.RetryAt},
 		})
 	}
 
@@ -111,9 +111,9 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (api.Consumer, erro
 }
 
 // addProgress sets the fields Running, Reads, Rebuild and Problem.
-func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Consumer) {
+func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *pipelineapi.Consumer) {
 	// A partition's lag is the sum over its sources, events and outcomes.
-	byAggregate := map[string]map[int32]api.FlowPartition{}
+	byAggregate := map[string]map[int32]pipelineapi.FlowPartition{}
 	for _, progress := range m.progress {
 		if progress.Consumer != s.Name() {
 			continue
@@ -125,7 +125,7 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Co
 		end, _ := m.Ends.Lookup(topic, progress.Partition)
 		if progress.State == rebuild.Building {
 			if status.Rebuild == nil {
-				status.Rebuild = &api.Rebuild{Version: progress.Version}
+				status.Rebuild = &pipelineapi.Rebuild{Version: progress.Version}
 			}
 
 			if !group.hasMembers && s.belongsToAnotherRelease(progress) {
@@ -143,7 +143,7 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Co
 		}
 
 		if byAggregate[progress.Aggregate] == nil {
-			byAggregate[progress.Aggregate] = map[int32]api.FlowPartition{}
+			byAggregate[progress.Aggregate] = map[int32]pipelineapi.FlowPartition{}
 		}
 
 		key := groupPartition{group: group.id, topic: topic, partition: progress.Partition}

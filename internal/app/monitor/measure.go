@@ -7,19 +7,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
-func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
+func (m *Monitor) measure(ctx context.Context) (*pipelineapi.PipelineStatus, error) {
 	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup}}
 	measurement, err := m.consumers.Measure(ctx, scope)
 	if err != nil {
 		return nil, err
 	}
 
-	status := &api.PipelineStatus{Time: time.Now().UTC()}
+	status := &pipelineapi.PipelineStatus{Time: time.Now().UTC()}
 	for _, log := range m.consumers.Logs {
 		status.Aggregates = append(status.Aggregates, m.aggregateStatus(ctx, measurement, log))
 	}
@@ -39,10 +40,10 @@ func (m *Monitor) topicsOf(aggregate string) topology.Topics {
 // aggregateStatus returns the statistics of an aggregate type's commands, and the lag of the command processor.
 func (m *Monitor) aggregateStatus(
 	ctx context.Context, measurement *consumeradmin.Measurement, aggregate string,
-) api.AggregateFlow {
+) pipelineapi.AggregateFlow {
 	stats := m.commands.Of(aggregate)
 	partitions := measurement.Lag(ctx, m.commandGroup, m.topicsOf(aggregate).Commands)
-	status := api.AggregateFlow{
+	status := pipelineapi.AggregateFlow{
 		Aggregate:          aggregate,
 		Commands:           stats.Commands,
 		Events:             stats.Events,
@@ -50,13 +51,13 @@ func (m *Monitor) aggregateStatus(
 		P50:                stats.P50.Seconds(),
 		P99:                stats.P99.Seconds(),
 		Unsuccessful:       stats.Unsuccessful,
-		LatestUnsuccessful: []api.UnsuccessfulCommand{},
+		LatestUnsuccessful: []apicore.UnsuccessfulCommand{},
 		Partitions:         partitions,
 		Waiting:            consumeradmin.TotalLag(partitions),
 	}
 	for i := range stats.LatestUnsuccessful {
 		outcome := &stats.LatestUnsuccessful[i]
-		unsuccessful := api.UnsuccessfulCommandOf(outcome)
+		unsuccessful := apicore.UnsuccessfulCommandOf(outcome)
 		unsuccessful.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
 		status.LatestUnsuccessful = append(status.LatestUnsuccessful, unsuccessful)
 	}
@@ -65,7 +66,7 @@ func (m *Monitor) aggregateStatus(
 }
 
 // addRates sets each consumer's rate since the last measurement, and the delay until its data can be read.
-func (m *Monitor) addRates(status *api.PipelineStatus, ends kadm.ListedOffsets) {
+func (m *Monitor) addRates(status *pipelineapi.PipelineStatus, ends kadm.ListedOffsets) {
 	processed := map[string]int64{}
 	for i := range status.Consumers {
 		consumer := &status.Consumers[i]

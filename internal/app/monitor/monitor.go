@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/commandstats"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -32,7 +32,7 @@ type Config struct {
 	CommandGroup string
 }
 
-// Monitor implements api.Pipeline. It is safe for concurrent use.
+// Monitor implements pipelineapi.Pipeline. It is safe for concurrent use.
 type Monitor struct {
 	consumers    *consumeradmin.Admin
 	commandGroup string
@@ -48,7 +48,7 @@ type Monitor struct {
 	// mu guards the fields below. It is held during a measurement, so that other callers wait for the result.
 	mu sync.Mutex
 	// last is the result of the last successful measurement, or nil.
-	last *api.PipelineStatus
+	last *pipelineapi.PipelineStatus
 	// lastErr is the error of the measurement that ended at lastAttempt.
 	lastErr     error
 	lastAttempt time.Time
@@ -66,8 +66,8 @@ func New(cfg Config) *Monitor {
 	}
 }
 
-// Status implements api.Pipeline. Callers share the result, and must not change it.
-func (m *Monitor) Status(ctx context.Context) (*api.PipelineStatus, error) {
+// Status implements pipelineapi.Pipeline. Callers share the result, and must not change it.
+func (m *Monitor) Status(ctx context.Context) (*pipelineapi.PipelineStatus, error) {
 	m.lastRequest.Store(time.Now().UnixNano())
 	m.mu.Lock()
 	defer m.mu.Unlock()

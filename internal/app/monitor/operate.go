@@ -8,11 +8,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
 
-// Consumers implements api.Pipeline.
-func (m *Monitor) Consumers(ctx context.Context, log string, stream event.StreamKey) ([]api.Consumer, error) {
+// Consumers implements pipelineapi.Pipeline.
+func (m *Monitor) Consumers(ctx context.Context, log string, stream event.StreamKey) ([]pipelineapi.Consumer, error) {
 	if stream == "" {
 		return m.consumers.List(ctx, "")
 	}
@@ -24,13 +24,13 @@ func (m *Monitor) Consumers(ctx context.Context, log string, stream event.Stream
 	}
 
 	statuses, err := measurement.Statuses(ctx)
-	return slices.DeleteFunc(statuses, func(status api.Consumer) bool {
-		readsLog := slices.ContainsFunc(status.Reads, func(input api.ConsumerOf) bool { return input.Aggregate == log })
+	return slices.DeleteFunc(statuses, func(status pipelineapi.Consumer) bool {
+		readsLog := slices.ContainsFunc(status.Reads, func(of pipelineapi.ConsumerOf) bool { return of.Aggregate == log })
 		return !readsLog && len(status.Streams) == 0
 	}), err
 }
 
-// Retry implements api.Pipeline.
+// Retry implements pipelineapi.Pipeline.
 func (m *Monitor) Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
 	defer m.clearCache()
 	request := consumeradmin.DeadLetterRequest{Consumer: consumer, Aggregate: aggregate, Stream: stream}
@@ -38,7 +38,7 @@ func (m *Monitor) Retry(ctx context.Context, consumer, aggregate string, stream 
 	return result.Events, err
 }
 
-// RetryRecord implements api.Pipeline.
+// RetryRecord implements pipelineapi.Pipeline.
 func (m *Monitor) RetryRecord(ctx context.Context, consumer string, record int64) (int, error) {
 	defer m.clearCache()
 	request := consumeradmin.DeadLetterRequest{Consumer: consumer, Record: record}
@@ -46,14 +46,14 @@ func (m *Monitor) RetryRecord(ctx context.Context, consumer string, record int64
 	return result.Events, err
 }
 
-// Rebuild implements api.Pipeline.
+// Rebuild implements pipelineapi.Pipeline.
 func (m *Monitor) Rebuild(ctx context.Context, consumer string) (int, error) {
 	defer m.clearCache()
 	result, err := m.consumers.Rebuild(ctx, consumeradmin.VersionRequest{Projection: consumer})
 	return result.Version, err
 }
 
-// Pause implements api.Pipeline.
+// Pause implements pipelineapi.Pipeline.
 func (m *Monitor) Pause(ctx context.Context, consumer, reason string) error {
 	defer m.clearCache()
 	request := consumeradmin.PauseRequest{Consumer: consumer, Reason: reason, By: principal.FromContext(ctx).String()}
@@ -61,21 +61,21 @@ func (m *Monitor) Pause(ctx context.Context, consumer, reason string) error {
 	return err
 }
 
-// Resume implements api.Pipeline.
+// Resume implements pipelineapi.Pipeline.
 func (m *Monitor) Resume(ctx context.Context, consumer string) error {
 	defer m.clearCache()
 	_, err := m.consumers.Resume(ctx, consumeradmin.ConsumerRequest{Consumer: consumer})
 	return err
 }
 
-// Seek implements api.Pipeline.
-func (m *Monitor) Seek(ctx context.Context, request api.SeekRequest) (seek.Plan, error) {
+// Seek implements pipelineapi.Pipeline.
+func (m *Monitor) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek.Plan, error) {
 	defer m.clearCache()
 	return m.consumers.Seek(ctx, request)
 }
 
-// Forget implements api.Pipeline.
-func (m *Monitor) Forget(ctx context.Context, request api.ForgetRequest) error {
+// Forget implements pipelineapi.Pipeline.
+func (m *Monitor) Forget(ctx context.Context, request pipelineapi.ForgetRequest) error {
 	defer m.clearCache()
 	_, err := m.consumers.Forget(ctx, request)
 	return err

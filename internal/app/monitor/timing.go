@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -47,7 +47,7 @@ func (m *Monitor) recentlyRequested() bool {
 // Run measures how long it takes until a recorded event is in each read model. It times one event per second, and only
 // while clients request the status. The map progress contains the projections that can be timed, by name. Run returns
 // nil when ctx ends.
-func (m *Monitor) Run(ctx context.Context, progress map[string]api.Progress) error {
+func (m *Monitor) Run(ctx context.Context, progress map[string]readstore.Progress) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -70,7 +70,7 @@ func (m *Monitor) Run(ctx context.Context, progress map[string]api.Progress) err
 
 // timeVisibility waits until each projection has applied the events of an outcome, and records the delays. A wait that
 // times out is recorded, too, so that a stalled projection shows a long delay.
-func (m *Monitor) timeVisibility(ctx context.Context, outcome wire.Outcome, progress map[string]api.Progress) {
+func (m *Monitor) timeVisibility(ctx context.Context, outcome wire.Outcome, progress map[string]readstore.Progress) {
 	ctx, cancel := context.WithTimeout(ctx, maxVisibilityDelay)
 	defer cancel()
 

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -106,7 +106,7 @@ func (c Client) Send(
 	}
 
 	if tenant := principal.Tenant(ctx); tenant != "" {
-		req.Header.Set(api.TenantHeader, tenant)
+		req.Header.Set(apicore.TenantHeader, tenant)
 	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -41,7 +42,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 	}
 
 	for name, access := range map[string]struct {
-		Access
+		queryservice.Access
 		policy string
 	}{
 		"policies are off": {},

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 )
 
 // trials is an Assigner for the aggregate type order, with one kind of unit.
@@ -14,7 +15,7 @@ type trials struct{ kind string }
 
 func (x *trials) Tries(aggregate string) bool { return aggregate == "order" }
 
-func (x *trials) Assign(_ string, of Units) string {
+func (x *trials) Assign(_ string, of commandapi.Units) string {
 	if u := map[string]string{"customer": of.Customer(), "stream": of.Stream, "user": of.User}[x.kind]; u != "" {
 		return "ship=v2@" + u
 	}

@@ -25,10 +25,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-func Described(prefix string) (out []Topics) {
+func Described(prefix string) (out []documents.Topics) {
 	for _, t := range shoptest.Types() {
 		names := topology.TopicsOf(prefix, t.Name)
-		out = append(out, Topics{Type: t, Commands: names.Commands, Events: names.Events, Outcomes: names.Outcomes})
+		out = append(out, documents.Topics{
+			Type: t, Commands: names.Commands, Events: names.Events, Outcomes: names.Outcomes,
+		})
 	}
 
 	return out

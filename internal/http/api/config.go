@@ -12,7 +12,11 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
@@ -31,47 +35,44 @@ const (
 	defaultMaxBatchBody = 16 << 20
 )
 
-// Progress reports the positions that a read model has reached.
-type Progress = readstore.Progress
-
 // Config configures an API. The endpoints of a field that is nil, such as Commands or History, are not served. At
 // least one of Commands, History, Lists and CustomQueries must be set.
 type Config struct {
 	// Aggregates are the registered aggregate types. Required.
 	Aggregates []*aggregates.Type
 	// Topics are described by the AsyncAPI document. If Topics is empty, that document is not served.
-	Topics []Topics
+	Topics []documents.Topics
 	// Commands publishes commands.
-	Commands Commands
+	Commands commandapi.Commands
 	// Authenticate identifies the principal of a request to an operation that needs a token. An error that wraps
 	// event.ErrUnavailable means that the credentials cannot be verified at present. After auth.ErrNoCredentials, the
 	// request continues anonymously if Access permits that. Any other error means that the request is not
 	// authenticated. If Authenticate is nil, the principal is taken from the request's context.
-	Authenticate Authenticate
+	Authenticate apicore.Authenticate
 	// ForeignLogin is true if the application provides Authenticate, which may then expect other credentials than an
 	// access token.
 	ForeignLogin bool
 	// Proxies are the trusted proxies in front of this process. Shared limits count anonymous callers by address.
 	Proxies httpserver.Proxies
 	// Access decides the permissions of callers. If nil, every caller may do and see everything.
-	Access Access
+	Access queryservice.Access
 	// Partitions returns the number of partitions of an aggregate type's topics. A position in a partition that does
 	// not exist is rejected. If nil, all partitions are accepted.
 	Partitions func(aggregate string) int32
 	// History reads the events, past states and outcomes of streams.
-	History History
+	History queryservice.History
 	// Lists are the lists of the aggregate types that have one.
-	Lists []List
+	Lists []queryservice.List
 	// CustomQueries are the queries that the application adds.
-	CustomQueries []CustomQuery
+	CustomQueries []queryservice.CustomQuery
 	// Composites are the application's routes that combine the responses of other routes.
 	Composites []compose.Route
 	// Routes are the application's custom routes.
 	Routes routeapi.Config
 	// Pipeline reports the status of all processes.
-	Pipeline Pipeline
+	Pipeline pipelineapi.Pipeline
 	// Live configures live queries.
-	Live Live
+	Live queryapi.Live
 	Extensions
 	// Reactions returns the IDs of the commands that reactors may have sent for an event. It is nil if there are no
 	// reactors.
@@ -79,10 +80,10 @@ type Config struct {
 	// Models are the read models in PostgreSQL other than the history, including the models of Lists and CustomQueries.
 	Models []readstore.Model
 	// DeadLetters reports whether a stream is dead-lettered. It is required if Lists or History is set.
-	DeadLetters DeadLetters
+	DeadLetters queryservice.DeadLetters
 	// Progress reports how far each read model has advanced, by the projection's name. It needs an entry for every
 	// read model that a query reads or that a caller can wait for.
-	Progress map[string]Progress
+	Progress map[string]readstore.Progress
 	// Guard detects that progress was lost during a query. See queryservice.Config.
 	Guard func() (confirm func(context.Context) error)
 	// WaitFor maps each value of the header Cqrs-Wait-For to read models. The default values are sql, history and, if a
@@ -124,7 +125,7 @@ func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter, cipher
 	c.Live.Runs = c.Connections / 4
 
 	if c.Progress == nil {
-		c.Progress = map[string]Progress{}
+		c.Progress = map[string]readstore.Progress{}
 	}
 
 	for _, model := range slices.Concat([]readstore.Model{readstore.HistoryModel}, c.Models, c.MoreModels) {
@@ -250,19 +251,19 @@ func (c *Config) newQueryService() *queryservice.Service {
 // Extensions contains the additions of features to the API. The zero value adds nothing.
 type Extensions struct {
 	// Endpoints are additional queries.
-	Endpoints []Endpoint
+	Endpoints []queryapi.Endpoint
 	// Operations are additional operations for operators.
-	Operations []Operation
+	Operations []pipelineapi.Operation
 	// MoreModels are the read models that Endpoints read.
 	MoreModels []readstore.Model
 	// Check validates a decoded command before it is published. A non-nil result rejects the request.
 	Check func(t *aggregates.Type, command any) *event.FieldError
 	// Assigner chooses the variants that decide commands.
-	Assigner Assigner
+	Assigner commandapi.Assigner
 	// Described are operations that other services serve at the same address. The OpenAPI document includes them.
 	Described []apidoc.Operation
 	// Problems are the problems that only the Described operations return.
 	Problems []apidoc.Problem
 	// Outbound are the outbound topics. The AsyncAPI document includes them.
-	Outbound []OutboundTopic
+	Outbound []documents.OutboundTopic
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
@@ -281,7 +282,7 @@ func (r *rows) SearchModel() readstore.Model {
 	return m
 }
 
-func (*rows) SearchProgress(*readstore.Waiter) Progress { return nil }
+func (*rows) SearchProgress(*readstore.Waiter) readstore.Progress { return nil }
 
 func (*rows) Sorts() []string { return []string{"createdAt", "id", "total"} }
 
@@ -304,7 +305,7 @@ func (*rows) StaleRows(context.Context, readstore.StateFilter) ([]readstore.Stal
 }
 
 // listOf returns the list of a type.
-func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List {
+func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) queryservice.List {
 	t.Helper()
 	c, err := listing.New(typ, o)
 	if err != nil {
@@ -313,13 +314,13 @@ func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) List
 
 	r.model = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}
 	r.one = map[event.StreamID]readstore.State{}
-	return List{List: c, States: r}
+	return queryservice.List{List: c, States: r}
 }
 
 // salesOf returns the query of the shop's sales. Without a pool, there are none.
-func salesOf(pool pgschema.DB) CustomQuery {
+func salesOf(pool pgschema.DB) queryservice.CustomQuery {
 	q := readstore.OperationOf(sales.ByDay)
-	return CustomQuery{
+	return queryservice.CustomQuery{
 		Operation: q,
 		Reads:     salesModel,
 		Action:    "daily_sales.read",
@@ -455,7 +456,7 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		deadLetters: deadLetters{},
 		models:      map[string]*readModel{},
 	}
-	progress := map[string]Progress{}
+	progress := map[string]readstore.Progress{}
 	for _, name := range []string{"orders", "customers", "daily_sales", "history", "experiments", "orders_search"} {
 		f.models[name] = &readModel{}
 		progress[name] = f.models[name]
@@ -465,11 +466,11 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		Aggregates:    all,
 		Commands:      f.processor,
 		Partitions:    func(string) int32 { return 12 },
-		CustomQueries: []CustomQuery{salesOf(pgschema.DB{})},
+		CustomQueries: []queryservice.CustomQuery{salesOf(pgschema.DB{})},
 		History:       f.history,
 		DeadLetters:   f.deadLetters,
 		Progress:      progress,
-		Lists: []List{
+		Lists: []queryservice.List{
 			listOf(t, all[0], shopparts.Orders, f.orders),
 			listOf(t, all[1], shopparts.Customers, f.customers),
 		},

@@ -80,14 +80,14 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 
-	call := func(path string, owned bool) CustomQuery {
+	call := func(path string, owned bool) queryservice.CustomQuery {
 		o := readstore.OperationOf(query.Spec[[]string]{
 			Path:   path,
 			Model:  "busy",
 			Owned:  owned,
 			Params: map[string]string{"why": "Why."},
 		})
-		return CustomQuery{
+		return queryservice.CustomQuery{
 			Operation: o,
 			Action:    "busy.read",
 			Reads:     readstore.Model{Name: "busy"},
@@ -108,8 +108,8 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 	f := newFixture(t, func(c *Config) {
 		c.Authenticate, c.Access = byName, set
 		c.Aggregates = append(c.Aggregates, typ)
-		c.Lists = []List{l}
-		c.CustomQueries = []CustomQuery{call("/v1/busy/{who}", true), call("/v1/busy", false)}
+		c.Lists = []queryservice.List{l}
+		c.CustomQueries = []queryservice.CustomQuery{call("/v1/busy/{who}", true), call("/v1/busy", false)}
 		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
 		c.Models = []readstore.Model{trials.model, {Name: "busy"}}
 	})
@@ -275,7 +275,7 @@ func TestNotAndAllOfParameters(t *testing.T) {
 	typ, trials := trial(t), &rows{}
 	f := newFixture(t, func(c *Config) {
 		c.Aggregates = append(c.Aggregates, typ)
-		c.Lists = []List{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
+		c.Lists = []queryservice.List{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
 		c.Progress["trials"] = &readModel{}
 	})
 

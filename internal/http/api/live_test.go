@@ -25,7 +25,7 @@ import (
 
 // counter is a read model with one number, and a query of it. It permits everything until it is forbidden.
 type counter struct {
-	Access
+	queryservice.Access
 	api       *API
 	forbidden atomic.Bool
 	// takes is how long a query reads. runs counts them, and busiest is the most that were reading at once.
@@ -44,8 +44,8 @@ func newCounter(t *testing.T, takes time.Duration, changes ...func(*Config)) *co
 		c.Authenticate = byName
 		c.Access = m
 		c.Progress["counter"] = m
-		c.Live = Live{Runs: 2, Watch: m.watch}
-		c.CustomQueries = []CustomQuery{
+		c.Live = queryapi.Live{Runs: 2, Watch: m.watch}
+		c.CustomQueries = []queryservice.CustomQuery{
 			{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read},
 		}
 		for _, change := range changes {

@@ -8,21 +8,26 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
 
 type fakePipeline struct {
-	Pipeline  // nil, for the methods that these tests do not call
-	requested string
+	pipelineapi.Pipeline // nil, for the methods that these tests do not call
+	requested            string
 }
 
-func (*fakePipeline) Status(context.Context) (*PipelineStatus, error) {
-	return &PipelineStatus{
+func (*fakePipeline) Status(context.Context) (*pipelineapi.PipelineStatus, error) {
+	return &pipelineapi.PipelineStatus{
 		Time: start,
-		Aggregates: []AggregateFlow{
-			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []UnsuccessfulCommand{{Stream: "o1"}}},
-			{Aggregate: "user", LatestUnsuccessful: []UnsuccessfulCommand{{Stream: "ada"}}},
+		Aggregates: []pipelineapi.AggregateFlow{
+			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []apicore.UnsuccessfulCommand{{Stream: "o1"}}},
+			{Aggregate: "user", LatestUnsuccessful: []apicore.UnsuccessfulCommand{{Stream: "ada"}}},
 		},
-		Consumers: []Consumer{{Name: "payments", Inbound: &InboundTopic{Records: []InboundRecord{{Key: "iban"}}}}},
+		Consumers: []pipelineapi.Consumer{{
+			Name:    "payments",
+			Inbound: &pipelineapi.InboundTopic{Records: []pipelineapi.InboundRecord{{Key: "iban"}}},
+		}},
 	}, nil
 }
 
@@ -78,7 +83,7 @@ func TestPipeline(t *testing.T) {
 
 	for who, want := range map[string]string{"a/auditor": "o1", "a/admin": "o1 ada"} {
 		var seen []string
-		for _, a := range decode[PipelineStatus](t,
+		for _, a := range decode[pipelineapi.PipelineStatus](t,
 			f.do(http.MethodGet, "/v1/pipeline", "", "Authorization", "Bearer "+who).want(200).body).Aggregates {
 			for _, r := range a.LatestUnsuccessful {
 				seen = append(seen, r.Stream)

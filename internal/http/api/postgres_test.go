@@ -61,13 +61,13 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
 	for _, name := range []string{"order", "customer"} {
 		c := readtest.List(t, name)
-		cfg.Lists = append(cfg.Lists, List{List: c, States: readstore.NewStates(pool, c)})
+		cfg.Lists = append(cfg.Lists, queryservice.List{List: c, States: readstore.NewStates(pool, c)})
 		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}
 
 	cfg.Models = append(cfg.Models, salesModel)
 	cfg.ReadPostgres(pool, w, nil)
-	cfg.CustomQueries = []CustomQuery{salesOf(pool)}
+	cfg.CustomQueries = []queryservice.CustomQuery{salesOf(pool)}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -222,7 +222,7 @@ func TestRestartFailsQueriesWithPositions(t *testing.T) {
 		c.Guard = func() func(context.Context) error {
 			return func(context.Context) error { return event.ErrUnavailable }
 		}
-		c.Endpoints = []Endpoint{{
+		c.Endpoints = []queryapi.Endpoint{{
 			Path:     "/v1/custom",
 			Reads:    readstore.Model{Name: "orders"},
 			Of:       c.Aggregates[0],
@@ -350,7 +350,7 @@ func TestReading(t *testing.T) {
 
 // reported reports each call of Wait.
 type reported struct {
-	Progress
+	readstore.Progress
 	called chan<- struct{}
 }
 

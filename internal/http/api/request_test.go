@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -792,11 +793,11 @@ func TestConfig(t *testing.T) {
 	for name, cfg := range map[string]Config{
 		"no aggregates": {},
 		"nothing":       {Aggregates: all},
-		"no progress":   {Aggregates: all, CustomQueries: []CustomQuery{salesOf(pgschema.DB{})}},
+		"no progress":   {Aggregates: all, CustomQueries: []queryservice.CustomQuery{salesOf(pgschema.DB{})}},
 		"no dead letters": {
 			Aggregates: all,
-			Lists:      []List{listOf(t, all[0], shopparts.Orders, &rows{})},
-			Progress:   map[string]Progress{"orders": &readModel{}},
+			Lists:      []queryservice.List{listOf(t, all[0], shopparts.Orders, &rows{})},
+			Progress:   map[string]readstore.Progress{"orders": &readModel{}},
 		},
 		"body":  {Aggregates: all, Commands: newProcessor(all), MaxBody: -1},
 		"batch": {Aggregates: all, Commands: newProcessor(all), MaxBody: 10, MaxBatchBody: 5},

@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -33,7 +33,7 @@ type Side struct {
 	Index    mirror.Index
 	Versions *mirror.Versions
 	// States runs the searches.
-	States api.States
+	States queryservice.States
 	// Rows and Mirror apply events. Mirror is nil without a client.
 	Rows, Mirror runner.Session
 	// offset is the offset of the next event.

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/topictest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -200,7 +200,7 @@ func (f *fixture) write(values ...string) {
 	f.Write(records...)
 }
 
-func (f *fixture) status() api.Consumer {
+func (f *fixture) status() pipelineapi.Consumer {
 	f.t.Helper()
 	status, err := f.operator.Status(f.t.Context(), nil)
 	f.must(err)
@@ -213,9 +213,9 @@ func forRecord(id int64) consumeradmin.DeadLetterRequest {
 }
 
 // awaitStored waits until the whole topic is read, and the store has the given numbers of records.
-func (f *fixture) awaitStored(waiting, dead int) []api.InboundRecord {
+func (f *fixture) awaitStored(waiting, dead int) []pipelineapi.InboundRecord {
 	f.t.Helper()
-	var status api.Consumer
+	var status pipelineapi.Consumer
 	logtest.Until(f.t, fmt.Sprintf("no lag, %d waiting records and %d dead letters", waiting, dead), func() bool {
 		status = f.status()
 		return status.Lag == 0 && status.Waiting == waiting && status.DeadLettered == dead

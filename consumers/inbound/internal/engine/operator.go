@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -34,20 +34,25 @@ func (e *Engine) Groups() []consumerstate.Group {
 }
 
 // Status implements consumeradmin.Consumer. It does not use the measurement.
-func (e *Engine) Status(ctx context.Context, _ *consumeradmin.Measurement) (api.Consumer, error) {
+func (e *Engine) Status(ctx context.Context, _ *consumeradmin.Measurement) (pipelineapi.Consumer, error) {
 	state, err := e.cfg.Store.State(ctx)
 	if err != nil {
-		return api.Consumer{}, err
+		return pipelineapi.Consumer{}, err
 	}
 
-	topic := &api.InboundTopic{Partitions: []api.FlowPartition{}}
-	status := api.Consumer{Topic: e.cfg.Topic, Problem: state.Problem, Running: state.Owner != "", Inbound: topic}
+	topic := &pipelineapi.InboundTopic{Partitions: []pipelineapi.FlowPartition{}}
+	status := pipelineapi.Consumer{
+		Topic:   e.cfg.Topic,
+		Problem: state.Problem,
+		Running: state.Owner != "",
+		Inbound: topic,
+	}
 	if status.Waiting, status.DeadLettered, err = e.cfg.Store.Count(ctx); err != nil {
-		return api.Consumer{}, err
+		return pipelineapi.Consumer{}, err
 	}
 
 	if topic.Records, err = e.firstRecords(ctx); err != nil {
-		return api.Consumer{}, err
+		return pipelineapi.Consumer{}, err
 	}
 
 	if e.isRemoved() {
@@ -73,15 +78,15 @@ func (e *Engine) Status(ctx context.Context, _ *consumeradmin.Measurement) (api.
 		status.Lag += lag
 		topic.Read += end - lag
 		topic.Partitions = append(topic.Partitions,
-			api.FlowPartition{Partition: int32(partition), Owner: state.Owner, Lag: lag})
+			pipelineapi.FlowPartition{Partition: int32(partition), Owner: state.Owner, Lag: lag})
 	}
 
 	return status, nil
 }
 
 // firstRecords returns the first dead letters, followed by the first waiting records.
-func (e *Engine) firstRecords(ctx context.Context) ([]api.InboundRecord, error) {
-	summaries := []api.InboundRecord{}
+func (e *Engine) firstRecords(ctx context.Context) ([]pipelineapi.InboundRecord, error) {
+	summaries := []pipelineapi.InboundRecord{}
 	for _, isDead := range []bool{true, false} {
 		records, err := e.cfg.Store.List(ctx, isDead, maxListedRecords)
 		if err != nil {
@@ -96,9 +101,9 @@ func (e *Engine) firstRecords(ctx context.Context) ([]api.InboundRecord, error) 
 	return summaries, nil
 }
 
-func summaryOf(record store.Record) api.InboundRecord {
+func summaryOf(record store.Record) pipelineapi.InboundRecord {
 	quotedKey := strconv.Quote(string(record.Kafka.Key))
-	return api.InboundRecord{
+	return pipelineapi.InboundRecord{
 		ID:        record.ID,
 		Partition: record.Kafka.Partition,
 		Offset:    record.Kafka.Offset,
