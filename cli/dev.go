@@ -40,7 +40,7 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	}
 
 	if len(c.ResetAggregate) > 0 && (c.Reset || c.Restore != "") {
-		return subcommand.UsageError{Err: errors.New("--reset-aggregate cannot be combined with --reset or --restore")}
+		return subcommand.UsageErrorf("--reset-aggregate cannot be combined with --reset or --restore")
 	}
 
 	session := &devSession{Env: env, startTime: time.Now(), display: progress.New(env.Stderr)}
@@ -75,14 +75,13 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	hasRestoreFlags := c.Increment != 0 || c.Tenant != "" || len(c.WithoutTenant) > 0 || len(c.WithoutAggregate) > 0 ||
 		len(c.RenameAggregate) > 0
 	if hasRestoreFlags && c.Restore == "" {
-		return subcommand.UsageError{
-			Err: errors.New("--increment, --tenant, --rename-aggregate, --without-tenant and --without-aggregate " +
-				"need --restore"),
-		}
+		return subcommand.UsageErrorf(
+			"--increment, --tenant, --rename-aggregate, --without-tenant and --without-aggregate " +
+				"need --restore")
 	}
 
 	if c.keyOptions() != (backup.KeyOptions{}) && c.Restore == "" {
-		return subcommand.UsageError{Err: errors.New("--key-file and --accept-lost-keys need --restore")}
+		return subcommand.UsageErrorf("--key-file and --accept-lost-keys need --restore")
 	}
 
 	if c.Restore != "" {

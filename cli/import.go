@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -93,7 +92,7 @@ func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 // imports (cqrsflow.Import). If it is empty, the first import is used.
 func readImport(env *subcommand.Env, importName, path string) ([]program.Imported, error) {
 	if len(env.Program.Imports) == 0 {
-		return nil, subcommand.UsageError{Err: errors.New("this program has nothing to import (cqrsflow.Import)")}
+		return nil, subcommand.UsageErrorf("this program has nothing to import (cqrsflow.Import)")
 	}
 
 	chosen := env.Program.Imports[0]
@@ -105,9 +104,8 @@ func readImport(env *subcommand.Env, importName, path string) ([]program.Importe
 
 		i := slices.Index(names, importName)
 		if i < 0 {
-			return nil, subcommand.UsageError{
-				Err: fmt.Errorf("there is no import %q; there are %s", importName, strings.Join(names, ", ")),
-			}
+			return nil, subcommand.UsageErrorf(
+				"there is no import %q; there are %s", importName, strings.Join(names, ", "))
 		}
 
 		chosen = env.Program.Imports[i]

@@ -209,9 +209,8 @@ func (c *policyExplainCmd) explainQuery(
 ) (policy.Explanation, error) {
 	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || len(c.Assigns) > 0 || c.Backdated
 	if hasCommandArguments {
-		return policy.Explanation{}, subcommand.UsageError{
-			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
-		}
+		return policy.Explanation{}, subcommand.UsageErrorf(
+			"%s is a query, which has no resource and no attributes", c.Action)
 	}
 
 	result.Resource, _, _ = strings.Cut(c.Action, ".")
@@ -227,9 +226,8 @@ func (c *policyExplainCmd) explainCommand(
 	result *policyExplainResult,
 ) (policy.Explanation, error) {
 	if c.Resource == "" {
-		return policy.Explanation{}, subcommand.UsageError{
-			Err: fmt.Errorf("%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action),
-		}
+		return policy.Explanation{}, subcommand.UsageErrorf(
+			"%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action)
 	}
 
 	aggregate, stream, err := env.Target(c.Resource)

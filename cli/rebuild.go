@@ -51,7 +51,7 @@ const (
 func (c *rebuildCmd) Run(env *subcommand.Env) error {
 	hasNames := len(c.Projections) > 0
 	if c.All == hasNames { // Exactly one of the two is required.
-		return subcommand.UsageError{Err: errors.New("name projections, or use --all")}
+		return subcommand.UsageErrorf("name projections, or use --all")
 	}
 
 	api, err := c.Ops(env, "projection rebuild")

@@ -57,12 +57,10 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 
 	switch {
 	case c.Copied && len(c.Lost) > 0:
-		return subcommand.UsageError{Err: errors.New("--copied already covers all topics: leave --lost out")}
+		return subcommand.UsageErrorf("--copied already covers all topics: leave --lost out")
 	case c.Copied && !c.Yes:
-		return subcommand.UsageError{
-			Err: errors.New("recover --copied empties the read models in the configured PostgreSQL and " +
-				"Elasticsearch, and everything is rebuilt from the log; add --yes to confirm"),
-		}
+		return subcommand.UsageErrorf("recover --copied empties the read models in the configured PostgreSQL and " +
+			"Elasticsearch, and everything is rebuilt from the log; add --yes to confirm")
 	}
 
 	client, err := subcommand.Kafka(settings)

@@ -212,7 +212,7 @@ func (c *streamDiffCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 	if c.From < 0 || c.To < 0 {
-		return subcommand.UsageError{Err: errors.New("versions must be at least 0")}
+		return subcommand.UsageErrorf("versions must be at least 0")
 	}
 
 	before, err := fetchState(env, api, path, c.From)

@@ -2,7 +2,6 @@ package accounts
 
 import (
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -56,9 +55,8 @@ type oneUserFlags struct {
 func (f *oneUserFlags) postAction(env *subcommand.Env, action string, body, result any) error {
 	byAddress := strings.Contains(f.User, "@")
 	if _, err := wire.ParseStreamID(f.User); err != nil && !byAddress {
-		return subcommand.UsageError{
-			Err: fmt.Errorf("%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User),
-		}
+		return subcommand.UsageErrorf(
+			"%q is neither an e-mail address nor a user's ID; `cqrsflow user list` shows both", f.User)
 	}
 
 	api, err := f.Ops(env, "user "+action)
@@ -121,7 +119,7 @@ func (c *userCreateCmd) Run(env *subcommand.Env) error {
 		password = strings.TrimRight(string(input), "\r\n")
 		created.Password = ""
 		if password == "" {
-			return subcommand.UsageError{Err: errors.New("no password on standard input")}
+			return subcommand.UsageErrorf("no password on standard input")
 		}
 	}
 
@@ -199,9 +197,7 @@ type userForgetCmd struct {
 
 func (c *userForgetCmd) Run(e *subcommand.Env) error {
 	if !c.Yes {
-		return subcommand.UsageError{
-			Err: fmt.Errorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User),
-		}
+		return subcommand.UsageErrorf("this cannot be undone; to confirm, run `cqrsflow user forget %s --yes`", c.User)
 	}
 
 	var r identity.Receipt

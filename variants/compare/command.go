@@ -161,7 +161,7 @@ func parseThreshold(flag, text string, low, high float64, want string) (*float64
 
 	var v subcommand.Fraction
 	if err := v.UnmarshalText([]byte(text)); err != nil || !(float64(v) >= low && float64(v) <= high) {
-		return nil, subcommand.UsageError{Err: fmt.Errorf("%s is %q; it must be %s", flag, text, want)}
+		return nil, subcommand.UsageErrorf("%s is %q; it must be %s", flag, text, want)
 	}
 
 	return (*float64)(&v), nil
@@ -184,9 +184,7 @@ func selectMetrics(t *aggregates.Type, custom []replay.Metric, names []string) (
 	for _, n := range names {
 		i := slices.Index(known, n)
 		if i < 0 {
-			return nil, subcommand.UsageError{
-				Err: fmt.Errorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", ")),
-			}
+			return nil, subcommand.UsageErrorf("%s has no metric %q; it has %s", t.Name, n, strings.Join(known, ", "))
 		}
 
 		out = append(out, all[i])

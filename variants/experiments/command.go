@@ -112,7 +112,7 @@ func readPlan(env *subcommand.Env, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read the plan: %w", err)
 	}
 	if !json.Valid(text) {
-		return nil, subcommand.UsageError{Err: fmt.Errorf("%s is not valid JSON", path)}
+		return nil, subcommand.UsageErrorf("%s is not valid JSON", path)
 	}
 
 	return text, nil
@@ -142,7 +142,7 @@ func checkNames(env *subcommand.Env, body any) error {
 	}
 
 	if unknown := plancheck.CheckCommand(decoded, typ.Codec, env.Program.Types); unknown != nil {
-		return subcommand.UsageError{Err: fmt.Errorf("%s: %s", unknown.Field, unknown.Message)}
+		return subcommand.UsageErrorf("%s: %s", unknown.Field, unknown.Message)
 	}
 
 	return nil
@@ -161,10 +161,8 @@ func (c *experimentWidenCmd) Run(e *subcommand.Env) error {
 	// The command expects the coverage as a whole number of ten-thousandths.
 	parts := math.Round(float64(c.Coverage) * experiment.Parts)
 	if c.Coverage <= 0 || c.Coverage > 1 || parts < 1 {
-		return subcommand.UsageError{
-			Err: fmt.Errorf("the coverage is %v; it must be a share from 0.0001 to 1, such as 0.25 or 25%%",
-				float64(c.Coverage)),
-		}
+		return subcommand.UsageErrorf("the coverage is %v; it must be a share from 0.0001 to 1, such as 0.25 or 25%%",
+			float64(c.Coverage))
 	}
 
 	return c.send(e, "widen", map[string]int{"coverage": int(parts)})
@@ -203,7 +201,7 @@ func (c *experimentQuery) get(env *subcommand.Env, id, part string, query url.Va
 	}
 
 	if err := event.CheckStreamID(event.StreamID(id)); err != nil {
-		return subcommand.UsageError{Err: fmt.Errorf("the experiment's ID: %w", err)}
+		return subcommand.UsageErrorf("the experiment's ID: %w", err)
 	}
 
 	return api.Call(env.Ctx, http.MethodGet, "/v1/experiments/"+url.PathEscape(id)+"/"+part, query, nil, result)

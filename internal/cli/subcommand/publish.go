@@ -97,7 +97,7 @@ func (c *Publish) Run(env *Env) error {
 
 	metadata, err := wire.ParseMetadata(strings.Join(c.Metadata, ","))
 	if err != nil {
-		return UsageError{Err: fmt.Errorf("--metadata: %w", err)}
+		return UsageErrorf("--metadata: %w", err)
 	}
 
 	cmd := wire.Command{
@@ -117,9 +117,9 @@ func (c *Publish) Run(env *Env) error {
 
 	switch {
 	case c.ExpectedVersion < -1:
-		return UsageError{Err: fmt.Errorf("--expected-version is %d; it must be at least -1", c.ExpectedVersion)}
+		return UsageErrorf("--expected-version is %d; it must be at least -1", c.ExpectedVersion)
 	case len(c.Await) > 0 && c.Wait <= 0:
-		return UsageError{Err: errors.New("--await needs a --wait of more than 0")}
+		return UsageErrorf("--await needs a --wait of more than 0")
 	case c.ExpectedVersion >= 0:
 		cmd.ExpectedVersion = new(event.Version(c.ExpectedVersion))
 	}
@@ -127,7 +127,7 @@ func (c *Publish) Run(env *Env) error {
 	for i, name := range c.Await {
 		c.Await[i] = strings.TrimSpace(name)
 		if _, err := aggregates.FindAppender(env.Program.Types, c.Await[i]); err != nil {
-			return UsageError{Err: fmt.Errorf("--await: %w", err)}
+			return UsageErrorf("--await: %w", err)
 		}
 	}
 

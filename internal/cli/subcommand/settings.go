@@ -99,9 +99,8 @@ func (s *Settings) Find(env *Env, subcommandName string, keys ...string) (*confi
 	}
 
 	if runningDev == nil {
-		return nil, UsageError{
-			Err: fmt.Errorf("%w\nand no `cqrsflow dev` is running on %s (--data)", missingErr, settings.General.Data),
-		}
+		return nil, UsageErrorf(
+			"%w\nand no `cqrsflow dev` is running on %s (--data)", missingErr, settings.General.Data)
 	}
 
 	// Warn if some settings are explicit and others come from the running dev, because a forgotten environment variable

@@ -7,6 +7,7 @@ package subcommand
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"text/tabwriter"
 
@@ -33,6 +34,11 @@ type UsageError struct{ Err error }
 func (e UsageError) Error() string { return e.Err.Error() }
 
 func (e UsageError) Unwrap() error { return e.Err }
+
+// UsageErrorf returns a UsageError that is formatted as by fmt.Errorf.
+func UsageErrorf(format string, args ...any) error {
+	return UsageError{Err: fmt.Errorf(format, args...)}
+}
 
 // Failed is the error of a subcommand that has already printed why it failed. The process exits with code 1 and prints
 // no further message.

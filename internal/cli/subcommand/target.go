@@ -15,9 +15,7 @@ func (e *Env) Aggregate(name string) (*aggregates.Type, error) {
 		return aggregate, nil
 	}
 
-	return nil, UsageError{
-		Err: fmt.Errorf("unknown aggregate type %q; there are %s", name, strings.Join(e.Program.TypeNames(), ", ")),
-	}
+	return nil, UsageErrorf("unknown aggregate type %q; there are %s", name, strings.Join(e.Program.TypeNames(), ", "))
 }
 
 // Target parses a stream such as "order/o-1" or, with tenants, "acme/order/o-1". It also stores the tenant in e.Ctx, so
@@ -25,10 +23,8 @@ func (e *Env) Aggregate(name string) (*aggregates.Type, error) {
 func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 	parts := strings.Split(text, "/")
 	if len(parts) != 2 && len(parts) != 3 {
-		return nil, event.Address{}, UsageError{
-			Err: fmt.Errorf("%q is not a stream; write AGGREGATE/ID, where AGGREGATE is one of %s",
-				text, strings.Join(e.Program.TypeNames(), ", ")),
-		}
+		return nil, event.Address{}, UsageErrorf("%q is not a stream; write AGGREGATE/ID, where AGGREGATE is one of %s",
+			text, strings.Join(e.Program.TypeNames(), ", "))
 	}
 
 	hasTenant := len(parts) == 3
@@ -71,7 +67,6 @@ func CommandType(aggregate *aggregates.Type, name string) (aggregates.Command, e
 		names = append(names, command.Name)
 	}
 
-	return aggregates.Command{}, UsageError{
-		Err: fmt.Errorf("%s has no command %q; it has %s", aggregate.Name, name, strings.Join(names, ", ")),
-	}
+	return aggregates.Command{}, UsageErrorf(
+		"%s has no command %q; it has %s", aggregate.Name, name, strings.Join(names, ", "))
 }

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -89,7 +88,7 @@ func (f *benchFlags) Measure(env *subcommand.Env, run func(Run) (Result, error))
 func checkNotNegative(flags map[string]int) error {
 	for name, v := range flags {
 		if v < 0 {
-			return subcommand.UsageError{Err: fmt.Errorf("%s is %d; it must be at least 1", name, v)}
+			return subcommand.UsageErrorf("%s is %d; it must be at least 1", name, v)
 		}
 	}
 
@@ -233,7 +232,7 @@ func (c *benchShopCmd) Run(env *subcommand.Env) error {
 	for _, text := range c.Loads {
 		load, err := parseLoad(text)
 		if err != nil {
-			return subcommand.UsageError{Err: fmt.Errorf("--loads: %w", err)}
+			return subcommand.UsageErrorf("--loads: %w", err)
 		}
 
 		shop.Loads = append(shop.Loads, load)

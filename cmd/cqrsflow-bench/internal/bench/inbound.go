@@ -36,8 +36,8 @@ type benchInboundCmd struct {
 
 func (c *benchInboundCmd) Run(env *subcommand.Env) error {
 	if c.Records < 1 || c.Rounds < 1 {
-		return subcommand.UsageError{Err: fmt.Errorf("--records and --rounds are %d and %d; both must be at least 1",
-			c.Records, c.Rounds)}
+		return subcommand.UsageErrorf("--records and --rounds are %d and %d; both must be at least 1",
+			c.Records, c.Rounds)
 	}
 
 	settings, err := c.Settings.Find(env, "cqrsflow-bench inbound", "kafka.brokers", "postgres.url")
