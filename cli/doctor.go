@@ -49,7 +49,7 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 		findings = append(findings, check.Findings...)
 	}
 
-	err = c.Print(env, checks, func(w io.Writer) {
+	return c.PrintCheck(env, checks, !hasProblem(findings), func(w io.Writer) {
 		for _, check := range checks {
 			verdict := "ok"
 			if hasProblem(check.Findings) {
@@ -62,9 +62,4 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 			}
 		}
 	})
-	if err != nil {
-		return err
-	}
-
-	return failOnProblem(findings)
 }

@@ -89,7 +89,7 @@ func (c *policyCheckCmd) Run(env *subcommand.Env) error {
 		result.Policies = set.Len()
 	}
 
-	err = c.Print(env, result, func(w io.Writer) {
+	return c.PrintCheck(env, result, parseErr == nil, func(w io.Writer) {
 		for _, problem := range result.Problems {
 			fmt.Fprintln(w, problem)
 		}
@@ -98,14 +98,6 @@ func (c *policyCheckCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintf(w, "no problems in %d policies\n", result.Policies)
 		}
 	})
-	if err != nil {
-		return err
-	}
-	if parseErr != nil {
-		return subcommand.Failed{}
-	}
-
-	return nil
 }
 
 type policyExplainCmd struct {

@@ -32,7 +32,7 @@ func (c *readyCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	err = c.Print(env, readiness, func(w io.Writer) {
+	return c.PrintCheck(env, readiness, readiness.Ready, func(w io.Writer) {
 		for _, part := range readiness.Parts {
 			state := "ready"
 			if part.Waiting {
@@ -44,14 +44,6 @@ func (c *readyCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", part.Name, state, part.Reason)
 		}
 	})
-	if err != nil {
-		return err
-	}
-	if !readiness.Ready {
-		return subcommand.Failed{}
-	}
-
-	return nil
 }
 
 // fetchReadiness queries /readyz, whose JSON body has the same form for every HTTP status. The token is optional. With

@@ -106,7 +106,7 @@ func (c *topologyApplyCmd) Run(env *subcommand.Env) error {
 
 // report prints a plan. It returns subcommand.Failed if the plan has problems.
 func (f *topologyFlags) report(env *subcommand.Env, plan topology.Plan) error {
-	err := f.Print(env, plan, func(w io.Writer) {
+	return f.PrintCheck(env, plan, !hasProblem(plan.Problems), func(w io.Writer) {
 		for _, change := range plan.Changes {
 			fmt.Fprintln(w, change)
 		}
@@ -119,11 +119,6 @@ func (f *topologyFlags) report(env *subcommand.Env, plan topology.Plan) error {
 			fmt.Fprintln(w, problem)
 		}
 	})
-	if err != nil {
-		return err
-	}
-
-	return failOnProblem(plan.Problems)
 }
 
 type topologyVerifyCmd struct{ topologyFlags }
@@ -142,7 +137,7 @@ func (c *topologyVerifyCmd) Run(env *subcommand.Env) error {
 		findings = []topology.Finding{}
 	}
 
-	err = c.Print(env, findings, func(w io.Writer) {
+	return c.PrintCheck(env, findings, !hasProblem(findings), func(w io.Writer) {
 		for _, f := range findings {
 			fmt.Fprintln(w, f)
 		}
@@ -151,20 +146,6 @@ func (c *topologyVerifyCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintln(w, "no problems found")
 		}
 	})
-	if err != nil {
-		return err
-	}
-
-	return failOnProblem(findings)
-}
-
-// failOnProblem returns subcommand.Failed if one of the findings is a problem.
-func failOnProblem(findings []topology.Finding) error {
-	if hasProblem(findings) {
-		return subcommand.Failed{}
-	}
-
-	return nil
 }
 
 func hasProblem(findings []topology.Finding) bool {

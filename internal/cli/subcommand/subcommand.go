@@ -57,6 +57,15 @@ func (o OutputFlags) Print(env *Env, value any, writeTable func(w io.Writer)) er
 	return o.PrintData(env, value, func(w io.Writer) { writeTable(env.Renaming(w)) })
 }
 
+// PrintCheck is like Print for the result of a check. It returns Failed unless the check has passed.
+func (o OutputFlags) PrintCheck(env *Env, value any, passed bool, writeTable func(w io.Writer)) error {
+	if err := o.Print(env, value, writeTable); err != nil || passed {
+		return err
+	}
+
+	return Failed{}
+}
+
 // PrintData is like Print for the application's data, such as events, which must appear unchanged.
 func (o OutputFlags) PrintData(env *Env, value any, writeTable func(w io.Writer)) error {
 	if o.JSON {
