@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,9 +24,7 @@ type logger struct {
 }
 
 func newLogger(l *slog.Logger) *logger {
-	if l == nil {
-		l = slog.Default()
-	}
+	l = cmp.Or(l, slog.Default())
 
 	return &logger{slog: l.With("component", "embedded-kafka")}
 }

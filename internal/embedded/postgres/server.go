@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,9 +47,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 
 	logger := cfg.Logger
-	if logger == nil {
-		logger = slog.Default()
-	}
+	logger = cmp.Or(logger, slog.Default())
 
 	logger = logger.With("component", "embedded-postgres")
 	dir, err := filepath.Abs(cfg.DataDir)

@@ -142,9 +142,7 @@ func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter, cipher
 func (c *Config) setDefaults() {
 	c.MaxBody = cmp.Or(c.MaxBody, defaultMaxBody)
 	c.MaxBatchBody = cmp.Or(c.MaxBatchBody, defaultMaxBatchBody)
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Live.Streams == nil {
 		c.Live.Streams = sse.New(sse.Config{})
 	}

@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -30,9 +31,7 @@ const defaultCheckInterval = 10 * time.Second
 // OpenCertificate reads a certificate chain and its key, both as PEM. Run checks the files at the given interval, which
 // defaults to 10 s. Errors wrap event.ErrConfig.
 func OpenCertificate(certFile, keyFile string, interval time.Duration, log *slog.Logger) (*Certificate, error) {
-	if interval == 0 {
-		interval = defaultCheckInterval
-	}
+	interval = cmp.Or(interval, defaultCheckInterval)
 
 	c := &Certificate{certFile: certFile, keyFile: keyFile, interval: interval, log: log}
 	if _, err := c.read(); err != nil {

@@ -73,9 +73,7 @@ func (c *Config) validate() error {
 		*setting.value = cmp.Or(*setting.value, setting.fallback)
 	}
 
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 
 	return nil
 }

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -50,12 +51,8 @@ type Engine struct {
 // New reads the policies and returns an Engine that uses them. It fails if a policy is not valid. Errors wrap
 // event.ErrConfig and name the file and the line.
 func New(cfg Config) (*Engine, error) {
-	if cfg.ReloadInterval == 0 {
-		cfg.ReloadInterval = defaultReloadInterval
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.ReloadInterval = cmp.Or(cfg.ReloadInterval, defaultReloadInterval)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 
 	if cfg.Vocabulary == nil || cfg.ReloadInterval < minReloadInterval {
 		return nil, fmt.Errorf("%w: policies: Vocabulary is required, and ReloadInterval must be at least %v",

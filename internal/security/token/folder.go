@@ -2,6 +2,7 @@ package token
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -46,9 +47,7 @@ const (
 
 // OpenFolder reads the keys. Errors wrap event.ErrConfig and name the file. A nil logger means slog.Default.
 func OpenFolder(dir string, log *slog.Logger) (*Folder, error) {
-	if log == nil {
-		log = slog.Default()
-	}
+	log = cmp.Or(log, slog.Default())
 
 	f := &Folder{dir: dir, log: log}
 	if err := f.Reload(); err != nil {

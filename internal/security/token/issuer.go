@@ -1,6 +1,7 @@
 package token
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
@@ -30,9 +31,7 @@ type Issuer struct{ cfg IssuerConfig }
 
 // NewIssuer validates the configuration and returns an Issuer. Errors wrap event.ErrConfig.
 func NewIssuer(cfg IssuerConfig) (*Issuer, error) {
-	if cfg.Lifetime == 0 {
-		cfg.Lifetime = Lifetime
-	}
+	cfg.Lifetime = cmp.Or(cfg.Lifetime, Lifetime)
 
 	switch {
 	case cfg.Issuer == "" || cfg.Audience == "":

@@ -2,6 +2,7 @@ package token
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base32"
@@ -104,9 +105,7 @@ func ReadProviders(path string) ([]*Provider, error) {
 
 // prepare validates p and sets its defaults.
 func (p *Provider) prepare() (err error) {
-	if p.MaxLifetime == 0 {
-		p.MaxLifetime = defaultMaxLifetime
-	}
+	p.MaxLifetime = cmp.Or(p.MaxLifetime, defaultMaxLifetime)
 
 	switch {
 	case !providerName.MatchString(p.Name):

@@ -112,9 +112,7 @@ func (c *Config) validate() error {
 	c.SessionLifetime = cmp.Or(c.SessionLifetime, maxSessionLifetime)
 	c.SessionIdle = cmp.Or(c.SessionIdle, maxSessionIdle)
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
-	if c.Logger == nil {
-		c.Logger = slog.Default()
-	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Now == nil {
 		c.Now = time.Now
 	}

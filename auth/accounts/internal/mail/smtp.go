@@ -69,12 +69,8 @@ func NewSMTP(cfg SMTPConfig) (*SMTP, error) {
 			event.ErrConfig)
 	}
 
-	if cfg.Encryption == "" {
-		cfg.Encryption = StartTLS
-	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = defaultSMTPTimeout
-	}
+	cfg.Encryption = cmp.Or(cfg.Encryption, StartTLS)
+	cfg.Timeout = cmp.Or(cfg.Timeout, defaultSMTPTimeout)
 
 	switch {
 	case cfg.Timeout < 0:

@@ -1,6 +1,7 @@
 package password
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -57,12 +58,8 @@ func NewPool(cfg Config) (*Pool, error) {
 	if err := cfg.Params.Check(); err != nil {
 		return nil, err
 	}
-	if cfg.Concurrent == 0 {
-		cfg.Concurrent = defaultConcurrent
-	}
-	if cfg.Queue == 0 {
-		cfg.Queue = defaultWaitersPerHash * cfg.Concurrent
-	}
+	cfg.Concurrent = cmp.Or(cfg.Concurrent, defaultConcurrent)
+	cfg.Queue = cmp.Or(cfg.Queue, defaultWaitersPerHash*cfg.Concurrent)
 
 	if cfg.Concurrent < 0 || cfg.Queue < 0 {
 		return nil, fmt.Errorf(

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -26,9 +27,7 @@ func (r Run) withDefaults() Run {
 	if r.Progress == nil {
 		r.Progress = func(string, int, int) {}
 	}
-	if r.Logger == nil {
-		r.Logger = slog.Default()
-	}
+	r.Logger = cmp.Or(r.Logger, slog.Default())
 
 	return r
 }

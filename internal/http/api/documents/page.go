@@ -2,6 +2,7 @@ package documents
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -98,9 +99,7 @@ func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 	}
 
 	text := schema.Type
-	if text == "" {
-		text = "any"
-	}
+	text = cmp.Or(text, "any")
 	if schema.Format != "" {
 		text += ", " + schema.Format
 	}

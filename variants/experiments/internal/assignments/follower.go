@@ -5,6 +5,7 @@
 package assignments
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,9 +72,7 @@ func New(cfg Config) (*Follower, error) {
 	if len(cfg.Kafka) == 0 || cfg.Experiment == nil {
 		return nil, fmt.Errorf("%w: assignments: Kafka and Experiment are required", event.ErrConfig)
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.Default()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 
 	f := &Follower{
 		cfg:     cfg,

@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,18 +70,12 @@ func New(cfg Config) (*Console, error) {
 		return nil, fmt.Errorf("%w: console: API is required", event.ErrConfig)
 	}
 
-	if console.cfg.Logger == nil {
-		console.cfg.Logger = slog.Default()
-	}
+	console.cfg.Logger = cmp.Or(console.cfg.Logger, slog.Default())
 	if console.cfg.Now == nil {
 		console.cfg.Now = time.Now
 	}
-	if console.cfg.Product == "" {
-		console.cfg.Product = "cqrsflow"
-	}
-	if console.cfg.Timeout == 0 {
-		console.cfg.Timeout = 30 * time.Second
-	}
+	console.cfg.Product = cmp.Or(console.cfg.Product, "cqrsflow")
+	console.cfg.Timeout = cmp.Or(console.cfg.Timeout, 30*time.Second)
 
 	console.keys = cfg.Keys.Derive("console cookie")
 	console.client = &http.Client{

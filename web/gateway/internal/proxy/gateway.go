@@ -75,12 +75,8 @@ type Gateway struct {
 // New returns a gateway. Its errors wrap event.ErrConfig, and name the file and line if a route comes from a file.
 func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, backends: map[string]*backend{}, sameOrigin: http.NewCrossOriginProtection()}
-	if g.cfg.Logger == nil {
-		g.cfg.Logger = slog.Default()
-	}
-	if g.cfg.Audit == nil {
-		g.cfg.Audit = g.cfg.Logger
-	}
+	g.cfg.Logger = cmp.Or(g.cfg.Logger, slog.Default())
+	g.cfg.Audit = cmp.Or(g.cfg.Audit, g.cfg.Logger)
 	if g.cfg.Streams == nil {
 		g.cfg.Streams = sse.New(sse.Config{Proxies: cfg.Proxies})
 	}
