@@ -103,7 +103,7 @@ func New(cfg Config) *Group {
 // Go runs a component until its context ends. If the run function returns earlier, the group fails, even if the
 // function returns nil. Once the group is stopping, Go does nothing.
 func (g *Group) Go(stage Stage, name string, run func(ctx context.Context) error) {
-	g.start(stage, name, func(ctx context.Context) error {
+	g.Task(stage, name, func(ctx context.Context) error {
 		err := run(ctx)
 		if err == nil && ctx.Err() == nil {
 			err = ErrEnded
@@ -115,11 +115,6 @@ func (g *Group) Go(stage Stage, name string, run func(ctx context.Context) error
 
 // Task is like Go for work that may finish before the group stops. Only an error is a failure.
 func (g *Group) Task(stage Stage, name string, run func(ctx context.Context) error) {
-	g.start(stage, name, run)
-}
-
-// start runs a component in a new goroutine, unless the group is stopping.
-func (g *Group) start(stage Stage, name string, run func(ctx context.Context) error) {
 	started := &component{name: name, done: make(chan struct{})}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -196,8 +196,9 @@ func (h *Handler) parseWaitFor(header http.Header) ([]string, error) {
 	var out []string
 	for _, name := range apicore.SplitList(header.Values("Cqrs-Wait-For")) {
 		if _, ok := h.cfg.WaitFor[name]; !ok {
+			known := slices.Sorted(maps.Keys(h.cfg.WaitFor))
 			return nil, apicore.Malformed("Cqrs-Wait-For",
-				fmt.Sprintf("%s is not one of %s", queryservice.Quote(name), strings.Join(h.waitNames(), ", ")))
+				fmt.Sprintf("%s is not one of %s", queryservice.Quote(name), strings.Join(known, ", ")))
 		}
 
 		if !slices.Contains(out, name) {
@@ -494,9 +495,4 @@ func commandPath(plural string, stream event.StreamID, commandID string) string 
 // Pending is the response to a command that has no outcome yet.
 type Pending struct {
 	CommandID string `json:"commandId"`
-}
-
-// waitNames returns the values that the Cqrs-Wait-For header accepts.
-func (h *Handler) waitNames() []string {
-	return slices.Sorted(maps.Keys(h.cfg.WaitFor))
 }
