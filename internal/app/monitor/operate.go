@@ -25,7 +25,9 @@ func (m *Monitor) Consumers(ctx context.Context, log string, stream event.Stream
 
 	statuses, err := measurement.Statuses(ctx)
 	return slices.DeleteFunc(statuses, func(status pipelineapi.Consumer) bool {
-		readsLog := slices.ContainsFunc(status.Reads, func(of pipelineapi.ConsumerOf) bool { return of.Aggregate == log })
+		readsLog := slices.ContainsFunc(status.Reads, func(input pipelineapi.ConsumerOf) bool {
+			return input.Aggregate == log
+		})
 		return !readsLog && len(status.Streams) == 0
 	}), err
 }

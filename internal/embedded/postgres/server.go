@@ -46,10 +46,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 
-	logger := cfg.Logger
-	logger = cmp.Or(logger, slog.Default())
-
-	logger = logger.With("component", "embedded-postgres")
+	logger := cmp.Or(cfg.Logger, slog.Default()).With("component", "embedded-postgres")
 	dir, err := filepath.Abs(cfg.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded postgres: %w", err)

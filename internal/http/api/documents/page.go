@@ -98,8 +98,7 @@ func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 		return d.joinTypes(schema.AllOf, " and ")
 	}
 
-	text := schema.Type
-	text = cmp.Or(text, "any")
+	text := cmp.Or(schema.Type, "any")
 	if schema.Format != "" {
 		text += ", " + schema.Format
 	}
