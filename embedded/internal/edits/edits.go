@@ -138,7 +138,7 @@ func (d *dev) adapt(ctx context.Context) (err error) {
 		return err
 	}
 
-	return d.writeFile(checksumFile, []byte(checksum))
+	return nofollow.ReplaceFile(d.pathOf(checksumFile), []byte(checksum))
 }
 
 // discard deletes the pending logs, and all data that was computed from events.
@@ -187,16 +187,6 @@ func (d *dev) readFile(file string) ([]byte, error) {
 	}
 
 	return content, err
-}
-
-// writeFile replaces a file atomically.
-func (d *dev) writeFile(file string, content []byte) error {
-	temporary := d.pathOf(file + ".tmp")
-	if err := nofollow.WriteFile(temporary, content); err != nil {
-		return err
-	}
-
-	return os.Rename(temporary, d.pathOf(file))
 }
 
 // removeFile succeeds if the file does not exist.

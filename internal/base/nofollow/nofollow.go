@@ -53,6 +53,15 @@ func WriteFile(path string, data []byte) error {
 	return errors.Join(overwrite(f, data), f.Close())
 }
 
+// ReplaceFile replaces the contents of a file atomically, by renaming a temporary file next to it.
+func ReplaceFile(path string, data []byte) error {
+	if err := WriteFile(path+".tmp", data); err != nil {
+		return err
+	}
+
+	return os.Rename(path+".tmp", path)
+}
+
 // overwrite replaces the contents of an open file, unless the file has a second hard link.
 func overwrite(f *os.File, data []byte) error {
 	info, err := f.Stat()

@@ -113,7 +113,7 @@ func recoverDir(dir, journal string) error {
 	}
 
 	// pids.log is replaced last, because a repeated recovery needs it to see whether the commit was complete.
-	return ignoreMissing(replaceFile(filepath.Join(dir, "pids.log"), producers))
+	return ignoreMissing(nofollow.ReplaceFile(filepath.Join(dir, "pids.log"), producers))
 }
 
 // truncatePartition removes the last batch of a partition if the batch has no index entry, or if it is the marker of
@@ -232,15 +232,6 @@ func appendEntry(log []byte, v any) ([]byte, error) {
 	log = binary.LittleEndian.AppendUint32(log, uint32(len(body)))
 	log = binary.LittleEndian.AppendUint32(log, checksum)
 	return append(log, body...), nil
-}
-
-// replaceFile replaces the content of a file atomically.
-func replaceFile(path string, data []byte) error {
-	if err := nofollow.WriteFile(path+".tmp", data); err != nil {
-		return err
-	}
-
-	return os.Rename(path+".tmp", path)
 }
 
 // ignoreMissing returns nil if err reports a missing file, and err otherwise.
