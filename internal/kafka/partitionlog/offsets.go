@@ -37,6 +37,22 @@ func Since(
 	return partitionOffsets(listed, err, partition, topics)
 }
 
+// Bounds returns the first offset and the last stable offset of every partition of a topic.
+func Bounds(ctx context.Context, admin *kadm.Client, topic string) (starts, ends kadm.ListedOffsets, err error) {
+	starts, err = admin.ListStartOffsets(ctx, topic)
+	if err == nil {
+		ends, err = admin.ListCommittedOffsets(ctx, topic)
+	}
+	if err == nil {
+		err = errors.Join(starts.Error(), ends.Error())
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, topic, err)
+	}
+
+	return starts, ends, nil
+}
+
 // Settled reports whether no transaction is open before the end of the span.
 func Settled(ctx context.Context, admin *kadm.Client, span Span) (bool, error) {
 	listed, err := admin.ListCommittedOffsets(ctx, span.Topic)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // span is a range of offsets in one partition: from is inclusive, and to is exclusive.
@@ -115,22 +116,9 @@ func (r *spanReader) close() {
 // listSpans returns the span of each partition of a topic, up to its last stable offset, which is before the first open
 // transaction.
 func listSpans(ctx context.Context, admin *kadm.Client, topic string) (map[int32]span, error) {
-	unavailable := func(err error) error {
-		return fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, topic, err)
-	}
-
-	starts, err := admin.ListStartOffsets(ctx, topic)
+	starts, ends, err := partitionlog.Bounds(ctx, admin, topic)
 	if err != nil {
-		return nil, unavailable(err)
-	}
-
-	ends, err := admin.ListCommittedOffsets(ctx, topic)
-	if err != nil {
-		return nil, unavailable(err)
-	}
-
-	if err := errors.Join(starts.Error(), ends.Error()); err != nil {
-		return nil, unavailable(err)
+		return nil, err
 	}
 
 	out := map[int32]span{}

@@ -7,7 +7,6 @@ package assignments
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -167,22 +167,9 @@ func (f *Follower) waitForEndOffsets(ctx context.Context, admin *kadm.Client) ma
 
 // listEndOffsets returns the committed end offsets of all partitions that are not empty.
 func (f *Follower) listEndOffsets(ctx context.Context, admin *kadm.Client) (map[int32]int64, error) {
-	unavailable := func(err error) error {
-		return fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, f.topic, err)
-	}
-
-	starts, err := admin.ListStartOffsets(ctx, f.topic)
+	starts, ends, err := partitionlog.Bounds(ctx, admin, f.topic)
 	if err != nil {
-		return nil, unavailable(err)
-	}
-
-	ends, err := admin.ListCommittedOffsets(ctx, f.topic)
-	if err != nil {
-		return nil, unavailable(err)
-	}
-
-	if err := errors.Join(starts.Error(), ends.Error()); err != nil {
-		return nil, unavailable(err)
+		return nil, err
 	}
 
 	out := map[int32]int64{}
