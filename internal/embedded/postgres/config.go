@@ -43,11 +43,3 @@ type Config struct {
 	// postgres.log in DataDir.
 	Logger *slog.Logger
 }
-
-func (c Config) validate() error {
-	if c.DataDir == "" {
-		return errors.New(`embedded postgres: DataDir is "": it must name a directory`)
-	}
-
-	return nil
-}

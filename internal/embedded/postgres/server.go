@@ -42,8 +42,9 @@ type Server struct {
 //
 // Errors wrap ErrNoBinaries, ErrOtherVersion and dirlock.ErrLocked.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
-	if err := cfg.validate(); err != nil {
-		return nil, err
+	if cfg.DataDir == "" {
+		return nil, errors.New(`embedded postgres: DataDir is "": it must name a directory`)
+
 	}
 
 	logger := cmp.Or(cfg.Logger, slog.Default()).With("component", "embedded-postgres")
