@@ -44,7 +44,6 @@ type Server struct {
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if cfg.DataDir == "" {
 		return nil, errors.New(`embedded postgres: DataDir is "": it must name a directory`)
-
 	}
 
 	logger := cmp.Or(cfg.Logger, slog.Default()).With("component", "embedded-postgres")
