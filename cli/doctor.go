@@ -30,9 +30,7 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 
 	// Check all roles unless the settings select some.
 	if !settings.Has("roles") {
-		for _, role := range env.Program.Schema.Roles {
-			settings.Roles.Roles = append(settings.Roles.Roles, role.Name)
-		}
+		settings.Roles.Roles = env.Program.Schema.RoleNames()
 	}
 
 	// Other subcommands use a running dev if they have no settings, so a user may expect that here, too.
@@ -51,7 +49,7 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 		findings = append(findings, check.Findings...)
 	}
 
-	err = c.Print(env, checks, func(w io.Writer) {
+	return c.PrintCheck(env, checks, !hasProblem(findings), func(w io.Writer) {
 		for _, check := range checks {
 			verdict := "ok"
 			if hasProblem(check.Findings) {
@@ -64,9 +62,4 @@ func (c *doctorCmd) Run(env *subcommand.Env) error {
 			}
 		}
 	})
-	if err != nil {
-		return err
-	}
-
-	return failOnProblem(findings)
 }

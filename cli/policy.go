@@ -89,7 +89,7 @@ func (c *policyCheckCmd) Run(env *subcommand.Env) error {
 		result.Policies = set.Len()
 	}
 
-	err = c.Print(env, result, func(w io.Writer) {
+	return c.PrintCheck(env, result, parseErr == nil, func(w io.Writer) {
 		for _, problem := range result.Problems {
 			fmt.Fprintln(w, problem)
 		}
@@ -98,14 +98,6 @@ func (c *policyCheckCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintf(w, "no problems in %d policies\n", result.Policies)
 		}
 	})
-	if err != nil {
-		return err
-	}
-	if parseErr != nil {
-		return subcommand.Failed{}
-	}
-
-	return nil
 }
 
 type policyExplainCmd struct {
@@ -209,9 +201,8 @@ func (c *policyExplainCmd) explainQuery(
 ) (policy.Explanation, error) {
 	hasCommandArguments := c.Resource != "" || len(c.Attr) > 0 || c.New || len(c.Assigns) > 0 || c.Backdated
 	if hasCommandArguments {
-		return policy.Explanation{}, subcommand.UsageError{
-			Err: fmt.Errorf("%s is a query, which has no resource and no attributes", c.Action),
-		}
+		return policy.Explanation{}, subcommand.UsageErrorf(
+			"%s is a query, which has no resource and no attributes", c.Action)
 	}
 
 	result.Resource, _, _ = strings.Cut(c.Action, ".")
@@ -227,9 +218,8 @@ func (c *policyExplainCmd) explainCommand(
 	result *policyExplainResult,
 ) (policy.Explanation, error) {
 	if c.Resource == "" {
-		return policy.Explanation{}, subcommand.UsageError{
-			Err: fmt.Errorf("%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action),
-		}
+		return policy.Explanation{}, subcommand.UsageErrorf(
+			"%q is not a query; a command needs a stream: AGGREGATE/ID, such as order/o-1", c.Action)
 	}
 
 	aggregate, stream, err := env.Target(c.Resource)

@@ -25,10 +25,6 @@ type rebuildCmd struct {
 	NoWait      bool     `name:"no-wait" help:"Do not wait until the new versions are live."`
 }
 
-func newRebuildCmd() rebuildCmd {
-	return rebuildCmd{OpsFlags: newOpsFlags()}
-}
-
 // rebuildResult is the result of a rebuild.
 type rebuildResult struct {
 	Projection string `json:"projection"`
@@ -55,7 +51,7 @@ const (
 func (c *rebuildCmd) Run(env *subcommand.Env) error {
 	hasNames := len(c.Projections) > 0
 	if c.All == hasNames { // Exactly one of the two is required.
-		return subcommand.UsageError{Err: errors.New("name projections, or use --all")}
+		return subcommand.UsageErrorf("name projections, or use --all")
 	}
 
 	api, err := c.Ops(env, "projection rebuild")

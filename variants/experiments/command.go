@@ -112,7 +112,7 @@ func readPlan(env *subcommand.Env, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read the plan: %w", err)
 	}
 	if !json.Valid(text) {
-		return nil, subcommand.UsageError{Err: fmt.Errorf("%s is not valid JSON", path)}
+		return nil, subcommand.UsageErrorf("%s is not valid JSON", path)
 	}
 
 	return text, nil
@@ -142,7 +142,7 @@ func checkNames(env *subcommand.Env, body any) error {
 	}
 
 	if unknown := plancheck.CheckCommand(decoded, typ.Codec, env.Program.Types); unknown != nil {
-		return subcommand.UsageError{Err: fmt.Errorf("%s: %s", unknown.Field, unknown.Message)}
+		return subcommand.UsageErrorf("%s: %s", unknown.Field, unknown.Message)
 	}
 
 	return nil
@@ -161,10 +161,8 @@ func (c *experimentWidenCmd) Run(e *subcommand.Env) error {
 	// The command expects the coverage as a whole number of ten-thousandths.
 	parts := math.Round(float64(c.Coverage) * experiment.Parts)
 	if c.Coverage <= 0 || c.Coverage > 1 || parts < 1 {
-		return subcommand.UsageError{
-			Err: fmt.Errorf("the coverage is %v; it must be a share from 0.0001 to 1, such as 0.25 or 25%%",
-				float64(c.Coverage)),
-		}
+		return subcommand.UsageErrorf("the coverage is %v; it must be a share from 0.0001 to 1, such as 0.25 or 25%%",
+			float64(c.Coverage))
 	}
 
 	return c.send(e, "widen", map[string]int{"coverage": int(parts)})
@@ -195,13 +193,18 @@ func (c *experimentQuery) api(env *subcommand.Env, name string) (subcommand.Clie
 	return subcommand.API(settings), nil
 }
 
-// experimentPath returns the API path of an experiment, followed by suffix.
-func experimentPath(id, suffix string) (string, error) {
-	if err := event.CheckStreamID(event.StreamID(id)); err != nil {
-		return "", subcommand.UsageError{Err: fmt.Errorf("the experiment's ID: %w", err)}
+// get requests a part of an experiment, such as "results". The part is also the name of the subcommand.
+func (c *experimentQuery) get(env *subcommand.Env, id, part string, query url.Values, result any) error {
+	api, err := c.api(env, part)
+	if err != nil {
+		return err
 	}
 
-	return "/v1/experiments/" + url.PathEscape(id) + suffix, nil
+	if err := event.CheckStreamID(event.StreamID(id)); err != nil {
+		return subcommand.UsageErrorf("the experiment's ID: %w", err)
+	}
+
+	return api.Call(env.Ctx, http.MethodGet, "/v1/experiments/"+url.PathEscape(id)+"/"+part, query, nil, result)
 }
 
 type experimentListCmd struct {
@@ -255,18 +258,8 @@ type experimentResultsCmd struct {
 }
 
 func (c *experimentResultsCmd) Run(env *subcommand.Env) error {
-	api, err := c.api(env, "results")
-	if err != nil {
-		return err
-	}
-
-	path, err := experimentPath(c.Experiment, "/results")
-	if err != nil {
-		return err
-	}
-
 	report := new(experiment.Report)
-	if err := api.Call(env.Ctx, http.MethodGet, path, nil, nil, report); err != nil {
+	if err := c.get(env, c.Experiment, "results", nil, report); err != nil {
 		return err
 	}
 	if c.JSON {
@@ -283,18 +276,8 @@ type experimentAssignmentCmd struct {
 }
 
 func (c *experimentAssignmentCmd) Run(env *subcommand.Env) error {
-	api, err := c.api(env, "assignment")
-	if err != nil {
-		return err
-	}
-
-	path, err := experimentPath(c.Experiment, "/assignment")
-	if err != nil {
-		return err
-	}
-
 	var shown experiment.Shown
-	if err := api.Call(env.Ctx, http.MethodGet, path, url.Values{"unit": {c.Unit}}, nil, &shown); err != nil {
+	if err := c.get(env, c.Experiment, "assignment", url.Values{"unit": {c.Unit}}, &shown); err != nil {
 		return err
 	}
 

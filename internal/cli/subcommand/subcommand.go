@@ -7,6 +7,7 @@ package subcommand
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"text/tabwriter"
 
@@ -34,6 +35,11 @@ func (e UsageError) Error() string { return e.Err.Error() }
 
 func (e UsageError) Unwrap() error { return e.Err }
 
+// UsageErrorf returns a UsageError that is formatted as by fmt.Errorf.
+func UsageErrorf(format string, args ...any) error {
+	return UsageError{Err: fmt.Errorf(format, args...)}
+}
+
 // Failed is the error of a subcommand that has already printed why it failed. The process exits with code 1 and prints
 // no further message.
 type Failed struct{}
@@ -49,6 +55,15 @@ type OutputFlags struct {
 // the output. Commands in the table get the name of the executable (see Env.Rename).
 func (o OutputFlags) Print(env *Env, value any, writeTable func(w io.Writer)) error {
 	return o.PrintData(env, value, func(w io.Writer) { writeTable(env.Renaming(w)) })
+}
+
+// PrintCheck is like Print for the result of a check. It returns Failed unless the check has passed.
+func (o OutputFlags) PrintCheck(env *Env, value any, passed bool, writeTable func(w io.Writer)) error {
+	if err := o.Print(env, value, writeTable); err != nil || passed {
+		return err
+	}
+
+	return Failed{}
 }
 
 // PrintData is like Print for the application's data, such as events, which must appear unchanged.

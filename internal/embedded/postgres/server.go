@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,16 +42,11 @@ type Server struct {
 //
 // Errors wrap ErrNoBinaries, ErrOtherVersion and dirlock.ErrLocked.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
-	if err := cfg.validate(); err != nil {
-		return nil, err
+	if cfg.DataDir == "" {
+		return nil, errors.New(`embedded postgres: DataDir is "": it must name a directory`)
 	}
 
-	logger := cfg.Logger
-	if logger == nil {
-		logger = slog.Default()
-	}
-
-	logger = logger.With("component", "embedded-postgres")
+	logger := cmp.Or(cfg.Logger, slog.Default()).With("component", "embedded-postgres")
 	dir, err := filepath.Abs(cfg.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("start embedded postgres: %w", err)

@@ -1,6 +1,9 @@
 package apicore
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
@@ -10,6 +13,8 @@ import (
 type QueryParam struct {
 	Name, Description string
 	Schema            huma.Schema
+	// Required is only for the document. The handler must reject a request without the parameter.
+	Required bool
 }
 
 // SchemaOf returns a pointer to a copy of the parameter's schema.
@@ -26,9 +31,24 @@ func (p QueryParam) Repeated() QueryParam {
 	return QueryParam{Name: p.Name, Description: p.Description, Schema: array}
 }
 
+// AsRequired returns a copy of the parameter that is documented as required.
+func (p QueryParam) AsRequired() QueryParam {
+	p.Required = true
+	return p
+}
+
 // TextParam returns a parameter that accepts any text.
 func TextParam(name, description string) QueryParam {
 	return QueryParam{Name: name, Description: description, Schema: huma.Schema{Type: huma.TypeString}}
+}
+
+// TextParams returns a TextParam for each name and description in a map, sorted by name.
+func TextParams(descriptions map[string]string) (params []QueryParam) {
+	for _, name := range slices.Sorted(maps.Keys(descriptions)) {
+		params = append(params, TextParam(name, descriptions[name]))
+	}
+
+	return params
 }
 
 // FormattedParam returns a parameter that accepts a text in a JSON Schema format, such as "date-time".

@@ -2,6 +2,7 @@ package documents
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -97,10 +98,7 @@ func (d *Builder) typeOf(schema *huma.Schema) template.HTML {
 		return d.joinTypes(schema.AllOf, " and ")
 	}
 
-	text := schema.Type
-	if text == "" {
-		text = "any"
-	}
+	text := cmp.Or(schema.Type, "any")
 	if schema.Format != "" {
 		text += ", " + schema.Format
 	}

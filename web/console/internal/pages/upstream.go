@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 )
 
 // deviceCookie is set by the "identity" role. It exempts a device that has logged in before from the throttling that
@@ -58,6 +59,31 @@ func badRequest(detail string) *problem {
 func (c *call) get(path string, out any) error {
 	_, err := c.requestAsUser(http.MethodGet, path, nil, out)
 	return err
+}
+
+// pageQuery returns the parameters that request the page of a list that the browser has selected.
+func (c *call) pageQuery() url.Values {
+	query := url.Values{"limit": {"50"}}
+	if cursor := c.r.URL.Query().Get("cursor"); cursor != "" {
+		query.Set("cursor", cursor)
+	}
+
+	return query
+}
+
+// getPage requests a page of a list that has the same path in the API and in the console, such as /users. next is the
+// console's URL of the next page, or empty.
+func getPage[T any](c *call, path string, query url.Values) (items []T, next string, err error) {
+	var list struct {
+		Items  []T
+		Cursor string
+	}
+	err = c.get("/v1"+path+"?"+query.Encode(), &list)
+	if list.Cursor != "" {
+		next = Root + path + "?" + url.Values{"cursor": {list.Cursor}}.Encode()
+	}
+
+	return list.Items, next, err
 }
 
 // requestAsUser sends a request as the logged-in user. It refreshes the tokens if they have expired or are rejected.
@@ -239,41 +265,21 @@ func (t inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 		incoming.Body = http.NoBody
 	}
 
-	w := &recorder{header: http.Header{}}
+	w := &httpwriter.Buffer{}
 	t.ServeHTTP(w, incoming)
 	if err := r.Context().Err(); err != nil {
 		return nil, err
 	}
 
 	return &http.Response{
-		Status:        http.StatusText(w.status),
-		StatusCode:    max(w.status, http.StatusOK),
+		Status:        http.StatusText(w.Status),
+		StatusCode:    max(w.Status, http.StatusOK),
 		Proto:         "HTTP/1.1",
 		ProtoMajor:    1,
 		ProtoMinor:    1,
-		Header:        w.header,
-		Body:          io.NopCloser(&w.body),
-		ContentLength: int64(w.body.Len()),
+		Header:        w.Header(),
+		Body:          io.NopCloser(&w.Body),
+		ContentLength: int64(w.Body.Len()),
 		Request:       r,
 	}, nil
-}
-
-// recorder is an http.ResponseWriter that stores the response in memory.
-type recorder struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-}
-
-func (w *recorder) Header() http.Header { return w.header }
-
-func (w *recorder) WriteHeader(status int) {
-	if w.status == 0 && status >= http.StatusOK {
-		w.status = status
-	}
-}
-
-func (w *recorder) Write(b []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	return w.body.Write(b)
 }

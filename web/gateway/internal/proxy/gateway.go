@@ -46,8 +46,6 @@ type Config struct {
 	Logger *slog.Logger
 	// Audit logs rejected requests, and all requests to routes that set Route.Audit. It defaults to Logger.
 	Audit *slog.Logger
-	// Now defaults to time.Now.
-	Now func() time.Time
 }
 
 // Response describes a finished request, for metrics.
@@ -77,18 +75,12 @@ type Gateway struct {
 // New returns a gateway. Its errors wrap event.ErrConfig, and name the file and line if a route comes from a file.
 func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, backends: map[string]*backend{}, sameOrigin: http.NewCrossOriginProtection()}
-	if g.cfg.Logger == nil {
-		g.cfg.Logger = slog.Default()
-	}
-	if g.cfg.Audit == nil {
-		g.cfg.Audit = g.cfg.Logger
-	}
+	g.cfg.Logger = cmp.Or(g.cfg.Logger, slog.Default())
+	g.cfg.Audit = cmp.Or(g.cfg.Audit, g.cfg.Logger)
 	if g.cfg.Streams == nil {
 		g.cfg.Streams = sse.New(sse.Config{Proxies: cfg.Proxies})
 	}
-	if g.cfg.Now == nil {
-		g.cfg.Now = time.Now
-	}
+
 	if (cfg.Authenticator == nil) != cfg.Unguarded {
 		return nil, fmt.Errorf("%w: gateway: set either Authenticator or Unguarded", event.ErrConfig)
 	}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 )
@@ -14,7 +15,7 @@ import (
 // X-Request-Id, because they may be secret. Text from a client is logged only in attributes. slog quotes attributes, so
 // a client cannot forge a log line by sending a line break.
 func (g *Gateway) logRequest(call *call) {
-	took := g.cfg.Now().Sub(call.began)
+	took := time.Since(call.began)
 	path, pattern := call.r.URL.Path, ""
 	if call.route != nil {
 		pattern = call.route.Path
@@ -25,9 +26,9 @@ func (g *Gateway) logRequest(call *call) {
 		method = "other" // otherwise clients could create any number of metric labels
 	}
 
-	trace.End(call.span, method, pattern, call.w.status)
+	trace.End(call.span, method, pattern, call.w.Status)
 	if g.cfg.OnResponse != nil {
-		response := Response{Route: pattern, Method: method, Status: call.w.status, Took: took}
+		response := Response{Route: pattern, Method: method, Status: call.w.Status, Took: took}
 		if !call.streamBegan.IsZero() {
 			response.Took = call.streamBegan.Sub(call.began)
 		}
@@ -35,11 +36,11 @@ func (g *Gateway) logRequest(call *call) {
 		g.cfg.OnResponse(response)
 	}
 
-	rejected := call.w.status == http.StatusUnauthorized || call.w.status == http.StatusForbidden ||
-		call.w.status == http.StatusTooManyRequests
+	rejected := call.w.Status == http.StatusUnauthorized || call.w.Status == http.StatusForbidden ||
+		call.w.Status == http.StatusTooManyRequests
 	logAudit := rejected || call.route != nil && call.route.Audit
 	// A request that the client has cancelled is not a failure of the server.
-	failed := call.w.status >= http.StatusInternalServerError && call.err != nil && call.r.Context().Err() == nil
+	failed := call.w.Status >= http.StatusInternalServerError && call.err != nil && call.r.Context().Err() == nil
 	ctx := context.WithoutCancel(call.r.Context())
 	level := slog.LevelInfo
 	if failed {
@@ -55,8 +56,8 @@ func (g *Gateway) logRequest(call *call) {
 		slog.String("method", truncate(call.r.Method)),
 		slog.String("path", truncate(path)),
 		slog.String("route", pattern),
-		slog.Int("status", call.w.status),
-		slog.Int64("bytes", call.w.bytes),
+		slog.Int("status", call.w.Status),
+		slog.Int64("bytes", call.w.Bytes),
 		slog.Duration("took", took),
 		slog.String("address", call.source.String()),
 		slog.String("principal", call.caller.OutsideTenant().String()),
@@ -78,7 +79,7 @@ func (g *Gateway) logRequest(call *call) {
 
 	if logAudit {
 		// the reason is logged, but not sent to the caller
-		if call.w.status == http.StatusUnauthorized && call.err != nil {
+		if call.w.Status == http.StatusUnauthorized && call.err != nil {
 			attrs = append(attrs, slog.String("reason", call.err.Error()))
 		}
 

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
@@ -22,7 +24,7 @@ import (
 
 // call is a request on its way through the gateway.
 type call struct {
-	w *responseWriter
+	w *httpwriter.Recorder
 	// conn is the server's own ResponseWriter. http.MaxBytesReader needs it to close the connection if a body is too
 	// large.
 	conn  http.ResponseWriter
@@ -58,12 +60,12 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ServeHTTP rejects a request or forwards it.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	call := &call{
-		w:           &responseWriter{ResponseWriter: w},
+		w:           &httpwriter.Recorder{ResponseWriter: w, Filter: removeInternalResponseHeaders},
 		conn:        w,
 		r:           r,
 		trace:       trace.Of(r.Header),
 		source:      g.cfg.Proxies.SourceOf(r),
-		began:       g.cfg.Now(),
+		began:       time.Now(),
 		wantsStream: sse.Requested(r),
 	}
 	call.span = call.trace.Begin(g.cfg.Tracer, r, "gateway")
@@ -87,7 +89,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}()
 	if g.origins.CORS != nil {
 		g.origins.CORS.HandlerFunc(call.w, r)
-		if call.w.status != 0 { // the CORS handler has responded to a preflight request
+		if call.w.Status != 0 { // the CORS handler has responded to a preflight request
 			return
 		}
 	}
@@ -98,7 +100,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.serve(call, call.w)
 	}
 
-	if call.w.status == 0 { // as in net/http, a handler that writes nothing responds with 200
+	if call.w.Status == 0 { // as in net/http, a handler that writes nothing responds with 200
 		call.w.WriteHeader(http.StatusOK)
 	}
 }
@@ -261,13 +263,7 @@ func (g *Gateway) prepare(call *call) {
 }
 
 // requestID returns the client's request ID, or the trace ID if there is none.
-func (c *call) requestID() string {
-	if c.trace.RequestID != "" {
-		return c.trace.RequestID
-	}
-
-	return c.trace.TraceID
-}
+func (c *call) requestID() string { return cmp.Or(c.trace.RequestID, c.trace.TraceID) }
 
 // fail responds with the problem in err.
 func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
@@ -277,7 +273,7 @@ func (g *Gateway) fail(call *call, w http.ResponseWriter, err error) {
 	}
 
 	call.code, call.err = p.Code, err
-	if call.w.status != 0 {
+	if call.w.Status != 0 {
 		panic(http.ErrAbortHandler) // the response has begun, and only a broken connection shows that it is incomplete
 	}
 
