@@ -392,4 +392,4 @@ func nullableText(s string) any {
 }
 
 // Parallel implements pgmodel.Parallel. Partitions are independent, because the model only appends rows.
-func (Model) Parallel() {}
+func (Model) Parallel() bool { return true }

@@ -452,4 +452,4 @@ func (m Model) encode(changed *row) (encodedState, error) {
 }
 
 // Parallel implements pgmodel.Parallel. Partitions are independent, because each row belongs to one stream.
-func (Model) Parallel() {}
+func (Model) Parallel() bool { return true }

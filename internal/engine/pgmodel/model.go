@@ -52,7 +52,14 @@ type ReadModel interface {
 // requires that each row is changed by only one stream or partition, and that the change depends on no other rows.
 type Parallel interface {
 	ReadModel
-	Parallel()
+	// Parallel reports whether the model meets that requirement.
+	Parallel() bool
+}
+
+// IsParallel reports whether the partitions of a model may be applied concurrently.
+func IsParallel(model ReadModel) bool {
+	parallel, ok := model.(Parallel)
+	return ok && parallel.Parallel()
 }
 
 // Queued is a ReadModel that can list the statements for a batch in advance. Its small batches can then share a
@@ -105,7 +112,14 @@ type Declared interface {
 // undo their batches together with the checkpoints, and these batches are then applied again.
 type Durable interface {
 	ReadModel
-	Durable()
+	// Durable reports whether the model needs that guarantee.
+	Durable() bool
+}
+
+// IsDurable reports whether the transactions of a model wait until they are on disk.
+func IsDurable(model ReadModel) bool {
+	durable, ok := model.(Durable)
+	return ok && durable.Durable()
 }
 
 // Retained is a ReadModel with tables that are filled from the outcomes of commands. Kafka deletes outcomes after their

@@ -32,8 +32,7 @@ func (p Projection) Config(base runner.Config) (runner.Config, error) {
 	base.Filter = p.Filter
 	base.Sources = p.Sources
 	base.Raw = p.Raw
-	_, parallel := p.Model.(Parallel)
-	base.Ordered = !parallel
+	base.Ordered = !IsParallel(p.Model)
 	if len(p.Aggregates) == 0 {
 		return base, nil
 	}

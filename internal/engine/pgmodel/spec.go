@@ -43,49 +43,29 @@ func FromSpec(spec projection.Spec) ReadModel {
 		spec.SQLViews = map[string]string{spec.Name: spec.Name}
 	}
 
-	base := specModel{spec}
-	switch {
-	case spec.Durable && spec.Parallel:
-		return parallelDurableSpec{durableSpec{base}}
-	case spec.Durable: // not Queued, because shared transactions are not durable
-		return durableSpec{base}
-	case spec.Apply != nil && spec.Parallel:
-		return parallelSpec{base}
-	case spec.Apply != nil:
-		return base
-	case spec.Parallel:
-		return parallelQueuedSpec{queuedSpec{base}}
-	default:
-		return queuedSpec{base}
+	if spec.Apply != nil || spec.Durable { // shared transactions are not durable
+		return specModel{spec}
 	}
+
+	return queuedSpec{specModel{spec}}
 }
 
-// specModel implements ReadModel, and also Indexed, Typed, Declared and Retained, because these interfaces have no
-// effect if their methods return zero values. Queued, Durable and Parallel have an effect as soon as a type implements
-// them, so each combination of them needs a separate type.
-type (
-	specModel           struct{ spec projection.Spec }
-	queuedSpec          struct{ specModel }
-	durableSpec         struct{ specModel }
-	parallelSpec        struct{ specModel }
-	parallelQueuedSpec  struct{ queuedSpec }
-	parallelDurableSpec struct{ durableSpec }
-)
+// specModel implements all optional interfaces except Queued, because they have no effect if their methods return zero
+// values.
+type specModel struct{ spec projection.Spec }
+
+// queuedSpec is a specModel that is also Queued.
+type queuedSpec struct{ specModel }
 
 var (
 	_ Indexed  = specModel{}
 	_ Typed    = specModel{}
 	_ Declared = specModel{}
 	_ Retained = specModel{}
+	_ Durable  = specModel{}
+	_ Parallel = specModel{}
 	_ Queued   = queuedSpec{}
-	_ Durable  = durableSpec{}
-	_ Parallel = parallelSpec{}
 )
-
-func (durableSpec) Durable()          {}
-func (parallelSpec) Parallel()        {}
-func (parallelQueuedSpec) Parallel()  {}
-func (parallelDurableSpec) Parallel() {}
 
 func (m specModel) Name() string               { return m.spec.Name }
 func (m specModel) SchemaVersion() int         { return m.spec.SchemaVersion }
@@ -94,6 +74,8 @@ func (m specModel) Views() map[string]string   { return m.spec.SQLViews }
 func (m specModel) Indexes() map[string]string { return m.spec.Indexes }
 func (m specModel) Columns() []string          { return m.spec.ViewColumns }
 func (m specModel) RetainedTables() []string   { return m.spec.RetainedTables }
+func (m specModel) Parallel() bool             { return m.spec.Parallel }
+func (m specModel) Durable() bool              { return m.spec.Durable }
 
 // Declares returns the empty string, so that the migrations are compared instead (see Declared).
 func (specModel) Declares() string { return "" }

@@ -25,11 +25,11 @@ func TestFromSpecImplementsOptionalInterfaces(t *testing.T) {
 	} {
 		t.Run(spec.Name, func(t *testing.T) {
 			model := FromSpec(spec)
-			if _, got := model.(Parallel); got != spec.Parallel {
+			if got := IsParallel(model); got != spec.Parallel {
 				t.Errorf("Parallel: got %t, want %t", got, spec.Parallel)
 			}
 
-			if _, got := model.(Durable); got != spec.Durable {
+			if got := IsDurable(model); got != spec.Durable {
 				t.Errorf("Durable: got %t, want %t", got, spec.Durable)
 			}
 

@@ -243,7 +243,7 @@ const setSearchPath = `SELECT set_config('search_path', quote_ident($1), true)`
 
 // needsDurableCommit reports whether the commit of the steps must wait until they are on disk.
 func (s *Sink) needsDurableCommit(steps []runner.Step) bool {
-	_, isDurable := s.model.(pgmodel.Durable)
+	isDurable := pgmodel.IsDurable(s.model)
 	return slices.ContainsFunc(steps, func(step runner.Step) bool {
 		// A crash is detected by a checkpoint that has moved back. That does not work for a batch that leaves the
 		// checkpoint unchanged, so such a batch must be on disk.

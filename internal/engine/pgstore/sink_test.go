@@ -53,7 +53,7 @@ func TestChangesAndCheckpointCommitTogether(t *testing.T) {
 // durable is a read model whose batches must not be applied again.
 type durable struct{ words }
 
-func (durable) Durable() {}
+func (durable) Durable() bool { return true }
 
 // A batch that does not move the checkpoint also waits, because the checkpoint would not show that it was undone.
 func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {

@@ -49,7 +49,7 @@ func (progress) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil
 
 // Durable implements pgmodel.Durable. Checkpoints must be on disk, because otherwise the handlers would be called again
 // after a crash of PostgreSQL.
-func (progress) Durable() {}
+func (progress) Durable() bool { return true }
 
 // Versions is the rebuild.Store with which a rebuild.Driver runs a subscriber.
 type Versions struct {
@@ -101,4 +101,4 @@ func (v Versions) Begin(context.Context) (rebuild.Version, bool, error) {
 }
 
 // Parallel implements pgmodel.Parallel. Partitions are independent, because the model has no rows.
-func (progress) Parallel() {}
+func (progress) Parallel() bool { return true }

@@ -41,42 +41,23 @@ const Enter = `SELECT set_config('cqrsflow.tenant', $1, true)`
 // Model returns a read model that applies each event within the event's tenant. Events without a tenant have the
 // tenant "", and so do their rows. The result is Parallel or Durable if the wrapped model is.
 func Model(wrapped pgmodel.ReadModel) pgmodel.ReadModel {
-	_, isParallel := wrapped.(pgmodel.Parallel)
 	_, isQueued := wrapped.(pgmodel.Queued)
-	_, isDurable := wrapped.(pgmodel.Durable)
-	base := model{wrapped}
-	switch {
-	case isDurable && isParallel:
-		return parallelDurable{durable{base}}
-	case isDurable: // not Queued, because shared transactions are not durable
-		return durable{base}
-	case isQueued && isParallel:
-		return parallelQueued{queued{base}}
-	case isQueued:
-		return queued{base}
-	case isParallel:
-		return parallel{base}
-	default:
-		return base
+	if !isQueued || pgmodel.IsDurable(wrapped) { // shared transactions are not durable
+		return model{wrapped}
 	}
+
+	return queued{model{wrapped}}
 }
 
-// model always implements Indexed, Typed, Declared and Retained, because these interfaces have no effect if their
-// methods return zero values. Queued, Durable and Parallel have an effect as soon as a type implements them, so each
-// combination of them needs a separate type.
-type (
-	model           struct{ pgmodel.ReadModel }
-	queued          struct{ model }
-	durable         struct{ model }
-	parallel        struct{ model }
-	parallelQueued  struct{ queued }
-	parallelDurable struct{ durable }
-)
+// model implements all optional interfaces of package pgmodel except Queued, because they have no effect if their
+// methods return zero values.
+type model struct{ pgmodel.ReadModel }
 
-func (durable) Durable()          {}
-func (parallel) Parallel()        {}
-func (parallelQueued) Parallel()  {}
-func (parallelDurable) Parallel() {}
+// queued is a model that is also Queued.
+type queued struct{ model }
+
+func (m model) Parallel() bool { return pgmodel.IsParallel(m.ReadModel) }
+func (m model) Durable() bool  { return pgmodel.IsDurable(m.ReadModel) }
 
 // Migrations returns the application's migrations, followed by a migration that restricts their tables and a migration
 // that checks the result.

@@ -30,8 +30,8 @@ func TestModelKeepsOptionalInterfaces(t *testing.T) {
 			inner := pgmodel.FromSpec(spec)
 			wrapped := tenancy.Model(inner)
 
-			assert.Equal(t, spec.Parallel, implements[pgmodel.Parallel](wrapped), "Parallel")
-			assert.Equal(t, spec.Durable, implements[pgmodel.Durable](wrapped), "Durable")
+			assert.Equal(t, spec.Parallel, pgmodel.IsParallel(wrapped), "Parallel")
+			assert.Equal(t, spec.Durable, pgmodel.IsDurable(wrapped), "Durable")
 			assert.Equal(t, implements[pgmodel.Queued](inner), implements[pgmodel.Queued](wrapped), "Queued")
 		})
 	}

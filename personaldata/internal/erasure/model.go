@@ -64,7 +64,7 @@ func (model) Name() string { return Name }
 // SchemaVersion does not depend on the marks, because it must never decrease. See Store.HasOutdatedMarks.
 func (model) SchemaVersion() int { return 1 }
 
-func (model) Parallel() {}
+func (model) Parallel() bool { return true }
 
 func (model) Migrations() fs.FS {
 	files, err := fs.Sub(migrations, "migrations")

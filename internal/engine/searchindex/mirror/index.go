@@ -77,4 +77,4 @@ func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, pgmodel.Tables) e
 func (x Index) indexName(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }
 
 // Parallel implements pgmodel.Parallel. Batches can be applied in parallel, because Apply changes no rows.
-func (Index) Parallel() {}
+func (Index) Parallel() bool { return true }

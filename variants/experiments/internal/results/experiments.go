@@ -120,4 +120,4 @@ func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *runner.Batc
 }
 
 // Parallel implements pgmodel.Parallel: each partition has its own rows of sums.
-func (Model) Parallel() {}
+func (Model) Parallel() bool { return true }
