@@ -158,8 +158,13 @@ func (s *Store) dropLetters(ctx context.Context, tx pgx.Tx, query string, args [
 }
 
 // wrapError adds the operation to an error. Temporary failures wrap event.ErrUnavailable. A missing
-// table is temporary, too, because the role "project" creates the tables again after the database was lost.
+// table is temporary, too, because the role "project" creates the tables again after the database was lost. The result
+// is nil if err is nil.
 func (s *Store) wrapError(operation string, err error) error {
+	if err == nil {
+		return nil
+	}
+
 	if c := classify(err); c == classUnavailable || c == classConflict || pgerror.Missing(pgerror.Code(err)) {
 		return fmt.Errorf("%w: PostgreSQL: %s: %w", event.ErrUnavailable, operation, err)
 	}

@@ -14,12 +14,7 @@ import (
 // Rollback implements rebuild.Store. The version has kept its checkpoints, so it continues where it was retired.
 func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 	name := v.model.Name()
-	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
-		if err != nil {
-			return err
-		}
-
+	err = v.change(ctx, "go back to a version", func(tx pgx.Tx, versions []rebuild.Version) error {
 		building, isBuilding := rebuild.Of(versions, rebuild.Building)
 		retired, hasRetired := lastRetired(versions)
 		switch {
@@ -45,7 +40,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 		return v.setState(ctx, tx, version, rebuild.Building)
 	})
 	if err != nil {
-		return 0, v.wrapError("go back to a version", err)
+		return 0, err
 	}
 
 	return version, nil

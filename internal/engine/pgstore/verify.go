@@ -127,12 +127,7 @@ func (s *Store) Verify(
 
 // beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
 func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) {
-	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		all, err := v.store.lock(ctx, tx, v.model, dropTimeout)
-		if err != nil {
-			return err
-		}
-
+	err = v.change(ctx, "begin a verification", func(tx pgx.Tx, all []rebuild.Version) error {
 		if old, ok := rebuild.Of(all, rebuild.Verifying); ok {
 			if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 				return err
@@ -143,11 +138,7 @@ func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) 
 		version = next.Number
 		return err
 	})
-	if err != nil {
-		return 0, v.wrapError("begin a verification", err)
-	}
-
-	return version, nil
+	return version, err
 }
 
 // fill fills a version up to the checkpoints in ends.

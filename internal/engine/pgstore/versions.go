@@ -86,14 +86,23 @@ func (s catalog) versionsOf(ctx context.Context, q querier, m pgmodel.ReadModel)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[rebuild.Version])
 }
 
-// Begin implements rebuild.Store.
-func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
-	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
+// change calls f in a transaction that has locked the projection's row. f receives the current versions. operation
+// describes the change in errors.
+func (v *Versions) change(ctx context.Context, operation string, f func(pgx.Tx, []rebuild.Version) error) error {
+	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
 		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
 		if err != nil {
 			return err
 		}
 
+		return f(tx, versions)
+	})
+	return v.wrapError(operation, err)
+}
+
+// Begin implements rebuild.Store.
+func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
+	err = v.change(ctx, "begin a version", func(tx pgx.Tx, versions []rebuild.Version) (err error) {
 		var isBuilding bool
 		version, isBuilding = rebuild.Of(versions, rebuild.Building)
 		if isBuilding {
@@ -112,11 +121,7 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		version, err = v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
 		return err
 	})
-	if err != nil {
-		return version, false, v.wrapError("begin a version", err)
-	}
-
-	return version, began, nil
+	return version, began && err == nil, err
 }
 
 // insertVersion records the request for a version. The projection's row must be locked.
@@ -144,12 +149,7 @@ func (s catalog) insertVersion(
 
 // Cancel implements rebuild.Store.
 func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
-	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
-		if err != nil {
-			return err
-		}
-
+	err = v.change(ctx, "cancel a version", func(tx pgx.Tx, versions []rebuild.Version) error {
 		building, ok := rebuild.Of(versions, rebuild.Building)
 		if !ok {
 			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
@@ -163,7 +163,7 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
 	if err != nil {
-		return 0, v.wrapError("cancel a version", err)
+		return 0, err
 	}
 
 	return version, nil
@@ -171,23 +171,13 @@ func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 
 // Drop implements rebuild.Store.
 func (v *Versions) Drop(ctx context.Context, version int) error {
-	err := pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
-		versions, err := v.store.lock(ctx, tx, v.model, dropTimeout)
-		if err != nil {
-			return err
-		}
-
+	return v.change(ctx, "drop a version", func(tx pgx.Tx, versions []rebuild.Version) error {
 		if err := rebuild.CheckDroppable(versions, v.model.Name(), version); err != nil {
 			return err
 		}
 
 		return v.store.drop(ctx, tx, v.model.Name(), version)
 	})
-	if err != nil {
-		return v.wrapError("drop a version", err)
-	}
-
-	return nil
 }
 
 // dropTimeout is how long a drop waits for the version's readers and writers.
