@@ -31,9 +31,5 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 	if pgerror.Code(err) == codeUndefinedTable {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, s.wrapError("read the checkpoints of "+projection, err)
-	}
-
-	return checkpoints, nil
+	return checkpoints, s.wrapError("read the checkpoints of "+projection, err)
 }

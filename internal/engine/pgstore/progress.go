@@ -32,11 +32,7 @@ func (s *Store) Progress(ctx context.Context) ([]Progress, error) {
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.consumer = v.consumer AND c.version = v.version
 		WHERE v.state IN ('active', 'building')`)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Progress])
-	if err != nil {
-		return nil, s.wrapError("read the progress of projections", err)
-	}
-
-	return out, nil
+	return out, s.wrapError("read the progress of projections", err)
 }
 
 // DeadLetteredStream is a stream that a projection has dead-lettered.
@@ -72,9 +68,5 @@ func (s *Store) DeadLetteredStreams(ctx context.Context, selection Selection, li
 			) streams
 		) placed WHERE place <= $5 ORDER BY consumer, place`, append(selection.args(), limit)...)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DeadLetteredStream])
-	if err != nil {
-		return nil, s.wrapError("list dead-lettered streams", err)
-	}
-
-	return out, nil
+	return out, s.wrapError("list dead-lettered streams", err)
 }

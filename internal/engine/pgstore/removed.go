@@ -30,11 +30,7 @@ func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVers
 		FROM {meta}.versions JOIN {meta}.consumers USING (consumer)
 		WHERE consumer <> ALL($1) ORDER BY 1, 2`, append([]string{}, known...), s.Of(""))
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[StoredVersion])
-	if err != nil {
-		return nil, s.wrapError("list the projections", err)
-	}
-
-	return out, nil
+	return out, s.wrapError("list the projections", err)
 }
 
 // Withdraw makes the views of a projection that is no longer updated fail with an explanatory error, instead of showing
@@ -113,11 +109,7 @@ func (s *Store) withViews(ctx context.Context, operation, projection string, cha
 
 		return change(tx, views)
 	})
-	if err != nil {
-		return s.wrapError(operation+" the read model "+projection, err)
-	}
-
-	return nil
+	return s.wrapError(operation+" the read model "+projection, err)
 }
 
 // Topics returns the IDs of the events topics from which the active versions were filled, by aggregate type.

@@ -82,11 +82,7 @@ func (s *Store) activateEmpty(ctx context.Context, tx pgx.Tx, model pgmodel.Read
 func (s *Store) ReadersOf(ctx context.Context, logs []string) ([]string, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT DISTINCT consumer FROM {meta}.checkpoints WHERE aggregate = ANY($1)`, logs)
 	names, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		return nil, s.wrapError("read the checkpoints", err)
-	}
-
-	return names, nil
+	return names, s.wrapError("read the checkpoints", err)
 }
 
 // ForgetLogs deletes the checkpoints, dead letters and waiting events that any consumer has in the logs.
@@ -102,9 +98,5 @@ func (s *Store) ForgetLogs(ctx context.Context, logs []string) error {
 		_, err := tx.Exec(ctx, waitForDisk)
 		return err
 	})
-	if err != nil {
-		return s.wrapError("delete the progress in the logs that are reset", err)
-	}
-
-	return nil
+	return s.wrapError("delete the progress in the logs that are reset", err)
 }

@@ -28,9 +28,5 @@ func (s *Store) Reset(ctx context.Context, model pgmodel.ReadModel, version int)
 		_, err = tx.Exec(ctx, "TRUNCATE "+strings.Join(tables, ", "))
 		return err
 	})
-	if err != nil {
-		return s.wrapError(fmt.Sprintf("empty projection %s version %d", model.Name(), version), err)
-	}
-
-	return nil
+	return s.wrapError(fmt.Sprintf("empty projection %s version %d", model.Name(), version), err)
 }

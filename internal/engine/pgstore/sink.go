@@ -83,8 +83,11 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	return session, nil
 }
 
-// wrapError wraps an error in one of the categories that the runner handles.
+// wrapError wraps an error in one of the categories that the runner handles. It returns nil if err is nil.
 func (s *Sink) wrapError(ctx context.Context, operation string, err error) error {
+	if err == nil {
+		return nil
+	}
 	if cause := ctx.Err(); cause != nil {
 		return cause
 	}
@@ -134,11 +137,7 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 			&letter.Retry, &letter.Dropped, &letter.IsDependent)
 		return letter, err
 	})
-	if err != nil {
-		return nil, s.sink.wrapError(ctx, "read the dead letters", err)
-	}
-
-	return letters, nil
+	return letters, s.sink.wrapError(ctx, "read the dead letters", err)
 }
 
 // Apply implements runner.Session.

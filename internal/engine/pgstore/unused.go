@@ -37,11 +37,7 @@ func (s *Store) CopiesOf(ctx context.Context, logs []string) ([]Copy, error) {
 			WHERE c.consumer = v.consumer AND c.version = v.version AND c.aggregate = ANY($1))
 		ORDER BY 1, 2`, logs)
 	copies, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Copy])
-	if err != nil {
-		return nil, s.wrapError("list the versions of read models", err)
-	}
-
-	return copies, nil
+	return copies, s.wrapError("list the versions of read models", err)
 }
 
 // DropUnused drops a version if its Copy.UnusedSince is before cutoff, and reports whether it has done so. It leaves a
@@ -65,9 +61,5 @@ func (s *Store) DropUnused(ctx context.Context, projection string, version int, 
 func (s *Store) Logs(ctx context.Context) ([]string, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT DISTINCT aggregate FROM {meta}.checkpoints ORDER BY 1`)
 	logs, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		return nil, s.wrapError("list the logs of read models", err)
-	}
-
-	return logs, nil
+	return logs, s.wrapError("list the logs of read models", err)
 }

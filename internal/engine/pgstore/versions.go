@@ -51,11 +51,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 	if pgerror.Missing(pgerror.Code(err)) {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
 	}
-	if err != nil {
-		return nil, v.store.wrapError("list the versions of "+v.model.Name(), err)
-	}
-
-	return out, nil
+	return out, v.store.wrapError("list the versions of "+v.model.Name(), err)
 }
 
 // Index implements rebuild.Store. It creates the indexes of an Indexed read model.
@@ -266,11 +262,7 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 // Checkpoints implements rebuild.Store.
 func (v *Versions) Checkpoints(ctx context.Context, version int) ([]rebuild.Checkpoint, error) {
 	out, err := v.store.checkpointsOf(ctx, v.store.pool, v.model.Name(), version)
-	if err != nil {
-		return nil, v.store.wrapError("read the checkpoints of "+v.model.Name(), err)
-	}
-
-	return out, nil
+	return out, v.store.wrapError("read the checkpoints of "+v.model.Name(), err)
 }
 
 // checkpointsOf returns the checkpoints of all partitions of a version.

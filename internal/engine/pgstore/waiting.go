@@ -131,11 +131,7 @@ func (q Queue) change(ctx context.Context, operation string, fill func(*pgx.Batc
 	fill(&statements)
 
 	err := pgx.BeginFunc(ctx, store.pool, func(tx pgx.Tx) error { return tx.SendBatch(ctx, &statements).Close() })
-	if err != nil {
-		return q.session.sink.wrapError(ctx, operation, err)
-	}
-
-	return nil
+	return q.session.sink.wrapError(ctx, operation, err)
 }
 
 // Dissolve turns all waiting events into dead letters that are marked for a retry. A release whose subscriber has no
@@ -162,22 +158,15 @@ func (q Queue) CheckProgress(ctx context.Context, next int64) error {
 
 // Now reads PostgreSQL's clock.
 func (q Queue) Now(ctx context.Context) (now time.Time, err error) {
-	if err := q.session.sink.store.pool.QueryRow(ctx, `SELECT clock_timestamp()`).Scan(&now); err != nil {
-		return now, q.session.sink.wrapError(ctx, "read the time", err)
-	}
-
-	return now, nil
+	err = q.session.sink.store.pool.QueryRow(ctx, `SELECT clock_timestamp()`).Scan(&now)
+	return now, q.session.sink.wrapError(ctx, "read the time", err)
 }
 
 // Backlog counts the waiting events.
 func (q Queue) Backlog(ctx context.Context) (backlog runner.Backlog, err error) {
 	const count = `SELECT count(*), coalesce(min("offset"), 0) FROM {meta}.waiting WHERE` + inPartition
 	err = q.session.sink.store.pool.QueryRow(ctx, count, q.session.key()...).Scan(&backlog.Events, &backlog.First)
-	if err != nil {
-		return backlog, q.session.sink.wrapError(ctx, "count the waiting events", err)
-	}
-
-	return backlog, nil
+	return backlog, q.session.sink.wrapError(ctx, "count the waiting events", err)
 }
 
 // isDueLetter is a condition on a row of dead_letters, in a query with the window ofStream. It is true if the event is
@@ -200,11 +189,7 @@ func (q Queue) Unhandled(ctx context.Context) (unhandled runner.Unhandled, err e
 
 	err = q.session.sink.store.pool.QueryRow(ctx, read, q.session.key()...).
 		Scan(&unhandled.Waiting, &unhandled.DeadLetters, &unhandled.Dropped)
-	if err != nil {
-		return unhandled, q.session.sink.wrapError(ctx, "list the unhandled events", err)
-	}
-
-	return unhandled, nil
+	return unhandled, q.session.sink.wrapError(ctx, "list the unhandled events", err)
 }
 
 // Attempt is the result of a call for a waiting event.
@@ -367,11 +352,7 @@ func (s *Store) WaitingStreams(ctx context.Context, selection Selection, limit i
 			FROM {meta}.waiting`+whereSelected+` AND due_at IS NOT NULL AND (attempts > 0 OR $4 <> '')
 		) w WHERE place <= $5 ORDER BY consumer, place`, append(selection.args(), limit)...)
 	streams, err := pgx.CollectRows(rows, pgx.RowToStructByPos[WaitingStream])
-	if err != nil {
-		return nil, s.wrapError("list the waiting streams", err)
-	}
-
-	return streams, nil
+	return streams, s.wrapError("list the waiting streams", err)
 }
 
 // CountWaiting returns the number of waiting events, by subscriber.
@@ -402,11 +383,7 @@ func (s *Store) Unfinished(ctx context.Context, consumer string) ([]contract.Pen
 		err = row.Scan(&pending.Event.Aggregate, &pending.Event.Partition, &pending.Event.Offset, &pending.IsDue)
 		return pending, err
 	})
-	if err != nil {
-		return nil, s.wrapError("list the unfinished events of "+consumer, err)
-	}
-
-	return events, nil
+	return events, s.wrapError("list the unfinished events of "+consumer, err)
 }
 
 // Dropped returns the events that an operator has dropped for a subscriber.
@@ -417,9 +394,5 @@ func (s *Store) Dropped(ctx context.Context, consumer string) ([]event.Position,
 		err = row.Scan(&at.Aggregate, &at.Partition, &at.Offset)
 		return at, err
 	})
-	if err != nil {
-		return nil, s.wrapError("list the dropped events of "+consumer, err)
-	}
-
-	return positions, nil
+	return positions, s.wrapError("list the dropped events of "+consumer, err)
 }
