@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Loss is a topic, or a partition of one, that no longer has records that were read from it.
@@ -155,24 +156,15 @@ func (t *Topology) readGroupOffsets(ctx context.Context, topics []string) (*grou
 		result.groups[response.Group] = offsets
 	}
 
-	if result.ends, err = requireAllOffsets(admin.ListEndOffsets(ctx, topics...)); err != nil {
+	if result.ends, err = kafkaclient.Complete(admin.ListEndOffsets(ctx, topics...)); err != nil {
 		return nil, t.wrapError("list the offsets of topics", err)
 	}
 
-	if result.starts, err = requireAllOffsets(admin.ListStartOffsets(ctx, topics...)); err != nil {
+	if result.starts, err = kafkaclient.Complete(admin.ListStartOffsets(ctx, topics...)); err != nil {
 		return nil, t.wrapError("list the offsets of topics", err)
 	}
 
 	return result, nil
-}
-
-// requireAllOffsets wraps a call that lists offsets, and turns the error of any partition into an error of the call.
-func requireAllOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
-	if err != nil {
-		return nil, err
-	}
-
-	return offsets, offsets.Error()
 }
 
 // listGroups returns the names of the consumer groups under the prefix.

@@ -279,12 +279,7 @@ func (t *Topology) correctGroupOffsets(
 			return t.wrapError("delete offsets of group "+group, err)
 		}
 
-		deleted, err := admin.DeleteOffsets(ctx, group, toDelete)
-		if err != nil {
-			return t.wrapError("delete offsets of group "+group, err)
-		}
-
-		if err := deleted.Error(); err != nil {
+		if _, err := kafkaclient.Complete(admin.DeleteOffsets(ctx, group, toDelete)); err != nil {
 			return t.wrapError("delete offsets of group "+group, err)
 		}
 	}

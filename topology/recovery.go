@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
@@ -196,12 +197,12 @@ func ReadRecoveries(ctx context.Context, client *kgo.Client, prefix string) (Rec
 	}
 
 	admin := kadm.NewClient(client)
-	starts, err := requireAllOffsets(admin.ListStartOffsets(ctx, topic))
+	starts, err := kafkaclient.Complete(admin.ListStartOffsets(ctx, topic))
 	if err != nil {
 		return fail(err)
 	}
 
-	ends, err := requireAllOffsets(admin.ListEndOffsets(ctx, topic))
+	ends, err := kafkaclient.Complete(admin.ListEndOffsets(ctx, topic))
 	if err != nil {
 		return fail(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -75,12 +76,8 @@ func (c Config) FirstWanted(ctx context.Context, client *kgo.Client, end End, fr
 
 // endsOf returns an End for each partition of the given partition's topic. partition.Number is ignored.
 func endsOf(ctx context.Context, adm *kadm.Client, partition Partition) ([]End, error) {
-	starts, err := adm.ListStartOffsets(ctx, partition.Topic)
+	starts, err := kafkaclient.Complete(adm.ListStartOffsets(ctx, partition.Topic))
 	if err != nil {
-		return nil, unavailable("get the start offsets of "+partition.Topic, err)
-	}
-
-	if err := starts.Error(); err != nil {
 		return nil, unavailable("get the start offsets of "+partition.Topic, err)
 	}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // kafka queries the brokers for topics and offsets.
@@ -19,12 +20,8 @@ func unavailable(operation string, err error) error {
 
 // topicID returns the ID of the partition's topic.
 func (k kafka) topicID(ctx context.Context, p Partition) ([16]byte, error) {
-	topics, err := k.adm.ListTopics(ctx, p.Topic)
+	topics, err := kafkaclient.Complete(k.adm.ListTopics(ctx, p.Topic))
 	if err != nil {
-		return [16]byte{}, unavailable("get the topic ID of "+p.Topic, err)
-	}
-
-	if err := topics.Error(); err != nil {
 		return [16]byte{}, unavailable("get the topic ID of "+p.Topic, err)
 	}
 
@@ -45,14 +42,9 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 		list = k.adm.ListCommittedOffsets
 	}
 
-	const operation = "get the end offsets of the topics"
-	ends, err := list(ctx, topics...)
+	ends, err := kafkaclient.Complete(list(ctx, topics...))
 	if err != nil {
-		return nil, unavailable(operation, err)
-	}
-
-	if err := ends.Error(); err != nil {
-		return nil, unavailable(operation, err)
+		return nil, unavailable("get the end offsets of the topics", err)
 	}
 
 	return ends, nil

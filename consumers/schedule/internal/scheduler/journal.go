@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -37,10 +38,7 @@ func (j KafkaJournal) Group(name string) string { return j.Prefix + ".schedule-"
 
 // Read implements Journal. Errors wrap event.ErrUnavailable.
 func (j KafkaJournal) Read(ctx context.Context, name string) (doneUntil time.Time, err error) {
-	offsets, err := j.Admin.FetchOffsets(ctx, j.Group(name))
-	if err == nil {
-		err = offsets.Error()
-	}
+	offsets, err := kafkaclient.Complete(j.Admin.FetchOffsets(ctx, j.Group(name)))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return time.Time{}, fmt.Errorf("%w: read the offsets of the group %s: %w",
 			event.ErrUnavailable, j.Group(name), err)
