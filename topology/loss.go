@@ -164,7 +164,7 @@ func (t *Topology) readGroupOffsets(ctx context.Context, topics []string) (*grou
 		return nil, t.wrapError("list the offsets of topics", err)
 	}
 
-	return result, nil
+	return result, t.findTruncated(ctx, result)
 }
 
 // listGroups returns the names of the consumer groups under the prefix.

@@ -104,10 +104,6 @@ func (t *Topology) recover(
 			return fail(err)
 		}
 
-		if err := t.findTruncated(ctx, committed); err != nil {
-			return fail(err)
-		}
-
 		losses, err := findLosses(seen, aggregate, topics, committed)
 		if err != nil {
 			return fail(err)

@@ -66,10 +66,6 @@ func (t *Topology) findTruncations(ctx context.Context, seen *observed) ([]Findi
 			return nil, err
 		}
 
-		if err := t.findTruncated(ctx, committed); err != nil {
-			return nil, err
-		}
-
 		for _, loss := range seen.truncations(aggregate, topics, committed) {
 			findings = append(findings, Finding{
 				Level:     Problem,
