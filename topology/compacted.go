@@ -34,12 +34,9 @@ func (t *Topology) CheckConsumersTopic(ctx context.Context) error {
 
 // checkCompacted checks that a topic exists and is compacted. contents describes its records for the error.
 func (t *Topology) checkCompacted(ctx context.Context, topic, contents string) error {
-	found, err := t.describe(ctx, []string{topic})
+	found, err := t.requireTopic(ctx, topic)
 	if err != nil {
-		return t.wrapError("look for the topic "+topic, err)
-	}
-	if len(found) == 0 {
-		return fmt.Errorf("%w: missing topic: %s; run `cqrsflow topology apply`", ErrNotApplied, topic)
+		return err
 	}
 
 	if err := t.loadSettingsIfAllowed(ctx, found); err != nil {
@@ -52,6 +49,19 @@ func (t *Topology) checkCompacted(ctx context.Context, topic, contents string) e
 	}
 
 	return nil
+}
+
+// requireTopic describes one topic. The error wraps ErrNotApplied if the topic does not exist.
+func (t *Topology) requireTopic(ctx context.Context, topic string) (map[string]observedTopic, error) {
+	found, err := describe(ctx, t.client, topic)
+	if err != nil {
+		return nil, t.wrapError("look for the topic "+topic, err)
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("%w: missing topic: %s; run `cqrsflow topology apply`", ErrNotApplied, topic)
+	}
+
+	return found, nil
 }
 
 // planCompacted adds the creation of a compacted topic with one partition to a plan, if checkErr, the result of its

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 )
 
 // KeysTopic returns the name of the topic with copies of the recent keys of personal data
@@ -21,16 +20,8 @@ func (t *Topology) CheckKeysTopic(ctx context.Context) error {
 		return nil
 	}
 
-	topic := KeysTopic(t.cfg.Prefix)
-	found, err := t.describe(ctx, []string{topic})
-	if err != nil {
-		return t.wrapError("look for the topic "+topic, err)
-	}
-	if len(found) == 0 {
-		return fmt.Errorf("%w: missing topic: %s; run `cqrsflow topology apply`", ErrNotApplied, topic)
-	}
-
-	return nil
+	_, err := t.requireTopic(ctx, KeysTopic(t.cfg.Prefix))
+	return err
 }
 
 // planKeysTopic adds the creation of the keys topic to a plan, if that is needed.

@@ -154,11 +154,11 @@ func (t *Topology) describeAggregateTopics(ctx context.Context) (map[string]obse
 		names = append(names, TopicsOf(t.cfg.Prefix, a).All()...)
 	}
 
-	return t.describe(ctx, names)
+	return describe(ctx, t.client, names...)
 }
 
 // describe describes the named topics. Topics that do not exist are missing from the result.
-func (t *Topology) describe(ctx context.Context, names []string) (map[string]observedTopic, error) {
+func describe(ctx context.Context, client *kgo.Client, names ...string) (map[string]observedTopic, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	for _, name := range names {
@@ -167,7 +167,7 @@ func (t *Topology) describe(ctx context.Context, names []string) (map[string]obs
 		req.Topics = append(req.Topics, topic)
 	}
 
-	resp, err := req.RequestWith(ctx, t.client)
+	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return nil, err
 	}

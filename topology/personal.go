@@ -108,7 +108,7 @@ func (t *Topology) Lifetimes(ctx context.Context) (map[string]Lifetime, error) {
 	}
 
 	keysTopic := KeysTopic(t.cfg.Prefix)
-	keys, err := t.describe(ctx, []string{keysTopic})
+	keys, err := describe(ctx, t.client, keysTopic)
 	if err != nil {
 		return nil, t.wrapError("look for the topic "+keysTopic, err)
 	}

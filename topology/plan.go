@@ -398,7 +398,7 @@ func (t *Topology) awaitLeaders(ctx context.Context, created []string) error {
 
 	deadline := time.Now().Add(stallTimeout)
 	for {
-		topics, err := t.describe(ctx, created)
+		topics, err := describe(ctx, t.client, created...)
 		ready := err == nil
 		for _, name := range created {
 			found, ok := topics[name]

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -14,9 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -27,11 +26,7 @@ import (
 // partition, with a record for each partition of an aggregate type that was ever recovered. Recover creates it. While
 // the topic does not exist, ReadRecoveries costs only one small request.
 func RecoveriesTopic(prefix string) string {
-	if prefix == "" {
-		prefix = DefaultPrefix
-	}
-
-	return prefix + ".recoveries"
+	return cmp.Or(prefix, DefaultPrefix) + ".recoveries"
 }
 
 // recoveryFormat is the version of a Recovery's JSON. Readers reject later versions.
@@ -247,24 +242,6 @@ func readRecoveries(ctx context.Context, client *kgo.Client, topic string, from,
 // Exists reports whether the topic exists. It queries the brokers instead of the client's cache, and does not create
 // the topic.
 func Exists(ctx context.Context, client *kgo.Client, topic string) (bool, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	requested := kmsg.NewMetadataRequestTopic()
-	requested.Topic = kmsg.StringPtr(topic)
-	req.Topics = append(req.Topics, requested)
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return false, err
-	}
-
-	for i := range resp.Topics {
-		switch err := kerr.ErrorForCode(resp.Topics[i].ErrorCode); {
-		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			return false, nil
-		case err != nil:
-			return false, err
-		}
-	}
-
-	return len(resp.Topics) > 0, nil
+	found, err := describe(ctx, client, topic)
+	return len(found) > 0, err
 }
