@@ -305,26 +305,21 @@ func (t *Topology) writeRecord(ctx context.Context, topic string, record *record
 		return fmt.Errorf("encode: %w", err)
 	}
 
-	client, err := t.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(stallTimeout))
+	return t.produce(ctx, "write the record "+RecordKey, jsonRecord(topic, RecordKey, value))
+}
+
+// produce durably writes records to partition 0 of their topics. operation describes the write in errors.
+func (t *Topology) produce(ctx context.Context, operation string, records ...*kgo.Record) error {
+	options := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(stallTimeout)}
+	client, err := kafkaclient.New(slices.Concat(t.client.Opts(), options)...)
 	if err != nil {
-		return err
+		return errors.Join(event.ErrConfig, err)
 	}
 	defer client.Close()
-	rec := jsonRecord(topic, RecordKey, value)
-	rec.Partition = 0
-	if err := client.ProduceSync(ctx, rec).FirstErr(); err != nil {
-		return t.wrapError("write the record "+RecordKey, err)
+
+	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return t.wrapError(operation, err)
 	}
 
 	return nil
-}
-
-// newClient returns a new client with the options of the caller's client, followed by opts.
-func (t *Topology) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kafkaclient.New(slices.Concat(t.client.Opts(), opts)...)
-	if err != nil {
-		return nil, errors.Join(event.ErrConfig, err)
-	}
-
-	return client, nil
 }

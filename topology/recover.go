@@ -302,22 +302,12 @@ func (t *Topology) writeRecoveries(
 		return t.wrapError("create topic "+topic, err)
 	}
 
-	client, err := t.newClient(kgo.RecordDeliveryTimeout(stallTimeout))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-
 	records, err := recoveries.records(t.cfg.Prefix)
 	if err != nil {
 		return err
 	}
 
-	if err := client.ProduceSync(ctx, append(records, extra...)...).FirstErr(); err != nil {
-		return t.wrapError("write to "+topic, err)
-	}
-
-	return nil
+	return t.produce(ctx, "write to "+topic, append(records, extra...)...)
 }
 
 // CheckIdle verifies that no role is running. If a consumer group under the prefix has members, it returns an error

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -472,7 +473,7 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 	client, top := appliedTopology(t, singleBroker, "order")
 	put := func(value []byte) {
 		t.Helper()
-		c, err := top.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		c, err := kgo.NewClient(append(slices.Clone(client.Opts()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 		if err != nil {
 			t.Fatal(err)
 		}
