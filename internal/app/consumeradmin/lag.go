@@ -19,12 +19,14 @@ import (
 // group describes a consumer group.
 type group struct {
 	id string
+	// state can be empty if the group does not exist.
+	state   string
+	members int
 	// owners are the names of the processes that read the partitions, by topic and partition.
-	owners     map[string]map[int32]string
-	hasMembers bool
+	owners map[string]map[int32]string
 }
 
-// describeGroups returns consumer groups by ID.
+// describeGroups returns consumer groups by ID. admin may be nil if there are no IDs.
 func describeGroups(ctx context.Context, admin *kadm.Client, ids []string) (map[string]group, error) {
 	if len(ids) == 0 { // Kafka would describe all groups.
 		return nil, nil
@@ -42,7 +44,7 @@ func describeGroups(ctx context.Context, admin *kadm.Client, ids []string) (map[
 		}
 
 		members := described[id].Members
-		groups[id] = group{id: id, owners: partitionOwners(members), hasMembers: len(members) > 0}
+		groups[id] = group{id: id, state: described[id].State, members: len(members), owners: partitionOwners(members)}
 	}
 
 	return groups, nil

@@ -58,7 +58,7 @@ func (t *Transactional) Groups() []consumerstate.Group {
 // Status implements Consumer.
 func (t *Transactional) Status(ctx context.Context, m *Measurement) (api.Consumer, error) {
 	group := t.reactor.Group()
-	status := api.Consumer{Running: m.groups[group].hasMembers, Topic: t.reactor.Topic()}
+	status := api.Consumer{Running: m.groups[group].members > 0, Topic: t.reactor.Topic()}
 	for _, log := range m.admin.Logs {
 		topic := m.topicsOf(log).Events
 		if _, readsTopic := m.offsets[group].Fetched[topic]; readsTopic {

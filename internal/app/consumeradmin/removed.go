@@ -3,12 +3,10 @@ package consumeradmin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -35,19 +33,14 @@ func (a *Admin) findRemoved(
 		ids[i] = contract.GroupID(a.Prefix, version.Consumer, version.Version)
 	}
 
-	described, err := a.Kafka.DescribeGroups(ctx, ids...)
+	groups, err := describeGroups(ctx, a.Kafka, ids)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, err)
+		return nil, nil, err
 	}
 
 	running = map[string]bool{}
 	for i, version := range versions {
-		group := described[ids[i]]
-		if groupUnavailable(group.Err) {
-			return nil, nil, fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, group.Err)
-		}
-
-		running[version.Consumer] = running[version.Consumer] || len(group.Members) > 0
+		running[version.Consumer] = running[version.Consumer] || groups[ids[i]].members > 0
 	}
 
 	return versions, running, nil

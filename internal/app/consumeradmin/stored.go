@@ -120,7 +120,7 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Co
 		}
 
 		group := m.groups[s.groupID(progress.Version)]
-		status.Running = status.Running || group.hasMembers
+		status.Running = status.Running || group.members > 0
 		topic := sourceTopic(m.topicsOf(progress.Aggregate), progress.Source)
 		end, _ := m.Ends.Lookup(topic, progress.Partition)
 		if progress.State == rebuild.Building {
@@ -128,7 +128,7 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *api.Co
 				status.Rebuild = &api.Rebuild{Version: progress.Version}
 			}
 
-			if !group.hasMembers && s.belongsToAnotherRelease(progress) {
+			if group.members == 0 && s.belongsToAnotherRelease(progress) {
 				status.Problem = describeAbandonedRebuild(progress)
 			}
 

@@ -16,15 +16,15 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 	const ownSchemaVersion = 2
 	for name, c := range map[string]struct {
 		schemaVersion int
-		hasMembers    bool
+		members       int
 		isRemoved     bool
 		isReported    bool
 	}{
 		"a later release was rolled back": {schemaVersion: 3, isReported: true},
 		"an earlier release was replaced": {schemaVersion: 1, isReported: true},
-		"a later release is building":     {schemaVersion: 3, hasMembers: true},
+		"a later release is building":     {schemaVersion: 3, members: 1},
 		"this release has yet to begin":   {schemaVersion: ownSchemaVersion},
-		"this release is building":        {schemaVersion: ownSchemaVersion, hasMembers: true},
+		"this release is building":        {schemaVersion: ownSchemaVersion, members: 1},
 		"the consumer was removed":        {schemaVersion: ownSchemaVersion, isRemoved: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -42,8 +42,8 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 					{Consumer: "orders", Version: 5, SchemaVersion: c.schemaVersion, State: rebuild.Building},
 				},
 				groups: map[string]group{
-					stored.groupID(4): {hasMembers: true},
-					stored.groupID(5): {hasMembers: c.hasMembers},
+					stored.groupID(4): {members: 1},
+					stored.groupID(5): {members: c.members},
 				},
 			}
 

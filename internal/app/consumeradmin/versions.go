@@ -114,29 +114,20 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]Projectio
 
 // addGroupStates sets GroupState and Members of each version.
 func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion) error {
-	if len(versions) == 0 {
-		return nil // a process with only the "gateway" role has no Kafka client
-	}
-
 	var ids []string
 	for _, version := range versions {
 		ids = append(ids, version.Group)
 	}
 
-	described, err := a.Kafka.DescribeGroups(ctx, ids...)
+	groups, err := describeGroups(ctx, a.Kafka, ids)
 	if err != nil {
-		return fmt.Errorf("%w: describe the consumer groups: %w", event.ErrUnavailable, err)
+		return err
 	}
 
 	for i, id := range ids {
-		group := described[id]
-		if groupUnavailable(group.Err) {
-			return fmt.Errorf("%w: describe the consumer group %s: %w", event.ErrUnavailable, id, group.Err)
-		}
-
 		// "Dead" is Kafka's name for the state of a group that does not exist.
-		versions[i].GroupState = cmp.Or(group.State, "Dead")
-		versions[i].Members = len(group.Members)
+		versions[i].GroupState = cmp.Or(groups[id].state, "Dead")
+		versions[i].Members = groups[id].members
 	}
 
 	return nil
