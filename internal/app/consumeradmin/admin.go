@@ -96,6 +96,17 @@ func (a *Admin) find(ctx context.Context, name string) (_ Consumer, isRemoved bo
 	return nil, false, a.unknownConsumer(name)
 }
 
+// oneOrAll returns the consumer with a name or, if the name is empty, all consumers, including the removed ones.
+func (a *Admin) oneOrAll(ctx context.Context, name string) ([]Consumer, error) {
+	if name != "" {
+		consumer, _, err := a.find(ctx, name)
+		return []Consumer{consumer}, err
+	}
+
+	removed, err := a.removed(ctx)
+	return slices.Concat(a.Consumers, removed), err
+}
+
 func (a *Admin) unknownConsumer(name string) error {
 	return fmt.Errorf("%w: there is no consumer %q; the program has %s",
 		event.ErrNotFound, name, strings.Join(slices.Sorted(slices.Values(a.Names)), ", "))

@@ -22,21 +22,12 @@ type DeadLetterResult struct {
 // DeadLetters returns the dead letters of one consumer or, if the name is empty, of all consumers, including the
 // removed ones. The error wraps event.ErrNotFound if there is no such consumer.
 func (a *Admin) DeadLetters(ctx context.Context, name string) ([]DeadLetter, error) {
-	if name != "" {
-		consumer, _, err := a.find(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-
-		return DeadLettersOf(ctx, consumer)
-	}
-
-	removed, err := a.removed(ctx)
+	consumers, err := a.oneOrAll(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 
-	return DeadLettersOf(ctx, slices.Concat(a.Consumers, removed)...)
+	return DeadLettersOf(ctx, consumers...)
 }
 
 // DeadLettersOf returns the dead letters of some consumers. The result is never nil on success.

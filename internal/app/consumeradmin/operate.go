@@ -20,21 +20,9 @@ var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process 
 
 // List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones.
 func (a *Admin) List(ctx context.Context, name string) ([]api.Consumer, error) {
-	consumers := a.Consumers
-	if name != "" {
-		consumer, _, err := a.find(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-
-		consumers = []Consumer{consumer}
-	} else {
-		removed, err := a.removed(ctx)
-		if err != nil {
-			return nil, err
-		}
-
-		consumers = slices.Concat(consumers, removed)
+	consumers, err := a.oneOrAll(ctx, name)
+	if err != nil {
+		return nil, err
 	}
 
 	m, err := a.Measure(ctx, Scope{Consumers: consumers, IsFresh: true})
