@@ -69,7 +69,7 @@ func (c Config) Part() cqrsflow.Part {
 		KeyBackup: &app.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
 		Recovered: keybackup.Recovered,
 		ResetAggregates: func(ctx context.Context, settings *config.Settings, types []string) error {
-			return keystore.DeleteAggregates(ctx, deployment.Database(settings), namesOf(settings), types)
+			return keystore.DeleteAggregates(ctx, settings.Postgres.Database(), namesOf(settings), types)
 		},
 		RequiredKeys: map[string][]string{
 			config.RoleCommand: {"postgres.url"},
@@ -105,7 +105,7 @@ func openStore(settings *config.Settings) (*keystore.Store, error) {
 	}
 
 	return keystore.Open(keystore.Config{
-		Database:     deployment.Database(settings),
+		Database:     settings.Postgres.Database(),
 		Names:        namesOf(settings),
 		WrappingKeys: wrappingKeys,
 	})
@@ -153,7 +153,7 @@ func start(p *app.Process) error {
 
 // createTables also records the wrapping keys, and checks them against the recorded keys.
 func createTables(ctx context.Context, p *app.Process, store *keystore.Store) error {
-	if err := keystore.Migrate(ctx, deployment.Database(p.Settings), namesOf(p.Settings)); err != nil {
+	if err := keystore.Migrate(ctx, p.Settings.Postgres.Database(), namesOf(p.Settings)); err != nil {
 		return err
 	}
 

@@ -11,13 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/scheduler"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // saveProgress implements app.Backup.Save.
 func saveProgress(ctx context.Context, system app.BackupSystem, write func(any) error) error {
-	conn, err := deployment.Database(system.Settings).Connect(ctx)
+	conn, err := system.Settings.Postgres.Database().Connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -73,7 +72,7 @@ func restoreProgress(
 		all = append(all, progress)
 	}
 
-	database := deployment.Database(system.Settings)
+	database := system.Settings.Postgres.Database()
 	names := pgschema.Names{Prefix: system.Settings.General.Prefix}
 	if err := scheduler.Migrate(ctx, database, names); err != nil {
 		return nil, err

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/scheduler"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
@@ -20,7 +19,7 @@ func recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (
 		return nil, err
 	}
 
-	database := deployment.Database(system.Settings)
+	database := system.Settings.Postgres.Database()
 	names := pgschema.Names{Prefix: system.Settings.General.Prefix}
 	if err := scheduler.Migrate(ctx, database, names); err != nil {
 		return nil, err

@@ -26,7 +26,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -171,7 +170,7 @@ func start(ctx context.Context, p *app.Process) error {
 
 	database := p.Store.Pool()
 	migrate := func(ctx context.Context) error {
-		return scheduler.Migrate(ctx, deployment.Database(p.Settings), database.Names)
+		return scheduler.Migrate(ctx, p.Settings.Postgres.Database(), database.Names)
 	}
 	if err := migrate(ctx); err != nil {
 		return err

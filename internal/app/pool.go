@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
@@ -28,7 +27,7 @@ func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
 		return nil, err
 	}
 
-	cfg, err := deployment.Database(p.Settings).Config()
+	cfg, err := p.Settings.Postgres.Database().Config()
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // HasRole reports whether the settings select at least one of the roles.
@@ -42,9 +41,4 @@ func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 		Prefix:      settings.General.Prefix,
 		Logger:      log,
 	}
-}
-
-// Database returns the PostgreSQL database of the system.
-func Database(settings *config.Settings) pgschema.Database {
-	return settings.Postgres.Database()
 }

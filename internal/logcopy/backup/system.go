@@ -12,7 +12,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -78,7 +77,7 @@ func (s *system) forConsumers() contract.System {
 		Logger: s.Logger,
 	}
 	if s.Settings.Has("postgres.url") {
-		system.Database = new(deployment.Database(s.Settings))
+		system.Database = new(s.Settings.Postgres.Database())
 	}
 
 	return system

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -111,7 +110,7 @@ func devHint(row *keystore.Row) string {
 
 // prepareTables creates the tables if necessary, and records the wrapping keys.
 func prepareTables(ctx context.Context, system app.BackupSystem, store *keystore.Store) error {
-	if err := keystore.Migrate(ctx, deployment.Database(system.Settings), namesOf(system)); err != nil {
+	if err := keystore.Migrate(ctx, system.Settings.Postgres.Database(), namesOf(system)); err != nil {
 		return err
 	}
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
@@ -47,7 +46,7 @@ func (l laterErasures) addTo(batch *keystore.Erasures, events []*event.Envelope)
 
 // Recovered implements app.Feature.Recovered.
 func Recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, err error) {
-	if err := keystore.Migrate(ctx, deployment.Database(system.Settings), namesOf(system)); err != nil {
+	if err := keystore.Migrate(ctx, system.Settings.Postgres.Database(), namesOf(system)); err != nil {
 		return nil, err
 	}
 
@@ -72,7 +71,7 @@ func recordLostErasures(
 	}
 
 	since = since.Add(-wire.MaxClockSkew) // the erasures have the times of other machines
-	database := deployment.Database(system.Settings)
+	database := system.Settings.Postgres.Database()
 	streams, err := keystore.RecordLostErasures(ctx, database, namesOf(system), since, &further)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
@@ -21,7 +20,7 @@ func namesOf(system app.BackupSystem) pgschema.Names {
 }
 
 func newReader(ctx context.Context, system app.BackupSystem) (*keystore.Reader, error) {
-	return keystore.NewReader(ctx, deployment.Database(system.Settings), namesOf(system))
+	return keystore.NewReader(ctx, system.Settings.Postgres.Database(), namesOf(system))
 }
 
 // identify returns a header with the fields that identify a system. The prefix is not enough, because a copy for tests
