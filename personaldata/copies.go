@@ -19,10 +19,7 @@ func startCopyingKeys(p *app.Process, store *keystore.Store) error {
 	}
 
 	store.CopyKeys = writer.Write
-	p.Group.OnClose("copies of keys", func() error {
-		writer.Close()
-		return nil
-	})
+	p.Group.Defer("copies of keys", writer.Close)
 	return nil
 }
 

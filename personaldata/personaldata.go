@@ -183,10 +183,7 @@ func connect(ctx context.Context, p *app.Process) (*keystore.Store, error) {
 	}
 
 	p.Cipher = store
-	p.Group.OnClose("keys of personal data", func() error {
-		store.Close()
-		return nil
-	})
+	p.Group.Defer("keys of personal data", store.Close)
 
 	// Readers report a failure in their own readiness checks. The command processor has no such check for writes.
 	if p.Has(config.RoleCommand) {

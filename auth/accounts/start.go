@@ -137,10 +137,7 @@ func (p *process) openAccounts(ctx context.Context) error {
 		return fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 
-	p.Group.OnClose("PostgreSQL connections for accounts", func() error {
-		pool.Close()
-		return nil
-	})
+	p.Group.Defer("PostgreSQL connections for accounts", pool.Close)
 	p.db = accountdb.New(pool, p.Settings.General.Prefix, nil)
 	return nil
 }

@@ -84,10 +84,7 @@ func start(process *app.Process) error {
 		return err
 	}
 
-	process.Group.OnClose("Elasticsearch connections", func() error {
-		client.Close()
-		return nil
-	})
+	process.Group.Defer("Elasticsearch connections", client.Close)
 	process.Searcher = searcher{client}
 	return nil
 }

@@ -61,17 +61,11 @@ func (p *Process) connectQueries(ctx context.Context) (*queryservice.Service, er
 	}
 
 	p.Store = store
-	p.Group.OnClose("PostgreSQL connections", func() error {
-		store.Close()
-		return nil
-	})
+	p.Group.Defer("PostgreSQL connections", store.Close)
 
 	cipher, release := p.Program.OpenCipherIfConfigured(p.Settings)
 	p.Cipher = cipher
-	p.Group.OnClose("keys of personal data", func() error {
-		release()
-		return nil
-	})
+	p.Group.Defer("keys of personal data", release)
 
 	cfg, err := p.queryConfig()
 	if err != nil {

@@ -32,10 +32,7 @@ func (p *Process) connectKafka(context.Context) error {
 		return err
 	}
 
-	p.Group.OnClose("Kafka connections", func() error {
-		client.Close()
-		return nil
-	})
+	p.Group.Defer("Kafka connections", client.Close)
 	p.Client = client
 	p.admin = kadm.NewClient(client)
 	p.consumers.Client = client

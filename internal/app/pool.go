@@ -38,9 +38,6 @@ func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 
-	p.Group.OnClose("the application's PostgreSQL connections", func() error {
-		pool.Close()
-		return nil
-	})
+	p.Group.Defer("the application's PostgreSQL connections", pool.Close)
 	return pool, nil
 }

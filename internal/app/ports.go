@@ -40,10 +40,7 @@ func (p *Process) Listen(key, addr string) (net.Listener, error) {
 	}
 
 	// Normally the server closes the listener, but not if the start fails before the server runs.
-	p.Group.OnClose("port "+addr, func() error {
-		_ = listener.Close()
-		return nil
-	})
+	p.Group.Defer("port "+addr, func() { _ = listener.Close() })
 	return listener, nil
 }
 

@@ -345,7 +345,7 @@ func (p *Process) configure(context.Context) error {
 	p.Group.Go(lifecycle.Last, "operations port", func(ctx context.Context) error {
 		return p.Ops.Serve(ctx, p.opsPort)
 	})
-	p.Group.OnClose("publisher", p.closePublisher) // This runs after all users of the publisher have ended.
+	p.Group.Defer("publisher", p.closePublisher) // This runs after all users of the publisher have ended.
 	p.Log.Info("starting", "roles", strings.Join(settings.Roles.Roles, ","), "ops", p.opsPort.Addr().String())
 	return nil
 }
@@ -364,10 +364,7 @@ func (p *Process) Register(collectors ...prometheus.Collector) error {
 				"(prometheus.WrapRegistererWith)", event.ErrConfig, err)
 		}
 
-		p.Group.OnClose("metrics", func() error {
-			p.Metrics.Unregister(collector)
-			return nil
-		})
+		p.Group.Defer("metrics", func() { p.Metrics.Unregister(collector) })
 	}
 
 	return nil

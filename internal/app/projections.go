@@ -42,10 +42,7 @@ func (p *Process) openStore(ctx context.Context) error {
 	}
 
 	p.Store = store
-	p.Group.OnClose("PostgreSQL connections", func() error {
-		store.Close()
-		return nil
-	})
+	p.Group.Defer("PostgreSQL connections", store.Close)
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
 	p.Group.Go(lifecycle.Last, "clock", p.watchClock)
 

@@ -150,13 +150,11 @@ func (p *Process) startPublisher(ctx context.Context) error {
 }
 
 // closePublisher closes the publisher if it was started.
-func (p *Process) closePublisher() error {
+func (p *Process) closePublisher() {
 	p.publisherMu.Lock()
 	defer p.publisherMu.Unlock()
 
 	if p.publisher != nil {
 		p.publisher.Close()
 	}
-
-	return nil
 }

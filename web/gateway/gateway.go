@@ -105,7 +105,7 @@ func serve(p *app.Process) error {
 	}
 
 	p.Handler = g
-	p.Group.OnClose("connections to backends", func() error { g.Close(); return nil })
+	p.Group.Defer("connections to backends", g.Close)
 	p.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
 	return p.Register(requests)
 }

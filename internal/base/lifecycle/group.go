@@ -157,6 +157,14 @@ func (g *Group) OnClose(name string, fn func() error) {
 	}
 }
 
+// Defer is like OnClose, for a function that cannot fail.
+func (g *Group) Defer(name string, fn func()) {
+	g.OnClose(name, func() error {
+		fn()
+		return nil
+	})
+}
+
 // nextCloser removes and returns the function that was registered last. A component can register a function while the
 // group stops.
 func (g *Group) nextCloser() (next closer, ok bool) {
