@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -45,9 +44,6 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 	return out, nil
 }
 
-// errWantedEvent ends the search of FirstWanted.
-var errWantedEvent = errors.New("found a wanted event")
-
 // FirstWanted returns the offset of the first event that the projection would apply in an events partition, from the
 // given offset up to the end. It returns end.End if there is none.
 //
@@ -57,21 +53,17 @@ func (c Config) FirstWanted(ctx context.Context, client *kgo.Client, end End, fr
 	events := newReader(&c, end.Partition)
 	first := end.End
 	span := partitionlog.Span{Topic: end.Partition.Topic, Partition: end.Partition.Number, From: from, To: end.End}
-	err := partitionlog.Read(ctx, client, span, nil, func(rec *kgo.Record) error {
+	_, err := partitionlog.Find(ctx, client, span, func(rec *kgo.Record) bool {
 		// The verdict says everything that matters here.
 		verdict, _ := events.parseEnvelope(rec, new(event.Envelope))
 		if verdict == verdictSkip || verdict == verdictForeign {
-			return nil
+			return false
 		}
 
 		first = rec.Offset
-		return errWantedEvent
+		return true
 	})
-	if err != nil && !errors.Is(err, errWantedEvent) {
-		return 0, err
-	}
-
-	return first, nil
+	return first, err
 }
 
 // endsOf returns an End for each partition of the given partition's topic. partition.Number is ignored.

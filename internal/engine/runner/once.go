@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -231,22 +230,12 @@ func IsRecentOffset(
 	return !found || time.Since(first.Recorded) <= maxRepeatAge, err
 }
 
-// errWanted ends the search of markDoubt.
-var errWanted = errors.New("found a wanted event")
-
 // markDoubt records that the events from point.next up to end may or may not have been handled. If the sink wants none
 // of them, the point moves to end instead.
 func (r *Runner) markDoubt(ctx context.Context, p Partition, point *resumePoint, end int64, reason string) error {
-	wants := newReader(&r.cfg, p).wantsRecord
 	span := partitionlog.Span{Topic: p.Topic, Partition: p.Number, From: point.next, To: end}
-	err := partitionlog.Read(ctx, r.client, span, nil, func(rec *kgo.Record) error {
-		if wants(rec) {
-			return errWanted
-		}
-
-		return nil
-	})
-	if !errors.Is(err, errWanted) {
+	wantsAny, err := partitionlog.Find(ctx, r.client, span, newReader(&r.cfg, p).wantsRecord)
+	if !wantsAny {
 		point.next = end
 		return err
 	}

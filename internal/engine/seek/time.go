@@ -2,7 +2,6 @@ package seek
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,9 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
-
-// errFound ends a read at its first event.
-var errFound = errors.New("found an event")
 
 // OffsetAt returns the offset of the first event in a span of an events topic that was recorded at or after a time, or
 // the end of the span. Errors wrap event.ErrUnavailable.
@@ -55,10 +51,10 @@ type Event struct {
 // far after the broker's timestamp, the result has that timestamp, so that the event does not mislead a search.
 func FirstEvent(ctx context.Context, client *kgo.Client, span partitionlog.Span) (first Event, ok bool, err error) {
 	var names record.Names
-	err = partitionlog.Read(ctx, client, span, nil, func(rec *kgo.Record) error {
+	ok, err = partitionlog.Find(ctx, client, span, func(rec *kgo.Record) bool {
 		_, recorded, isEvent := record.PeekEvent(rec, &names)
 		if !isEvent {
-			return nil
+			return false
 		}
 
 		first = Event{Offset: rec.Offset, Recorded: recorded}
@@ -66,11 +62,7 @@ func FirstEvent(ctx context.Context, client *kgo.Client, span partitionlog.Span)
 			first.Recorded = rec.Timestamp
 		}
 
-		return errFound
+		return true
 	})
-	if errors.Is(err, errFound) {
-		return first, true, nil
-	}
-
-	return Event{}, false, err
+	return first, ok, err
 }

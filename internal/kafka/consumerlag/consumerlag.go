@@ -4,7 +4,6 @@ package consumerlag
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -70,9 +69,6 @@ func measure(ctx context.Context, client *kgo.Client, groups []string) (sum lag,
 	return sum, nil
 }
 
-// errRecordFound ends the search of HasRecords.
-var errRecordFound = errors.New("there is a record")
-
 // HasRecords reports whether the span contains a record that is not a transaction marker. A partition can end with
 // several markers, one for each process that writes to it.
 func HasRecords(ctx context.Context, client *kgo.Client, span partitionlog.Span) (bool, error) {
@@ -86,12 +82,7 @@ func HasRecords(ctx context.Context, client *kgo.Client, span partitionlog.Span)
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := partitionlog.Read(ctx, client, span, nil, func(*kgo.Record) error { return errRecordFound })
-	if errors.Is(err, errRecordFound) {
-		return true, nil
-	}
-
-	return false, err
+	return partitionlog.Find(ctx, client, span, func(*kgo.Record) bool { return true })
 }
 
 const (

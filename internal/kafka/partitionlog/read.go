@@ -13,6 +13,7 @@ package partitionlog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -118,4 +119,23 @@ func Read(
 	}
 
 	return nil
+}
+
+// errMatch ends the read of Find.
+var errMatch = errors.New("found a matching record")
+
+// Find reads the span like Read, until match returns true for a record, and reports whether that has happened.
+func Find(ctx context.Context, client *kgo.Client, span Span, match func(*kgo.Record) bool) (bool, error) {
+	err := Read(ctx, client, span, nil, func(rec *kgo.Record) error {
+		if match(rec) {
+			return errMatch
+		}
+
+		return nil
+	})
+	if errors.Is(err, errMatch) {
+		return true, nil
+	}
+
+	return false, err
 }
