@@ -165,13 +165,8 @@ func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topolog
 
 // readRange returns the current range of a partition.
 func (r *Runner) readRange(ctx context.Context, p Partition, recoveredAt int64) (logRange, error) {
-	starts, err := partitionlog.Starts(ctx, r.kafka.adm, p.Number, p.Topic)
-	if err != nil {
-		return logRange{}, err
-	}
-
-	ends, err := partitionlog.Ends(ctx, r.kafka.adm, p.Number, p.Topic)
-	return logRange{start: starts[p.Topic], end: ends[p.Topic], recoveredAt: recoveredAt}, err
+	span, err := partitionlog.Whole(ctx, r.kafka.adm, p.Topic, p.Number)
+	return logRange{start: span.From, end: span.To, recoveredAt: recoveredAt}, err
 }
 
 // moveTo changes s.point. It returns the offset to commit, and the number of dead letters and waiting events that are

@@ -25,6 +25,17 @@ func Starts(ctx context.Context, admin *kadm.Client, partition int32, topics ...
 	return partitionOffsets(listed, err, partition, topics)
 }
 
+// Whole returns the span from the start of a partition to its end, including open transactions.
+func Whole(ctx context.Context, admin *kadm.Client, topic string, partition int32) (Span, error) {
+	starts, err := Starts(ctx, admin, partition, topic)
+	if err != nil {
+		return Span{}, err
+	}
+
+	ends, err := Ends(ctx, admin, partition, topic)
+	return Span{Topic: topic, Partition: partition, From: starts[topic], To: ends[topic]}, err
+}
+
 // Since returns, for each topic, the offset of the partition's first record whose timestamp is unixMillis or later.
 func Since(
 	ctx context.Context,

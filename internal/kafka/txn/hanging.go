@@ -255,19 +255,11 @@ func (h Hanging) readDecision(
 		return decision{}, fmt.Errorf("describe %s: %w", transactionLog, err)
 	}
 
-	span := partitionlog.Span{Topic: transactionLog, Partition: coordinatorPartition(transactionalID, partitions)}
-	starts, err := partitionlog.Starts(ctx, admin, span.Partition, transactionLog)
+	span, err := partitionlog.Whole(ctx, admin, transactionLog, coordinatorPartition(transactionalID, partitions))
 	if err != nil {
 		return decision{}, err
 	}
 
-	ends, err := partitionlog.Ends(ctx, admin, span.Partition, transactionLog)
-	if err != nil {
-		return decision{}, err
-	}
-
-	span.From = starts[transactionLog]
-	span.To = ends[transactionLog]
 	var states []kmsg.TxnMetadataValue
 	err = partitionlog.Read(ctx, h.Admin, span, nil, func(r *kgo.Record) error {
 		var key kmsg.TxnMetadataKey
