@@ -182,14 +182,7 @@ func (o operations) denied(op kmsg.ACLOperation, topics []string) []string {
 // allowedOperations returns the allowed operations on topics, which need not exist. It also returns an arbitrary
 // broker.
 func (t *Topology) allowedOperations(ctx context.Context, topics []string) (operations, *kgo.Broker, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	req.IncludeTopicAuthorizedOperations = true
-	for _, name := range append(topics, RecoveriesTopic(t.cfg.Prefix)) {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-
-	resp, err := req.RequestWith(ctx, t.client)
+	resp, err := kafkaclient.DescribeTopics(ctx, t.client, append(topics, RecoveriesTopic(t.cfg.Prefix))...)
 	if err != nil {
 		return nil, nil, err
 	}

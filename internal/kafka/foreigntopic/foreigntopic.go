@@ -67,11 +67,7 @@ func Describe(ctx context.Context, client *kgo.Client, name string, access Acces
 
 // DescribeWithLeaders is like Describe. It also returns the leader of each partition.
 func DescribeWithLeaders(ctx context.Context, client *kgo.Client, name string, access Access) (Topic, []Leader, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	req.IncludeTopicAuthorizedOperations = true // KIP-430
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := kafkaclient.DescribeTopics(ctx, client, name)
 	if err == nil && len(resp.Topics) != 1 {
 		err = errors.New("the response does not contain it")
 	}

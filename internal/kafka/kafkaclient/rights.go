@@ -16,14 +16,7 @@ const OperationsUnknown = math.MinInt32
 // HasClusterRights reports whether the client's Kafka user may read the topics of the transaction and group
 // coordinators, and may write transaction markers. A permission that the brokers do not report counts as granted.
 func HasClusterRights(ctx context.Context, client *kgo.Client) (bool, error) {
-	topicsReq := kmsg.NewPtrMetadataRequest()
-	topicsReq.AllowAutoTopicCreation = false
-	topicsReq.IncludeTopicAuthorizedOperations = true
-	topicsReq.Topics = []kmsg.MetadataRequestTopic{
-		{Topic: kmsg.StringPtr("__transaction_state")},
-		{Topic: kmsg.StringPtr("__consumer_offsets")},
-	}
-	topics, err := topicsReq.RequestWith(ctx, client)
+	topics, err := DescribeTopics(ctx, client, "__transaction_state", "__consumer_offsets")
 	if err != nil {
 		return false, fmt.Errorf("query the permissions on the coordinators' topics: %w", err)
 	}
@@ -50,4 +43,17 @@ func HasClusterRights(ctx context.Context, client *kgo.Client) (bool, error) {
 // LacksAll reports whether the authorized operations are known to contain none of the wanted ones. Both are bit sets.
 func LacksAll(authorized, wanted int32) bool {
 	return authorized != OperationsUnknown && authorized&wanted == 0
+}
+
+// DescribeTopics requests the metadata of topics, with the operations that the Kafka user may perform on them
+// (KIP-430). It creates no topic.
+func DescribeTopics(ctx context.Context, client *kgo.Client, names ...string) (*kmsg.MetadataResponse, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	req.IncludeTopicAuthorizedOperations = true
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+
+	return req.RequestWith(ctx, client)
 }

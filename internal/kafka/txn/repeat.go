@@ -147,14 +147,7 @@ func (p *producer) findUnmarked(ctx context.Context, completed kadm.DescribedTra
 // writablePartitions returns the partitions of Config.Topics that exist and to which the user may write, divided by
 // whether the user may also read them.
 func writablePartitions(ctx context.Context, cfg *Config) (readable, writeOnly kadm.TopicsSet, err error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	req.IncludeTopicAuthorizedOperations = true
-	for _, name := range cfg.Topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-
-	resp, err := req.RequestWith(ctx, cfg.Hanging.Admin)
+	resp, err := kafkaclient.DescribeTopics(ctx, cfg.Hanging.Admin, cfg.Topics...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe the topics %v: %w", cfg.Topics, err)
 	}
