@@ -196,7 +196,7 @@ func (p *producer) repeatDecision(ctx context.Context, commit bool, partitions k
 
 	empty := &producer{cfg: p.cfg, id: p.id, client: client}
 	steps := []func() error{
-		func() error { return empty.initialize(ctx) },
+		func() error { return empty.initialize(ctx, repeatTimeout) },
 		func() error { return empty.registerOffsets(ctx) },
 	}
 	for _, topic := range partitions.Sorted() {
@@ -217,10 +217,10 @@ func (p *producer) repeatDecision(ctx context.Context, commit bool, partitions k
 }
 
 // initialize sends an InitProducerID request, and sets the producer's ID and epoch.
-func (p *producer) initialize(ctx context.Context) error {
+func (p *producer) initialize(ctx context.Context, timeout time.Duration) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID = &p.id
-	req.TransactionTimeoutMillis = int32(repeatTimeout.Milliseconds())
+	req.TransactionTimeoutMillis = int32(timeout.Milliseconds())
 	resp, err := req.RequestWith(ctx, p.client)
 	if err != nil {
 		return err

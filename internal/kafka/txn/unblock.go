@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Unblock ends the transactions that former owners left open in a partition. Instead of waiting for the transaction
@@ -51,13 +51,7 @@ func (h Hanging) Unblock(ctx context.Context, topic string, partition int32) err
 
 // fence raises the epoch of a transactional ID, which aborts its open transaction.
 func (h Hanging) fence(ctx context.Context, id string) error {
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID = kmsg.StringPtr(id)
-	req.TransactionTimeoutMillis = 10_000
-	resp, err := req.RequestWith(ctx, h.Admin)
-	if err != nil {
-		return err
-	}
-
-	return kerr.ErrorForCode(resp.ErrorCode)
+	const timeout = 10 * time.Second // no transaction follows, so any valid timeout will do
+	successor := &producer{id: id, client: h.Admin}
+	return successor.initialize(ctx, timeout)
 }
