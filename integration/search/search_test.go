@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -21,9 +21,9 @@ func TestMain(m *testing.M) {
 var made atomic.Int64
 
 // client returns a client with a unique prefix.
-func client(t testing.TB) *mirror.Client {
+func client(t testing.TB) *elastic.Client {
 	t.Helper()
-	c, err := mirror.Connect(mirror.ClientConfig{
+	c, err := elastic.Connect(elastic.Config{
 		URLs:   []string{containers.Elasticsearch(t).URL},
 		Prefix: fmt.Sprintf("t%d-%d", time.Now().UnixNano(), made.Add(1)),
 	})

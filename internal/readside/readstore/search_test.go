@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -19,7 +19,7 @@ import (
 // Elasticsearch runs the same searches in integration/search.
 func TestSearchInPostgres(t *testing.T) {
 	t.Parallel()
-	searchtest.Run(t, pgtest.URL, func(testing.TB) *mirror.Client { return nil })
+	searchtest.Run(t, pgtest.URL, func(testing.TB) *elastic.Client { return nil })
 }
 
 // leaving is a context whose caller leaves once the rows have been read: after that many checks.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 )
 
 // Server is a fake Elasticsearch. It is safe for concurrent use.
@@ -55,9 +55,9 @@ func New(t testing.TB) *Server {
 func (s *Server) Stop() { s.http.Close() }
 
 // Client returns a client for the server.
-func (s *Server) Client() *mirror.Client {
+func (s *Server) Client() *elastic.Client {
 	s.t.Helper()
-	c, err := mirror.Connect(mirror.ClientConfig{URLs: []string{s.URL}})
+	c, err := elastic.Connect(elastic.Config{URLs: []string{s.URL}})
 	if err != nil {
 		s.t.Fatal(err)
 	}

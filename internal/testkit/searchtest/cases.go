@@ -21,7 +21,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -33,7 +33,7 @@ import (
 
 // Run runs all search tests. The function "url" returns the URL of an empty database. The function "client" returns an
 // Elasticsearch client with a unique prefix, or nil to test full-text search in PostgreSQL.
-func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *mirror.Client) {
+func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *elastic.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
 	t.Run("pages", func(t *testing.T) {
@@ -82,7 +82,7 @@ func Sale(customer, amount, currency, article, note string) *orderv1.OrderState 
 }
 
 // articles returns a list with five visible sales, and one that is hidden because it was cancelled.
-func articles(t testing.TB, url string, client *mirror.Client) *Side {
+func articles(t testing.TB, url string, client *elastic.Client) *Side {
 	t.Helper()
 	s := New(t, url, client, Sales(t), listing.Options{
 		List:   []string{"customer", "status", "total", "total.currency", "paid_at"},
@@ -191,7 +191,7 @@ func findWords(t *testing.T, side *Side) {
 
 // separateTenants verifies that matches, totals, facets and pages belong to one tenant, although both tenants use the
 // same IDs.
-func separateTenants(t *testing.T, url string, client *mirror.Client) {
+func separateTenants(t *testing.T, url string, client *elastic.Client) {
 	typ := new(*Sales(t))
 	typ.Tenanted = true
 	s := New(t, url, client, typ, listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
@@ -14,7 +14,7 @@ import (
 )
 
 // filterBySeveral tests filters with several values and filters on repeated fields, with and without search terms.
-func filterBySeveral(t *testing.T, url string, client *mirror.Client) {
+func filterBySeveral(t *testing.T, url string, client *elastic.Client) {
 	side := New(t, url, client, readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
 		listing.Options{
 			Search: []string{"note"},

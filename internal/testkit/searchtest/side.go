@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -43,7 +44,7 @@ type Side struct {
 }
 
 // New creates the tables in an empty database. If client is nil, full-text search uses PostgreSQL.
-func New(t testing.TB, url string, client *mirror.Client, typ *aggregates.Type, options listing.Options) *Side {
+func New(t testing.TB, url string, client *elastic.Client, typ *aggregates.Type, options listing.Options) *Side {
 	t.Helper()
 	definition, err := listing.New(typ, options)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 )
 
@@ -45,7 +46,7 @@ func (c *searchCmd) Run(env *subcommand.Env) error {
 	}
 
 	cfg := config.Of[elasticsearch.Config](settings)
-	server := mirror.ClientConfig{URLs: cfg.URL, APIKey: cfg.APIKey}
+	server := elastic.Config{URLs: cfg.URL, APIKey: cfg.APIKey}
 	if cfg.CA != "" {
 		if server.CA, err = os.ReadFile(cfg.CA); err != nil {
 			return settings.InvalidValue("elasticsearch.ca_file", err)
@@ -60,7 +61,7 @@ func (c *searchCmd) Run(env *subcommand.Env) error {
 // measure measures how many orders per second are indexed in Elasticsearch from the log and the rows. The bare loop
 // only sends the resulting documents, in prebuilt bulk requests. measure uses a unique index prefix and removes its
 // indexes afterwards.
-func measure(ctx context.Context, cfg bench.SQL, server mirror.ClientConfig) (*bench.Report, error) {
+func measure(ctx context.Context, cfg bench.SQL, server elastic.Config) (*bench.Report, error) {
 	db, err := cfg.Open(ctx)
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func measure(ctx context.Context, cfg bench.SQL, server mirror.ClientConfig) (*b
 
 	server.Prefix = bench.Name("-")
 	server.Timeout = 2 * time.Minute // a slow server must be measured, too
-	client, err := mirror.Connect(server)
+	client, err := elastic.Connect(server)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func measure(ctx context.Context, cfg bench.SQL, server mirror.ClientConfig) (*b
 }
 
 // removeIndexes removes the benchmark's indexes, even if it was interrupted.
-func removeIndexes(ctx context.Context, run bench.Run, client *mirror.Client) {
+func removeIndexes(ctx context.Context, run bench.Run, client *elastic.Client) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 	names, err := client.List(ctx, "")
@@ -166,7 +167,7 @@ func documentsOf(db *bench.Database) ([][][]document, error) {
 					return nil, err
 				}
 
-				body := mirror.AppendDocument(nil, db.List, mirror.Row{
+				body := elastic.AppendDocument(nil, db.List, elastic.Row{
 					ID:      row.ID,
 					Version: row.Version,
 					State:   string(state),
@@ -186,13 +187,13 @@ func documentsOf(db *bench.Database) ([][][]document, error) {
 // sendAll sends one request per batch. The time to build the requests does not count.
 func sendAll(
 	ctx context.Context,
-	client *mirror.Client,
+	client *elastic.Client,
 	index string,
 	documents [][][]document,
 ) (time.Duration, error) {
-	requests := make([][]mirror.Bulk, len(documents))
+	requests := make([][]elastic.Bulk, len(documents))
 	for p := range documents {
-		requests[p] = make([]mirror.Bulk, len(documents[p]))
+		requests[p] = make([]elastic.Bulk, len(documents[p]))
 		for i := range documents[p] {
 			for _, d := range documents[p][i] {
 				requests[p][i].Add(event.StreamKey(d.id), d.version, d.body)

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
@@ -25,7 +25,7 @@ func few(t *testing.T) bench.SQL {
 // Both sides must leave the same documents. Otherwise the ratio would compare different work.
 func TestSearch(t *testing.T) {
 	fake := elastictest.New(t)
-	r, err := measure(t.Context(), few(t), mirror.ClientConfig{URLs: []string{fake.URL}})
+	r, err := measure(t.Context(), few(t), elastic.Config{URLs: []string{fake.URL}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestSearch(t *testing.T) {
 }
 
 func TestUnreachableElasticsearch(t *testing.T) {
-	if r, err := measure(t.Context(), few(t), mirror.ClientConfig{URLs: []string{"http://127.0.0.1:1"}}); err == nil {
+	if r, err := measure(t.Context(), few(t), elastic.Config{URLs: []string{"http://127.0.0.1:1"}}); err == nil {
 		t.Errorf("%+v", r)
 	}
 }
