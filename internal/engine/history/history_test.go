@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -27,7 +28,7 @@ func openMigratedStore(t *testing.T) *pgstore.Store {
 	t.Helper()
 	url := pgtest.URL(t)
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url},
-		pgstore.Models(history.Projection())...); err != nil {
+		readtest.Models(history.Projection())...); err != nil {
 		t.Fatal(err)
 	}
 
@@ -42,7 +43,7 @@ func openMigratedStore(t *testing.T) *pgstore.Store {
 // project runs the history projection until it has stored its checkpoints.
 func project(t *testing.T, log *logtest.Log, store *pgstore.Store) {
 	t.Helper()
-	r, err := store.Runner(history.Projection(), 1, runner.Config{
+	r, err := readtest.Runner(store, history.Projection(), 1, runner.Config{
 		Client:     log.Client(),
 		Aggregates: logtest.Types(t, "order", "customer"),
 		Logger:     slog.New(slog.DiscardHandler),

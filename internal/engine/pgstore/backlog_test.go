@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 )
 
 const backlogTables = `-- +goose Up
@@ -79,7 +80,7 @@ func (b *backlog) handle(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderP
 // run runs the projection until stop is called.
 func (b *backlog) run(t *testing.T, log *logtest.Log) (stop func()) {
 	t.Helper()
-	r, err := b.store.Runner(pgmodel.Projection{Model: b.model}, 1, runner.Config{
+	r, err := readtest.Runner(b.store, pgmodel.Projection{Model: b.model}, 1, runner.Config{
 		Client: log.Client(), Aggregates: logtest.Types(t, "order"),
 		DeadLetterPollInterval: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 	})

@@ -73,7 +73,7 @@ var migrated pgtest.Template
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	url := migrated.URL(t, func(url string) error {
-		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections(t)...)...)
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, readtest.Models(projections(t)...)...)
 	})
 	f := &fixture{
 		t:            t,

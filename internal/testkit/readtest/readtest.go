@@ -92,7 +92,7 @@ func projections(t testing.TB) []pgmodel.Projection {
 }
 
 func migrate(t testing.TB, url string) error {
-	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgstore.Models(projections(t)...)...)
+	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, Models(projections(t)...)...)
 }
 
 // open connects to a database that has the read models.
@@ -372,4 +372,33 @@ func (s *Side) apply(projection string, b *runner.Batch) {
 	if err := session.Apply(s.t.Context(), b); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+// Models returns the read models of projections, for pgstore.Migrate.
+func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
+	var out []pgmodel.ReadModel
+	for _, p := range projections {
+		out = append(out, p.Model)
+	}
+
+	return out
+}
+
+// Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates them for the
+// active version, and Versions.Prepare for later versions. base contains the settings that all projections share;
+// pgmodel.Projection.Config completes it.
+func Runner(store *pgstore.Store, p pgmodel.Projection, version int, base runner.Config) (*runner.Runner, error) {
+	sink, err := store.Sink(p.Model, version)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg, err := p.Config(base)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg.Version = version
+	cfg.Sink = sink
+	return runner.New(cfg)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
@@ -61,7 +62,7 @@ func newFixture(t *testing.T) *fixture {
 // follow runs the projection until it has read the whole log.
 func (f *fixture) follow() {
 	f.t.Helper()
-	r, err := f.store.Runner(projection(f.t), 1, runner.Config{
+	r, err := readtest.Runner(f.store, projection(f.t), 1, runner.Config{
 		Client: f.log.Client(),
 		Aggregates: map[string]*aggregates.Type{
 			"experiment": aggregates.MustTypeOf(domain.Aggregate),
