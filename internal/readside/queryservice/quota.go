@@ -85,12 +85,19 @@ func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) 
 		callerKey = ""
 	}
 
-	releaseCaller, err := s.callerReads.acquire(ctx, callerKey)
-	if err != nil {
-		return nil, err
+	return acquireShares(ctx, s.callerReads, callerKey, s.tenantReads)
+}
+
+// acquireShares waits for one slot within the quota of a caller, and then for one within the share that the tenant in
+// ctx has of a pool. The empty tenant has no limit.
+func acquireShares(ctx context.Context, callers *callerQuota, key string, pool *share.Pool) (func(), error) {
+	tenant := principal.Tenant(ctx)
+	releaseCaller, err := callers.acquire(ctx, key)
+	if err != nil || tenant == "" {
+		return releaseCaller, err
 	}
 
-	releaseTenant, err := acquireForTenant(ctx, s.tenantReads, tenant)
+	releaseTenant, err := pool.Acquire(ctx, share.Holder{Tenant: tenant}, 1)
 	if err != nil {
 		releaseCaller()
 		return nil, err
@@ -100,13 +107,4 @@ func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) 
 		releaseTenant()
 		releaseCaller()
 	}, nil
-}
-
-// acquireForTenant waits for one slot within a tenant's share of a pool. The empty tenant has no limit.
-func acquireForTenant(ctx context.Context, pool *share.Pool, tenant string) (release func(), err error) {
-	if tenant == "" {
-		return func() {}, nil
-	}
-
-	return pool.Acquire(ctx, share.Holder{Tenant: tenant}, 1)
 }

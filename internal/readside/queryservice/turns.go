@@ -47,20 +47,13 @@ func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 		callers = t.members
 	}
 
-	releaseCaller, err := callers.acquire(ctx, tenant+"/"+principal.FromContext(ctx).String())
+	release, err := acquireShares(ctx, callers, tenant+"/"+principal.FromContext(ctx).String(), t.tenants)
 	if err != nil {
-		return nil, err
-	}
-
-	releaseTenant, err := acquireForTenant(ctx, t.tenants, tenant)
-	if err != nil {
-		releaseCaller()
 		return nil, err
 	}
 
 	if err := t.all.Acquire(ctx, 1); err != nil {
-		releaseTenant()
-		releaseCaller()
+		release()
 		return nil, err
 	}
 
@@ -68,8 +61,7 @@ func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 	return func() {
 		time.AfterFunc(min(time.Since(began), maxRest), func() {
 			t.all.Release(1)
-			releaseTenant()
-			releaseCaller()
+			release()
 		})
 	}, nil
 }
