@@ -27,8 +27,8 @@
 //
 // # States
 //
-// Workers and lanes are state machines. A worker's state has four parts, which only the transition methods in state.go
-// change. A lane reads the state of its workers and calls their methods, but never writes their fields.
+// A worker is a state machine. Its state has four parts, which only the transition methods in state.go change.
+// A lane reads the state of its workers and calls their methods, but never writes their fields.
 //
 // State is the life cycle of the partition, which operators see:
 //
@@ -59,14 +59,6 @@
 //
 //	polling   → draining  dead letters are due, and their records have been read
 //	draining  → polling   no more are due, their records cannot be read, or a session begins
-//
-// A lane has the following states (laneState):
-//
-//	stopped            → planning  the first partition is added
-//	planning           → applying  at least one partition has a drafted batch
-//	planning           → waiting   there is nothing to store
-//	applying, waiting  → planning  the attempt has ended; a signal or a timeout
-//	planning           → stopped   the last partition has been returned
 //
 // # Subtleties
 //

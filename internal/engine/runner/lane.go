@@ -41,28 +41,6 @@ type lane struct {
 	}
 }
 
-// laneState is the state of a lane's goroutine. doc.go lists the transitions.
-type laneState int
-
-const (
-	// laneStopped means that the lane has no partitions, so its goroutine ends.
-	laneStopped laneState = iota
-	// lanePlanning means that the lane returns the partitions that must leave, and drafts batches for the others.
-	lanePlanning
-	// laneApplying means that the lane passes the drafted batches to the sink.
-	laneApplying
-	// laneWaiting means that the lane waits for a signal or a timeout.
-	laneWaiting
-)
-
-// iteration is the result of planning.
-type iteration struct {
-	// workers are all workers of the lane, and drafted are the workers with a batch to apply.
-	workers, drafted []*worker
-	// wait is how long the lane may wait if there is no batch.
-	wait time.Duration
-}
-
 const (
 	// quietPeriod is how long a lane must have been idle before it confirms that its checkpoints are on disk. See
 	// addHousekeeping.
@@ -111,64 +89,49 @@ func (l *lane) abandon() {
 	}
 }
 
-// run is the lane's goroutine. Each step returns the next state.
+// run is the lane's goroutine. It ends when the last partition has been returned.
 func (l *lane) run() {
 	l.lastApplied = time.Now()
 	l.lastConfirmed = time.Now()
 	l.lastRechecked = time.Now()
 
-	var current iteration
-	state := lanePlanning
+	var workers []*worker
 	for {
-		switch state {
-		case lanePlanning:
-			state = l.stepPlanning(&current)
-		case laneApplying:
-			state = l.stepApplying(&current)
-		case laneWaiting:
-			state = l.stepWaiting(&current)
-		case laneStopped:
+		workers = l.returnLeavingWorkers(workers[:0])
+		if len(workers) == 0 {
 			return
+		}
+
+		drafted, wait := l.plan(workers, time.Now())
+		switch {
+		case len(drafted) > 0:
+			l.applyDrafted(drafted, workers)
+		case wait > 0:
+			select {
+			case <-l.wake:
+			case <-time.After(wait):
+			}
 		}
 	}
 }
 
-// stepPlanning drafts the next batches, and stores the plan in the iteration.
-func (l *lane) stepPlanning(it *iteration) laneState {
-	it.workers = l.returnLeavingWorkers(it.workers[:0])
-	if len(it.workers) == 0 {
-		return laneStopped
-	}
-
-	it.drafted, it.wait = l.plan(it.workers, time.Now())
-	switch {
-	case len(it.drafted) > 0:
-		return laneApplying
-	case it.wait > 0:
-		return laneWaiting
-	default:
-		return lanePlanning
-	}
-}
-
-// stepApplying passes the drafted batches to the sink.
-func (l *lane) stepApplying(it *iteration) laneState {
+// applyDrafted passes the drafted batches to the sink. all contains every worker of the lane.
+func (l *lane) applyDrafted(drafted, all []*worker) {
 	// A subscriber's handlers have timeouts. A read model's function cannot be left behind with its transaction, so a
 	// hang can only be reported.
 	if !l.runner.cfg.Once {
-		setApplying(it.drafted, stall{since: time.Now(), reason: "a batch does not end; the read model's code hangs, " +
+		setApplying(drafted, stall{since: time.Now(), reason: "a batch does not end; the read model's code hangs, " +
 			"or its statements wait for a lock"})
-		defer setApplying(it.drafted, stall{})
+		defer setApplying(drafted, stall{})
 	}
 
 	if l.runner.cfg.Ordered {
-		l.applyInOrder(it.drafted, it.workers)
+		l.applyInOrder(drafted, all)
 	} else {
-		l.apply(it.drafted)
+		l.apply(drafted)
 	}
 
 	l.lastApplied = time.Now()
-	return lanePlanning
 }
 
 func setApplying(workers []*worker, applying stall) {
@@ -177,16 +140,6 @@ func setApplying(workers []*worker, applying stall) {
 		w.mu.applying = applying
 		w.mu.Unlock()
 	}
-}
-
-// stepWaiting waits for a signal, or until the planned time has passed.
-func (l *lane) stepWaiting(it *iteration) laneState {
-	select {
-	case <-l.wake:
-	case <-time.After(it.wait):
-	}
-
-	return lanePlanning
 }
 
 // returnLeavingWorkers gives the partitions that must leave the lane back to their workers' goroutines. It appends the
