@@ -10,9 +10,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // consumerGroups returns a function that lists the IDs of the consumer groups of all roles: the command processor, the
@@ -30,7 +30,7 @@ func consumerGroups(
 			return nil, fmt.Errorf("%w: list the consumer groups: %w", event.ErrUnavailable, err)
 		}
 
-		groups := []string{deployment.CommandGroup(settings)}
+		groups := []string{topology.ProcessorGroup(settings.General.Prefix)}
 		for _, consumer := range program.Descriptions() {
 			if consumer.IsTransactional {
 				groups = append(groups, consumer.Group(prefix))

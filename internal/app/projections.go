@@ -214,6 +214,6 @@ func (p *Process) openReactors(context.Context) error {
 // createMonitor creates the monitor, which measures command rates and consumer lag. The publisher passes outcomes to
 // the monitor, and the "api" role serves the measurements.
 func (p *Process) createMonitor(context.Context) error {
-	p.monitor = monitor.New(monitor.Config{Consumers: p.consumers, CommandGroup: deployment.CommandGroup(p.Settings)})
+	p.monitor = monitor.New(p.consumers)
 	return nil
 }

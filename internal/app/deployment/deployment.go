@@ -27,11 +27,6 @@ func PublishesCommands(settings *config.Settings) bool {
 	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Public && r.Signs })
 }
 
-// CommandGroup returns the ID of the command processor's consumer group.
-func CommandGroup(settings *config.Settings) string {
-	return settings.General.Prefix + ".processor"
-}
-
 // StoreConfig returns the configuration of the database that contains the read models.
 func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 	return pgstore.Config{

@@ -41,7 +41,7 @@ func describeGroupError(id string, err error) error {
 // consumer groups. Their processors would share the commands, but decide them with different policies. The read models
 // of each system would receive only some of the events.
 func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Client, log *slog.Logger) error {
-	id := CommandGroup(settings)
+	id := topology.ProcessorGroup(settings.General.Prefix)
 	group, err := describeGroup(ctx, admin, id)
 	if err != nil {
 		return err

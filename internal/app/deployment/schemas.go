@@ -14,12 +14,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
 	"github.com/cqrsflow/cqrsflow/internal/schema/schemaregistry"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // SchemaHistory returns the recorded schemas of the system that the settings describe.
 func SchemaHistory(client *kgo.Client, settings *config.Settings) evolution.History {
 	processorIsRunning := func(ctx context.Context) (bool, error) {
-		id := CommandGroup(settings)
+		id := topology.ProcessorGroup(settings.General.Prefix)
 		described, err := kadm.NewClient(client).DescribeGroups(ctx, id)
 		if err != nil {
 			return false, describeGroupError(id, err)

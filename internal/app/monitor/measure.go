@@ -13,7 +13,7 @@ import (
 
 // measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
 func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
-	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup}}
+	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup()}}
 	measurement, err := m.consumers.Measure(ctx, scope)
 	if err != nil {
 		return nil, err
@@ -32,6 +32,8 @@ func (m *Monitor) measure(ctx context.Context) (*api.PipelineStatus, error) {
 	return status, nil
 }
 
+func (m *Monitor) commandGroup() string { return topology.ProcessorGroup(m.consumers.Prefix) }
+
 func (m *Monitor) topicsOf(aggregate string) topology.Topics {
 	return topology.TopicsOf(m.consumers.Prefix, aggregate)
 }
@@ -41,7 +43,7 @@ func (m *Monitor) aggregateStatus(
 	ctx context.Context, measurement *consumeradmin.Measurement, aggregate string,
 ) api.AggregateFlow {
 	stats := m.commands.Of(aggregate)
-	partitions := measurement.Lag(ctx, m.commandGroup, m.topicsOf(aggregate).Commands)
+	partitions := measurement.Lag(ctx, m.commandGroup(), m.topicsOf(aggregate).Commands)
 	status := api.AggregateFlow{
 		Aggregate:          aggregate,
 		Commands:           stats.Commands,

@@ -24,18 +24,9 @@ const (
 	maxRateInterval = 10 * time.Second
 )
 
-// Config contains the dependencies of a Monitor.
-type Config struct {
-	// Consumers are the consumers to measure. The monitor also uses their connections, prefix and logs.
-	Consumers *consumeradmin.Admin
-	// CommandGroup is the ID of the command processor's consumer group.
-	CommandGroup string
-}
-
 // Monitor implements api.Pipeline. It is safe for concurrent use.
 type Monitor struct {
-	consumers    *consumeradmin.Admin
-	commandGroup string
+	consumers *consumeradmin.Admin
 
 	// commands contains the statistics of commands, by aggregate type. visibility contains, by projection, the delays
 	// from recording an event until queries can read it.
@@ -56,14 +47,10 @@ type Monitor struct {
 	processed map[string]int64
 }
 
-// New returns a Monitor. It measures only when Status is called.
-func New(cfg Config) *Monitor {
-	return &Monitor{
-		consumers:    cfg.Consumers,
-		commandGroup: cfg.CommandGroup,
-		samples:      make(chan wire.Outcome, 1),
-		processed:    map[string]int64{},
-	}
+// New returns a Monitor for the consumers, whose connections, prefix and logs it also uses. It measures only when
+// Status is called.
+func New(consumers *consumeradmin.Admin) *Monitor {
+	return &Monitor{consumers: consumers, samples: make(chan wire.Outcome, 1), processed: map[string]int64{}}
 }
 
 // Status implements api.Pipeline. Callers share the result, and must not change it.
