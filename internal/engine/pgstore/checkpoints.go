@@ -31,5 +31,6 @@ func (s *Store) EventCheckpoints(ctx context.Context, projection string, version
 	if pgerror.Code(err) == codeUndefinedTable {
 		return nil, nil
 	}
+
 	return checkpoints, s.wrapError("read the checkpoints of "+projection, err)
 }

@@ -51,6 +51,7 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 	if pgerror.Missing(pgerror.Code(err)) {
 		return nil, fmt.Errorf("%w: PostgreSQL: %w", rebuild.ErrGone, err)
 	}
+
 	return out, v.store.wrapError("list the versions of "+v.model.Name(), err)
 }
 
