@@ -70,7 +70,7 @@ func (c Config) Part() cqrsflow.Part {
 		KeyBackup: &app.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
 		Recovered: keybackup.Recovered,
 		ResetAggregates: func(ctx context.Context, settings *config.Settings, types []string) error {
-			return keystore.DeleteAggregates(ctx, deployment.Database(settings), namesOf(settings), types)
+			return keystore.DeleteAggregates(ctx, settings.Postgres.Database(), namesOf(settings), types)
 		},
 		RequiredKeys: map[string][]string{
 			config.RoleCommand: {"postgres.url"},
@@ -106,7 +106,7 @@ func openStore(settings *config.Settings) (*keystore.Store, error) {
 	}
 
 	return keystore.Open(keystore.Config{
-		Database:     deployment.Database(settings),
+		Database:     settings.Postgres.Database(),
 		Names:        namesOf(settings),
 		WrappingKeys: wrappingKeys,
 	})
@@ -154,7 +154,7 @@ func start(p *app.Process) error {
 
 // createTables also records the wrapping keys, and checks them against the recorded keys.
 func createTables(ctx context.Context, p *app.Process, store *keystore.Store) error {
-	if err := keystore.Migrate(ctx, deployment.Database(p.Settings), namesOf(p.Settings)); err != nil {
+	if err := keystore.Migrate(ctx, p.Settings.Postgres.Database(), namesOf(p.Settings)); err != nil {
 		return err
 	}
 
@@ -185,10 +185,7 @@ func connect(ctx context.Context, p *app.Process) (*keystore.Store, error) {
 	}
 
 	p.Cipher = store
-	p.Group.OnClose("keys of personal data", func() error {
-		store.Close()
-		return nil
-	})
+	p.Group.Defer("keys of personal data", store.Close)
 
 	// Readers report a failure in their own readiness checks. The command processor has no such check for writes.
 	if p.Has(config.RoleCommand) {

@@ -104,10 +104,6 @@ func (t *Topology) recover(
 			return fail(err)
 		}
 
-		if err := t.findTruncated(ctx, committed); err != nil {
-			return fail(err)
-		}
-
 		losses, err := findLosses(seen, aggregate, topics, committed)
 		if err != nil {
 			return fail(err)
@@ -279,12 +275,7 @@ func (t *Topology) correctGroupOffsets(
 			return t.wrapError("delete offsets of group "+group, err)
 		}
 
-		deleted, err := admin.DeleteOffsets(ctx, group, toDelete)
-		if err != nil {
-			return t.wrapError("delete offsets of group "+group, err)
-		}
-
-		if err := deleted.Error(); err != nil {
+		if _, err := kafkaclient.Complete(admin.DeleteOffsets(ctx, group, toDelete)); err != nil {
 			return t.wrapError("delete offsets of group "+group, err)
 		}
 	}
@@ -311,22 +302,12 @@ func (t *Topology) writeRecoveries(
 		return t.wrapError("create topic "+topic, err)
 	}
 
-	client, err := t.newClient(kgo.RecordDeliveryTimeout(stallTimeout))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-
 	records, err := recoveries.records(t.cfg.Prefix)
 	if err != nil {
 		return err
 	}
 
-	if err := client.ProduceSync(ctx, append(records, extra...)...).FirstErr(); err != nil {
-		return t.wrapError("write to "+topic, err)
-	}
-
-	return nil
+	return t.produce(ctx, "write to "+topic, append(records, extra...)...)
 }
 
 // CheckIdle verifies that no role is running. If a consumer group under the prefix has members, it returns an error

@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
@@ -28,7 +27,7 @@ func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
 		return nil, err
 	}
 
-	cfg, err := deployment.Database(p.Settings).Config()
+	cfg, err := p.Settings.Postgres.Database().Config()
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +38,6 @@ func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 
-	p.Group.OnClose("the application's PostgreSQL connections", func() error {
-		pool.Close()
-		return nil
-	})
+	p.Group.Defer("the application's PostgreSQL connections", pool.Close)
 	return pool, nil
 }

@@ -42,10 +42,7 @@ func (p *Process) openStore(ctx context.Context) error {
 	}
 
 	p.Store = store
-	p.Group.OnClose("PostgreSQL connections", func() error {
-		store.Close()
-		return nil
-	})
+	p.Group.Defer("PostgreSQL connections", store.Close)
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
 	p.Group.Go(lifecycle.Last, "clock", p.watchClock)
 
@@ -217,6 +214,6 @@ func (p *Process) openReactors(context.Context) error {
 // createMonitor creates the monitor, which measures command rates and consumer lag. The publisher passes outcomes to
 // the monitor, and the "api" role serves the measurements.
 func (p *Process) createMonitor(context.Context) error {
-	p.monitor = monitor.New(monitor.Config{Consumers: p.consumers, CommandGroup: deployment.CommandGroup(p.Settings)})
+	p.monitor = monitor.New(p.consumers)
 	return nil
 }

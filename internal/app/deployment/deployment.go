@@ -8,7 +8,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // HasRole reports whether the settings select at least one of the roles.
@@ -28,11 +27,6 @@ func PublishesCommands(settings *config.Settings) bool {
 	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Public && r.Signs })
 }
 
-// CommandGroup returns the ID of the command processor's consumer group.
-func CommandGroup(settings *config.Settings) string {
-	return settings.General.Prefix + ".processor"
-}
-
 // StoreConfig returns the configuration of the database that contains the read models.
 func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 	return pgstore.Config{
@@ -42,9 +36,4 @@ func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
 		Prefix:      settings.General.Prefix,
 		Logger:      log,
 	}
-}
-
-// Database returns the PostgreSQL database of the system.
-func Database(settings *config.Settings) pgschema.Database {
-	return settings.Postgres.Database()
 }

@@ -14,7 +14,7 @@ import (
 
 // measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
 func (m *Monitor) measure(ctx context.Context) (*pipelineapi.PipelineStatus, error) {
-	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup}}
+	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup()}}
 	measurement, err := m.consumers.Measure(ctx, scope)
 	if err != nil {
 		return nil, err
@@ -33,6 +33,8 @@ func (m *Monitor) measure(ctx context.Context) (*pipelineapi.PipelineStatus, err
 	return status, nil
 }
 
+func (m *Monitor) commandGroup() string { return topology.ProcessorGroup(m.consumers.Prefix) }
+
 func (m *Monitor) topicsOf(aggregate string) topology.Topics {
 	return topology.TopicsOf(m.consumers.Prefix, aggregate)
 }
@@ -42,7 +44,7 @@ func (m *Monitor) aggregateStatus(
 	ctx context.Context, measurement *consumeradmin.Measurement, aggregate string,
 ) pipelineapi.AggregateFlow {
 	stats := m.commands.Of(aggregate)
-	partitions := measurement.Lag(ctx, m.commandGroup, m.topicsOf(aggregate).Commands)
+	partitions := measurement.Lag(ctx, m.commandGroup(), m.topicsOf(aggregate).Commands)
 	status := pipelineapi.AggregateFlow{
 		Aggregate:          aggregate,
 		Commands:           stats.Commands,

@@ -83,8 +83,11 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	return session, nil
 }
 
-// wrapError wraps an error in one of the categories that the runner handles.
+// wrapError wraps an error in one of the categories that the runner handles. It returns nil if err is nil.
 func (s *Sink) wrapError(ctx context.Context, operation string, err error) error {
+	if err == nil {
+		return nil
+	}
 	if cause := ctx.Err(); cause != nil {
 		return cause
 	}
@@ -136,11 +139,7 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 			&letter.Retry, &letter.Dropped, &letter.IsDependent)
 		return letter, err
 	})
-	if err != nil {
-		return nil, s.sink.wrapError(ctx, "read the dead letters", err)
-	}
-
-	return letters, nil
+	return letters, s.sink.wrapError(ctx, "read the dead letters", err)
 }
 
 // Apply implements runner.Session.
@@ -245,7 +244,7 @@ const setSearchPath = `SELECT set_config('search_path', quote_ident($1), true)`
 
 // needsDurableCommit reports whether the commit of the steps must wait until they are on disk.
 func (s *Sink) needsDurableCommit(steps []runner.Step) bool {
-	_, isDurable := s.model.(pgmodel.Durable)
+	isDurable := pgmodel.IsDurable(s.model)
 	return slices.ContainsFunc(steps, func(step runner.Step) bool {
 		// A crash is detected by a checkpoint that has moved back. That does not work for a batch that leaves the
 		// checkpoint unchanged, so such a batch must be on disk.

@@ -147,14 +147,7 @@ func (p *producer) findUnmarked(ctx context.Context, completed kadm.DescribedTra
 // writablePartitions returns the partitions of Config.Topics that exist and to which the user may write, divided by
 // whether the user may also read them.
 func writablePartitions(ctx context.Context, cfg *Config) (readable, writeOnly kadm.TopicsSet, err error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	req.IncludeTopicAuthorizedOperations = true
-	for _, name := range cfg.Topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
-	}
-
-	resp, err := req.RequestWith(ctx, cfg.Hanging.Admin)
+	resp, err := kafkaclient.DescribeTopics(ctx, cfg.Hanging.Admin, cfg.Topics...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe the topics %v: %w", cfg.Topics, err)
 	}
@@ -203,7 +196,7 @@ func (p *producer) repeatDecision(ctx context.Context, commit bool, partitions k
 
 	empty := &producer{cfg: p.cfg, id: p.id, client: client}
 	steps := []func() error{
-		func() error { return empty.initialize(ctx) },
+		func() error { return empty.initialize(ctx, repeatTimeout) },
 		func() error { return empty.registerOffsets(ctx) },
 	}
 	for _, topic := range partitions.Sorted() {
@@ -224,10 +217,10 @@ func (p *producer) repeatDecision(ctx context.Context, commit bool, partitions k
 }
 
 // initialize sends an InitProducerID request, and sets the producer's ID and epoch.
-func (p *producer) initialize(ctx context.Context) error {
+func (p *producer) initialize(ctx context.Context, timeout time.Duration) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID = &p.id
-	req.TransactionTimeoutMillis = int32(repeatTimeout.Milliseconds())
+	req.TransactionTimeoutMillis = int32(timeout.Milliseconds())
 	resp, err := req.RequestWith(ctx, p.client)
 	if err != nil {
 		return err
