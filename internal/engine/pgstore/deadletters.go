@@ -140,17 +140,15 @@ func (s *Store) dropInTransaction(ctx context.Context, drop func(pgx.Tx) (int, e
 }
 
 // dropLetters moves the dead letters whose eventColumns a query selects to the table "dropped", where they permit a gap
-// in the versions of their streams. A held event that may have had its effect is only deleted: the operator has
-// declined its replay, but has not given up the event. The drop of an erasure is always recorded, for its receipt.
+// in the versions of their streams.
 func (s *Store) dropLetters(ctx context.Context, tx pgx.Tx, query string, args []any) (dropped int, err error) {
 	err = tx.QueryRow(ctx, s.SQL(`WITH gone AS (
 			DELETE FROM {meta}.dead_letters WHERE (`+eventColumns+`) IN (`+query+`) RETURNING *
 		), held AS (
-			DELETE FROM {meta}.holds WHERE (`+eventColumns+`) IN (SELECT `+eventColumns+` FROM gone) RETURNING *
+			DELETE FROM {meta}.holds WHERE (`+eventColumns+`) IN (SELECT `+eventColumns+` FROM gone)
 		), recorded AS (
 			INSERT INTO {meta}.dropped (`+eventColumns+`, stream, reason, attempts)
-			SELECT `+eventColumns+`, stream, reason, attempts FROM gone LEFT JOIN held USING (`+eventColumns+`)
-			WHERE coalesce(hold, 0) NOT IN `+holdsWithEffect+` OR erasure
+			SELECT `+eventColumns+`, stream, reason, attempts FROM gone
 			ON CONFLICT (`+eventColumns+`) DO UPDATE SET stream = excluded.stream, reason = excluded.reason, passed = false
 		)
 		SELECT count(*) FROM gone`), args...).Scan(&dropped)

@@ -3,29 +3,16 @@ package pgstore
 import (
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // This file stores what operators decide about the events of a subscriber's replay (docs/adr/0073).
-
-// holdsWithEffect is the SQL list of the holds for which wire.Hold.MayHaveHadEffect is true.
-var holdsWithEffect = func() string {
-	var numbers []string
-	for _, hold := range wire.HoldsWithEffect() {
-		numbers = append(numbers, strconv.Itoa(int(hold)))
-	}
-
-	return "(" + strings.Join(numbers, ", ") + ")"
-}()
 
 // Verdict is the stored state of a replayed event. The zero value means that nothing is stored.
 type Verdict struct {
@@ -62,10 +49,10 @@ func (q Queue) Verdict(ctx context.Context, offset int64) (verdict Verdict, err 
 // SetHold stores the held command of the last call for a replayed event. held is the zero value if there was none.
 func (q Queue) SetHold(ctx context.Context, e *event.Envelope, held cause.HeldCommand) error {
 	return q.change(ctx, "store a hold", func(statements *pgx.Batch) {
-		q.session.queue(statements, `INSERT INTO {meta}.holds (`+eventColumns+`, hold, command, erasure)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (`+eventColumns+`)
-			DO UPDATE SET hold = excluded.hold, command = excluded.command, erasure = excluded.erasure`,
-			e.Offset, int(held.Hold), held.Name, e.Type == personal.ForgottenType)
+		q.session.queue(statements, `INSERT INTO {meta}.holds (`+eventColumns+`, hold, command)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (`+eventColumns+`)
+			DO UPDATE SET hold = excluded.hold, command = excluded.command`,
+			e.Offset, int(held.Hold), held.Name)
 	})
 }
 

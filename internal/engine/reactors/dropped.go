@@ -113,6 +113,17 @@ func (s droppedSet) commands() (commands []contract.DeadCommand) {
 	return commands
 }
 
+// countCommandsFrom returns the number of dropped commands whose events have at least the given offset.
+func (s droppedSet) countCommandsFrom(offset int64) (count int) {
+	for _, dropped := range s {
+		if dropped.Command != nil && dropped.Command.Event.Offset >= offset {
+			count++
+		}
+	}
+
+	return count
+}
+
 // eventOffsets returns the offsets of the dropped events, in order.
 func (s droppedSet) eventOffsets() (offsets []int64) {
 	for name := range s {

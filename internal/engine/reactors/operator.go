@@ -189,12 +189,12 @@ func (r *Reactor) DropCommands(ctx context.Context, isSelected func(record.DeadL
 }
 
 // dropCommands removes dead-lettered commands, and records that they stay dropped. That does not apply to a command
-// that may be forged, or whose replay the operator declines because the event may have had its effect.
+// that may be forged.
 func (r *Reactor) dropCommands(ctx context.Context, commands []record.DeadLetter) error {
 	var drops, tombstones []*kgo.Record
 	for _, c := range commands {
 		tombstones = append(tombstones, c.Tombstone(topology.TopicsOf(r.cfg.Prefix, c.Aggregate).DeadLetters))
-		if !c.Unverified && !c.Hold.MayHaveHadEffect() && r.wants[c.Cause.Event.Aggregate] != nil {
+		if !c.Unverified && r.wants[c.Cause.Event.Aggregate] != nil {
 			drops = append(drops, droppedCommandRecord(r.cfg.Prefix, c))
 		}
 	}

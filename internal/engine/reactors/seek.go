@@ -80,8 +80,10 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 
 	var offsets kadm.Offsets
 	var seeks, tombstones []*kgo.Record
+	droppedCommands := 0
 	for _, move := range plan.Moves {
 		s := seekers[slices.IndexFunc(positions, move.IsOf)]
+		droppedCommands += s.index.dropped.countCommandsFrom(move.To)
 		offsets.AddOffset(move.Topic, move.Partition, move.To, unknownEpoch)
 		seeks = append(seeks, s.seekRecord(request, move.To))
 		for _, name := range s.lostDrops {
@@ -102,6 +104,10 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 				seeks = append(seeks, s.deadLetterPartition.dropEvent(r.cfg.Name, ptr.Offset))
 			}
 		}
+	}
+
+	if droppedCommands > 0 {
+		plan.Note("The %d commands that were dropped stay dropped.", droppedCommands)
 	}
 
 	if !request.Execute {

@@ -47,10 +47,6 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 
 // dismiss drops a held event in the same way as pgstore.Store.DropHeld, which has requested that in advance.
 func dismiss(ctx context.Context, queue pgstore.Queue, e *event.Recorded, hold wire.Hold) error {
-	if hold.MayHaveHadEffect() && e.Type != personal.ForgottenType {
-		return queue.ClearVerdict(ctx, e.Offset)
-	}
-
 	dropped := runner.DeadLetter{Stream: e.Key(), Offset: e.Offset, Reason: "held: " + hold.String()}
 	return queue.ClearVerdict(ctx, e.Offset, dropped)
 }

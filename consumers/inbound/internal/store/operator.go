@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -102,16 +101,10 @@ type Selection struct {
 	Waiting bool
 }
 
-// Drop deletes the selected records, and returns their number. They stay dropped in a replay, except for held records
-// that may have had their effect: the operator has declined their replay, but has not given them up.
+// Drop deletes the selected records, and returns their number. They stay dropped in a replay.
 func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err error) {
 	const condition = `(` + selected + ` OR inbound = $1 AND $4) AND ($3 = '' OR hold = $3)`
 	args := []any{selection.ID, selection.Hold.String(), selection.Waiting}
-
-	var withEffect []string
-	for _, hold := range wire.HoldsWithEffect() {
-		withEffect = append(withEffect, hold.String())
-	}
 
 	err = s.transact(ctx, "drop records", func(t tables) error {
 		if err := s.beginIntervention(ctx, t); err != nil {
@@ -120,8 +113,7 @@ func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err e
 
 		_, err := t.exec(ctx, `INSERT INTO {s}.dropped
 			SELECT inbound, topic_id, partition, "offset", timestamp_ms FROM {s}.records
-			WHERE `+condition+` AND hold <> ALL ($5::text[]) ON CONFLICT DO NOTHING`,
-			slices.Concat([]any{s.name}, args, []any{withEffect})...)
+			WHERE `+condition+` ON CONFLICT DO NOTHING`, append([]any{s.name}, args...)...)
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,6 @@ CREATE TABLE holds (
     "offset"  bigint   NOT NULL,
     hold      smallint NOT NULL DEFAULT 0,
     command   text     NOT NULL DEFAULT '',
-    erasure   boolean  NOT NULL DEFAULT false,
     applied   text[]   NOT NULL DEFAULT '{}',
     released  smallint NOT NULL DEFAULT 0,
     dismissed smallint NOT NULL DEFAULT 0,
