@@ -308,7 +308,7 @@ type heldSelection struct {
 	subcommand.OpsFlags
 	Consumer string    `arg:"" name:"consumer" help:"Name of the consumer."`
 	Stream   string    `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1, for the first dead letter of a stream. For an inbound topic, the number of a record. 'all' selects all dead letters."`
-	Held     wire.Hold `placeholder:"REASON" help:"With 'all', select only the dead letters that are held for this reason: different, failed, restored, unknown or missing."`
+	Held     wire.Hold `placeholder:"REASON" help:"With 'all', select only the dead letters that are held for this reason: different, failed, restored, unknown, missing or corrected."`
 }
 
 func (s *heldSelection) request(env *subcommand.Env) (consumeradmin.DeadLetterRequest, error) {
@@ -325,7 +325,7 @@ func (c *deadLettersApplyCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	return changeDeadLetters(c.OpsFlags, env, "apply", request, "will be applied")
+	return changeDeadLetters(c.OpsFlags, env, "apply", request, "released; `dead-letters list` shows any that fail")
 }
 
 type deadLettersDropCmd struct {

@@ -159,6 +159,63 @@ func TestReplay(t *testing.T) {
 	})
 }
 
+// The log of the guests has personal fields, so its backup has no digests.
+func TestACommandIsCorrectedOnceAcrossARestore(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("paid", "the original text")
+	s.feed("paid")
+	s.awaitDone(t, "paid")
+
+	s.functions.behave("paid", "the corrected text")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.seek(t, c, "start")
+		s.awaitHeld(t, c, "different")
+		s.must(t, "dead-letters", "apply", c.name, "all")
+		s.awaitEffects(t, c, "paid", 2)
+		s.awaitIdle(t, c)
+	})
+
+	s.restoreBackup()
+	s.functions.behave("paid", "the original text")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.seek(t, c, "start", "--max-dead-letters", "1")
+		s.awaitHeld(t, c, "corrected")
+
+		refused := s.run(t, "dead-letters", "apply", c.name, "all")
+		assert.Contains(t, refused.Stderr, "corrected at most once")
+		s.must(t, "dead-letters", "drop", c.name, "all", "--held", "corrected")
+		s.awaitIdle(t, c)
+		s.awaitEffects(t, c, "paid", 2)
+	})
+}
+
+// Otherwise, an apply of all dead letters after the next seek would send what an operator has declined.
+func TestADroppedCorrectionStaysDropped(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("declined", "the original text")
+	s.feed("declined")
+	s.awaitDone(t, "declined")
+
+	s.functions.behave("declined", "another text")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.seek(t, c, "start")
+		s.awaitHeld(t, c, "different")
+		s.must(t, "dead-letters", "drop", c.name, "all", "--held", "different")
+		s.awaitIdle(t, c)
+
+		plan := s.must(t, "consumer", "seek", c.name, "--to", "start", "--send-missing")
+		assert.Contains(t, plan, "stay dropped")
+		s.seek(t, c, "start")
+	})
+
+	s.feedTopics("later")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
+		s.awaitEffects(t, c, "later", 1)
+		s.awaitIdle(t, c)
+		s.awaitEffects(t, c, "declined", 1)
+	})
+}
+
 // The operator may have settled a rejection in another way.
 func TestAReplayHoldsRejectedCommands(t *testing.T) {
 	s := newSystem(t)
@@ -273,6 +330,8 @@ func TestAReplayHoldsMissingCommands(t *testing.T) {
 		s.awaitHeld(t, c, "missing")
 		s.requireNoEffect(t, c, "skipped")
 
+		plan := s.must(t, "consumer", "seek", c.name, "--to", "start", "--send-missing")
+		assert.Contains(t, plan, "its effect in the old stream remains")
 		s.seek(t, c, "start", "--send-missing")
 		s.awaitEffects(t, c, "skipped", 1)
 		s.awaitIdle(t, c)

@@ -250,7 +250,7 @@ func (s *step) decide(
 	outcome.Digest = s.scratch.digest[:]
 
 	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
-	previous, err := part.lookup(key)
+	previous, err := s.previousOf(part, cmd, key)
 	if err != nil {
 		return err
 	}
@@ -282,8 +282,8 @@ func (s *step) decide(
 			return err
 		}
 
-		if hold != 0 && !isReleased(cmd, hold, previous) {
-			setHeld(outcome, hold, previous)
+		if hold != 0 && !cmd.Replay.Releases(hold) {
+			setHeld(outcome, hold)
 			return nil
 		}
 
@@ -440,7 +440,7 @@ func (s *step) append(
 		accepted.Types = s.scratch.types(result.events)
 	}
 
-	part.remember(key, accepted)
+	part.remember(entryKeyOf(key, &accepted), accepted)
 	return subject
 }
 

@@ -75,7 +75,8 @@ func (l *loader) event(env *event.Envelope, outcome *wire.Outcome) error {
 		return nil
 	}
 
-	return l.Remember(commandKeyOf(env.Target().Key(), env.Principal, env.CausationID), &accepted)
+	key := commandKeyOf(env.Target().Key(), env.Principal, env.CausationID)
+	return l.Remember(entryKeyOf(key, &accepted), &accepted)
 }
 
 // outcome adds the outcome of a command that has no events in the log. An outcome that lists events is ignored. There
@@ -108,7 +109,8 @@ func (l *loader) outcome(o *wire.Outcome) error {
 
 	accepted := store.Accepted{Offset: o.CommandOffset, Version: o.Version}
 	completeEntry(&accepted, o)
-	return l.Remember(commandKeyOf(o.Address().Key(), o.Principal, o.CommandID), &accepted)
+	key := commandKeyOf(o.Address().Key(), o.Principal, o.CommandID)
+	return l.Remember(entryKeyOf(key, &accepted), &accepted)
 }
 
 // load writes everything into the store. If it fails, the store must be rebuilt.

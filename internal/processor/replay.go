@@ -19,19 +19,39 @@ import (
 // outcomes topic, whose records expire after this time.
 const maxMissingAge = 7 * 24 * time.Hour
 
+// previousOf returns the accepted command with the same key, or nil. If that command has been corrected, previousOf
+// returns the correction, unless cmd repeats the original. An error means that the store has failed.
+func (s *step) previousOf(part *partition, cmd *wire.Command, key store.CommandKey) (*store.Accepted, error) {
+	original, err := part.lookup(key)
+	isFromClient := cmd.Replay == 0 && sourceTimeOf(cmd).IsZero() // only the commands of consumers are corrected
+	if err != nil || isFromClient || s.repeats(original) {
+		return original, err
+	}
+
+	correction, err := part.lookup(correctionKey(key))
+	return cmp.Or(correction, original), err
+}
+
+// repeats reports whether the current command is known to be the same as an accepted command, which may be nil.
+func (s *step) repeats(accepted *store.Accepted) bool {
+	return accepted != nil && accepted.HasDigest && accepted.Digest == s.scratch.digest
+}
+
 // holdOf returns the reason to hold a command of a replay, or 0 if it repeats an accepted command. previous is the
-// accepted command with the same key, or nil. An error means that the store has failed.
+// result of previousOf. An error means that the store has failed.
 func (s *step) holdOf(
 	part *partition, cmd *wire.Command, key store.CommandKey, previous *store.Accepted, now time.Time,
 ) (wire.Hold, error) {
 	switch {
 	case previous == nil:
-	case !previous.HasDigest:
-		return wire.HoldRestored, nil
-	case previous.Digest != s.scratch.digest:
+	case s.repeats(previous):
+		return 0, nil
+	case isCorrection(previous):
+		return wire.HoldCorrected, nil
+	case previous.HasDigest:
 		return wire.HoldDifferent, nil
 	default:
-		return 0, nil
+		return wire.HoldRestored, nil
 	}
 
 	attempt, err := part.lookup(attemptKey(key))
@@ -89,16 +109,8 @@ func (p *partition) knownSince(now time.Time) (time.Time, error) {
 // command of a client.
 func sourceTimeOf(cmd *wire.Command) time.Time { return cmp.Or(cmd.SourceTime, cmd.After) }
 
-// isReleased reports whether a held command is decided all the same. A command is corrected at most once, because a
-// consumer that repeats a correction after a crash may not derive the same command again.
-func isReleased(cmd *wire.Command, hold wire.Hold, previous *store.Accepted) bool {
-	return cmd.Replay.Releases(hold) && !isCorrection(previous)
-}
-
 // isCorrection reports whether a command was accepted in addition to a different one with the same ID.
-func isCorrection(accepted *store.Accepted) bool {
-	return accepted != nil && accepted.Hold == wire.HoldDifferent
-}
+func isCorrection(accepted *store.Accepted) bool { return accepted.Hold == wire.HoldCorrected }
 
 // holdMessages explain the holds to operators.
 var holdMessages = map[wire.Hold]string{
@@ -107,14 +119,17 @@ var holdMessages = map[wire.Hold]string{
 	wire.HoldRestored:  "a command with this ID was accepted before the restore, and cannot be compared",
 	wire.HoldUnknown: "the command may have had its effect, because its cause is older than the deduplication " +
 		"window or the last restore",
-	wire.HoldMissing: "the command was not sent before the replay",
+	wire.HoldMissing:   "the command was not sent before the replay",
+	wire.HoldCorrected: "a command with this ID has been corrected once already",
 }
 
 // setHeld sets the outcome of a held command.
-func setHeld(outcome *wire.Outcome, hold wire.Hold, previous *store.Accepted) {
-	advice := "`dead-letters apply` sends it, and `dead-letters drop` discards it"
-	if isCorrection(previous) {
-		advice = "it has been corrected once already, so send a further correction yourself, and drop the dead letter"
+func setHeld(outcome *wire.Outcome, hold wire.Hold) {
+	advice := "`dead-letters apply` sends it, and `dead-letters drop` discards it, also for later replays"
+	if hold == wire.HoldCorrected {
+		// Without digests, the command may be the original or the correction, so sending it by hand could repeat it.
+		advice = "it cannot be applied, and may have had its effect; check the stream with `stream show`, and " +
+			"discard the command with `dead-letters drop`"
 	}
 
 	outcome.Kind = event.Conflict
@@ -151,13 +166,16 @@ func (s *step) rememberAttempt(part *partition, cmd *wire.Command, outcome *wire
 func (s *step) holdAfterFailure(part *partition, cmd *wire.Command) (wire.Hold, error) {
 	key := commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID)
 	accepted, acceptedErr := part.lookup(key)
+	correction, correctionErr := part.lookup(correctionKey(key))
 	earlier, earlierErr := part.lookup(attemptKey(key))
-	if err := errors.Join(acceptedErr, earlierErr); err != nil {
+	if err := errors.Join(acceptedErr, correctionErr, earlierErr); err != nil {
 		return 0, err
 	}
 
 	isUnchecked := cmd.Replay != 0 && s.scratch.released == 0
 	switch {
+	case correction != nil:
+		return wire.HoldCorrected, nil
 	case earlier != nil && (isUnchecked || earlier.Hold.MayHaveHadEffect()):
 		return earlier.Hold, nil
 	case accepted != nil, s.scratch.released.MayHaveHadEffect():

@@ -158,7 +158,51 @@ func TestACommandIsCorrectedOnce(t *testing.T) {
 	requireNewEffect(t, e.react("credit", "deposit", 6, applied))
 	e.failOver()
 	requireRepetition(t, e.react("credit", "deposit", 6, wire.Replayed))
-	requireHeld(t, wire.HoldDifferent, e.react("credit", "deposit", 7, applied))
+	requireHeld(t, wire.HoldCorrected, e.react("credit", "deposit", 7, applied))
+	requireHeld(t, wire.HoldCorrected, e.react("credit", "deposit", 7, applied.Release(wire.HoldCorrected)))
+
+	outsideReplay := e.react("credit", "deposit", 7, 0)
+	assert.Equal(t, wire.CodeCommandIDReused, outsideReplay.Code)
+	assert.Equal(t, wire.HoldCorrected, outsideReplay.Hold)
+}
+
+func TestTheOriginalOfACorrectionIsARepetition(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	applied := wire.Replayed.Release(wire.HoldDifferent)
+	original := e.react("credit", "deposit", 100, 0)
+	correction := e.react("credit", "deposit", 120, applied)
+	requireNewEffect(t, correction)
+
+	requireRepetitions := func() {
+		for _, mark := range []wire.Replay{0, wire.Replayed, applied} {
+			for n, first := range map[int]wire.Outcome{100: original, 120: correction} {
+				got := e.react("credit", "deposit", n, mark)
+				requireRepetition(t, got)
+				assert.Equal(t, first.Events, got.Events)
+			}
+		}
+	}
+	requireRepetitions()
+	e.failOver()
+	requireRepetitions()
+}
+
+func TestACorrectionOutlastsItsOriginalInTheWindow(t *testing.T) {
+	e := newReplayEnv(t, func(c *Config) {
+		c.WindowCount = 4
+		c.SignatureValid = time.Nanosecond
+	})
+	requireNewEffect(t, e.react("credit", "deposit", 100, 0))
+	for range 5 {
+		e.deposit(1)
+	}
+
+	requireNewEffect(t, e.react("credit", "deposit", 120, wire.Replayed.Release(wire.HoldDifferent)))
+	for range 4 {
+		e.deposit(1)
+	}
+
+	requireRepetition(t, e.react("credit", "deposit", 120, 0))
 }
 
 func TestAnotherTimeIsAnotherCommand(t *testing.T) {

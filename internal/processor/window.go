@@ -53,12 +53,29 @@ func attemptKey(command store.CommandKey) store.CommandKey {
 	return store.CommandKey(sum[:hashBytes])
 }
 
+// correctionKey returns the key for the correction of a command. The original command keeps its own entry, so that
+// repetitions of both are recognized. The first byte of the text differs from that of attemptKey, and cannot begin the
+// other texts.
+func correctionKey(command store.CommandKey) store.CommandKey {
+	sum := sha256.Sum256(append([]byte{1}, command[:]...))
+	return store.CommandKey(sum[:hashBytes])
+}
+
+// entryKeyOf returns the key for the entry of an accepted command.
+func entryKeyOf(command store.CommandKey, accepted *store.Accepted) store.CommandKey {
+	if isCorrection(accepted) {
+		return correctionKey(command)
+	}
+
+	return command
+}
+
 // completeEntry sets the parts of an accepted command's entry that only its outcome contains.
 func completeEntry(accepted *store.Accepted, outcome *wire.Outcome) {
 	accepted.SetDigest(outcome.Digest)
 	accepted.Recorded = windowTimeOf(outcome)
 	if outcome.Correction {
-		accepted.Hold = wire.HoldDifferent
+		accepted.Hold = wire.HoldCorrected
 	}
 }
 

@@ -26,9 +26,12 @@ const (
 	HoldUnknown
 	// HoldMissing means that the command has never been sent.
 	HoldMissing
+	// HoldCorrected means that a correction with this ID has been accepted already. This hold cannot be released,
+	// because a consumer that repeats a correction after a crash may not derive the same command again.
+	HoldCorrected
 )
 
-var holdNames = []string{"", "different", "failed", "restored", "unknown", "missing"}
+var holdNames = []string{"", "different", "failed", "restored", "unknown", "missing", "corrected"}
 
 // String returns the name that operators use, such as "failed". It is empty for the zero value.
 func (h Hold) String() string {
@@ -39,11 +42,8 @@ func (h Hold) String() string {
 	return holdNames[h]
 }
 
-// HoldsWithEffect returns the holds for which [Hold.MayHaveHadEffect] is true.
-func HoldsWithEffect() []Hold { return []Hold{HoldDifferent, HoldRestored, HoldUnknown} }
-
 // MayHaveHadEffect reports whether the event or record may have had its effect on the stream before the replay.
-func (h Hold) MayHaveHadEffect() bool { return slices.Contains(HoldsWithEffect(), h) }
+func (h Hold) MayHaveHadEffect() bool { return h != 0 && h != HoldFailed && h != HoldMissing }
 
 // MarshalText implements encoding.TextMarshaler.
 func (h Hold) MarshalText() ([]byte, error) { return []byte(h.String()), nil }
@@ -86,7 +86,7 @@ func NewReplay(sendsMissing bool) Replay {
 func (r Replay) Release(h Hold) Replay { return r | Replayed | 1<<h }
 
 // Releases reports whether a command with this mark is decided despite h.
-func (r Replay) Releases(h Hold) bool { return h != 0 && r&(1<<h) != 0 }
+func (r Replay) Releases(h Hold) bool { return h != 0 && h != HoldCorrected && r&(1<<h) != 0 }
 
 // String returns "replayed", followed by the released holds, such as "replayed,missing". It is empty for the zero
 // value.

@@ -147,6 +147,11 @@ func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest)
 			"other dead letters", event.ErrNotFound)
 	}
 
+	if request.Hold == wire.HoldCorrected {
+		return DeadLetterResult{}, fmt.Errorf("%w: nothing was changed, because a command is corrected at most once; "+
+			"check its stream with `stream show`, and discard it with `dead-letters drop`", event.ErrInvalid)
+	}
+
 	result, err := newDeadLetterResult(consumer.Apply(ctx, request))
 	if result.Events > 0 {
 		a.Log.Warn("an operator has applied held dead letters", "consumer", request.Consumer,

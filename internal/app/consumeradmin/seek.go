@@ -105,7 +105,10 @@ func (a *Admin) explain(plan *seek.Plan, request seek.Request) {
 	const held = "A repeated command has no second effect. A command that differs or has failed before is held: it " +
 		"becomes a dead letter, which only `dead-letters apply` sends. "
 	if request.SendMissing {
-		plan.Note(held + "Commands that were never sent take effect now.")
+		plan.Note(held + "Commands that were never sent to their stream take effect now.")
+		plan.Note("Warning: if a release has changed the stream to which a command goes, the command takes effect in " +
+			"the new stream, and its effect in the old stream remains, so both are paid or changed. Without " +
+			"--send-missing, such commands are held.")
 	} else {
 		plan.Note(held + "Commands that were never sent are held, too, unless you add --send-missing.")
 	}

@@ -123,6 +123,40 @@ func TestReusedCommandIDIsRejectedAfterRestore(t *testing.T) {
 	}
 }
 
+func TestACommandIsCorrectedOnceAcrossRestores(t *testing.T) {
+	t.Parallel()
+	applied := wire.Replayed.Release(wire.HoldDifferent).Release(wire.HoldRestored)
+	pay := func(l *fixture, amount int32) wire.Outcome {
+		return l.sendMarked("pay", "purse/a", &schoolv1.Transfer{To: "b", Amount: amount}, applied)
+	}
+
+	l := newFixture(t, 1, saga.Parts(false))
+	l.startProcessor(t.TempDir())
+	l.send("open", "purse/a", &schoolv1.OpenWallet{})
+	l.send("pay", "purse/a", &schoolv1.Transfer{To: "b", Amount: 1})
+	if o := pay(l, 2); !o.Correction {
+		t.Fatalf("got %+v, want a correction", o)
+	}
+
+	for range 2 { // The second backup is taken from a restored log.
+		dir := t.TempDir()
+		l.take(dir)
+		l = newFixture(t, 1, saga.Parts(false))
+		l.restore(Options{Path: dir})
+		l.startProcessor(t.TempDir())
+
+		if o := pay(l, 1); !o.Replayed {
+			t.Errorf("got %+v, want a repetition of the original", o)
+		}
+		if o := pay(l, 2); !o.Replayed {
+			t.Errorf("got %+v, want a repetition of the correction", o)
+		}
+		if o := pay(l, 3); o.Hold != wire.HoldCorrected {
+			t.Errorf("got %+v, want the hold %s", o, wire.HoldCorrected)
+		}
+	}
+}
+
 // Pending reactions happen once after a restore. The purses also move into a boundary and into a tenant, which changes
 // the IDs of the reactor's commands.
 func TestPendingReactionsHappenOnce(t *testing.T) {

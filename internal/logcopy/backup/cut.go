@@ -237,12 +237,18 @@ func (c *copier) copy(
 }
 
 // add copies a command with events, and any earlier commands without events.
-func (c *copier) add(cmd *command, join *outcomeJoin) (err error) {
+func (c *copier) add(cmd *command, join *outcomeJoin) error {
 	last := &cmd.events[len(cmd.events)-1]
 	// An event from before a loss refers to a command offset that is no longer valid.
 	if last.Offset >= c.loss.Events {
-		if cmd.digest, err = join.advanceTo(last.CommandOffset); err != nil {
+		outcome, err := join.advanceTo(last.CommandOffset)
+		if err != nil {
 			return err
+		}
+
+		if outcome != nil {
+			cmd.digest = outcome.Digest
+			cmd.isCorrection = outcome.Correction
 		}
 
 		c.nextCommand = max(c.nextCommand, last.CommandOffset+1)

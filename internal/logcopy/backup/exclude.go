@@ -128,6 +128,7 @@ func repairTransaction(cmd *command, subjectExcluded bool) {
 		transaction.Aggregate = first.Aggregate
 		transaction.Stream = first.Stream
 		cmd.digest = nil // the command cannot be repeated without its subject
+		cmd.isCorrection = false
 	}
 
 	// If only the subject's events remain, make them an ordinary command. A transaction needs a boundary, which the
@@ -158,6 +159,7 @@ func (x *excluder) anonymize(cmd *command) bool {
 		if caused {
 			x.removeCause(e)
 			cmd.digest = nil
+			cmd.isCorrection = false
 		}
 
 		if caused || unitRemoved {

@@ -34,8 +34,8 @@ func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[wire.Ou
 }
 
 // outcomeJoin reads a partition's outcomes in step with its events: both are in the order of their commands. The
-// outcomes contain the data that the deduplication window needs besides events: the digests of commands, and the
-// commands that were accepted without events.
+// outcomes contain the data that the deduplication window needs besides events: the digests of commands, the
+// corrections, and the commands that were accepted without events.
 type outcomeJoin struct {
 	copier *copier
 	pull   func() (wire.Outcome, error, bool)
@@ -45,14 +45,14 @@ type outcomeJoin struct {
 }
 
 // advanceTo consumes the outcomes up to and including the command at offset. On the way, it copies the commands that
-// were accepted without events. It returns the digest of the command at offset. The digest is nil if the command's
-// outcome no longer exists.
-func (j *outcomeJoin) advanceTo(offset int64) (digest []byte, err error) {
+// were accepted without events. It returns the outcome of the command at offset, or nil if that outcome no longer
+// exists.
+func (j *outcomeJoin) advanceTo(offset int64) (found *wire.Outcome, err error) {
 	for {
 		if j.ahead == nil {
 			outcome, err, more := j.pull()
 			if !more || err != nil {
-				return digest, err
+				return found, err
 			}
 
 			j.ahead = &outcome
@@ -60,13 +60,13 @@ func (j *outcomeJoin) advanceTo(offset int64) (digest []byte, err error) {
 
 		outcome := j.ahead
 		if outcome.CommandOffset > offset {
-			return digest, nil
+			return found, nil
 		}
 
 		j.ahead = nil
 		j.copier.NextOutcome = outcome.Offset + 1
 		if outcome.CommandOffset == offset {
-			digest = outcome.Digest
+			found = outcome
 		}
 
 		if outcome.Kind == event.Accepted && !outcome.Replayed && len(outcome.Events) == 0 {
@@ -80,7 +80,8 @@ func (j *outcomeJoin) advanceTo(offset int64) (digest []byte, err error) {
 // eventlessCommand returns the command of an outcome without events.
 func eventlessCommand(outcome *wire.Outcome) *command {
 	return &command{
-		digest: outcome.Digest,
+		digest:       outcome.Digest,
+		isCorrection: outcome.Correction,
 		events: []event.Envelope{
 			{
 				Tenant:        outcome.Tenant,

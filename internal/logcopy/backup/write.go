@@ -173,7 +173,7 @@ func (r *Restorer) producerOptions() []kgo.Opt {
 }
 
 // add adds the records of a command. A command within the deduplication window also gets an outcome if it has a digest
-// or no events, so that processors recognize a repeat.
+// or no events, so that processors recognize a repeat. A correction always gets one, so that no second one follows.
 func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Time) {
 	last := &placed[len(placed)-1]
 	if w.hasPersonalData(last.Aggregate) { // The backup may be older than the personal fields.
@@ -191,6 +191,7 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 		Kind:          event.Accepted,
 		Version:       last.Version,
 		Digest:        cmd.digest,
+		Correction:    cmd.isCorrection,
 		CorrelationID: last.CorrelationID,
 		Principal:     last.Principal,
 		RecordedTime:  last.RecordedTime,
@@ -223,7 +224,8 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 		}
 	}
 
-	if (cmd.digest != nil || cmd.isEventless()) && cmd.recorded().After(windowStart) {
+	isNeededForRepeats := (cmd.digest != nil || cmd.isEventless()) && cmd.recorded().After(windowStart)
+	if isNeededForRepeats || cmd.isCorrection {
 		w.records = append(w.records, w.enc.Outcome(&outcome, topics.Outcomes))
 	}
 }

@@ -127,8 +127,8 @@ type Outcome struct {
 	Streams []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
 	// True if the command names a reactor as its cause, but lacks the signature of the reactors.
 	Unverified bool `protobuf:"varint,16,opt,name=unverified,proto3" json:"unverified,omitempty"`
-	// Why a consumer's command was held, or why a replay of it would be held: different, failed, restored, unknown or
-	// missing.
+	// Why a consumer's command was held, or why a replay of it would be held: different, failed, restored, unknown,
+	// missing or corrected.
 	Hold string `protobuf:"bytes,17,opt,name=hold,proto3" json:"hold,omitempty"`
 	// True if the command was accepted in addition to a different command with the same ID.
 	Correction bool `protobuf:"varint,18,opt,name=correction,proto3" json:"correction,omitempty"`

@@ -95,7 +95,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	if outcome.Code == wire.CodeCommandIDReused {
-		return resultOfReusedID(command)
+		return resultOfReusedID(command, outcome.Hold)
 	}
 
 	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn), tenant: command.Tenant}
@@ -140,8 +140,8 @@ func (e *Engine) commandFor(ctx context.Context, record *store.Record, slots cha
 }
 
 // resultOfReusedID classifies a record outside a replay whose command differs from an accepted command with the same
-// ID.
-func resultOfReusedID(command Command) result {
+// ID. hold is that of the outcome.
+func resultOfReusedID(command Command, hold wire.Hold) result {
 	if command.RecordID == "" {
 		// The ID is the record's position, so this very record has been accepted before a crash. Its command differs
 		// because the handler adds the current time or looks something up.
@@ -149,10 +149,17 @@ func resultOfReusedID(command Command) result {
 	}
 
 	// The command may be a correction of the earlier one, which must not get lost.
-	reason := fmt.Errorf("%s for %s: %s: a different command was accepted for the ID %q; `dead-letters apply` sends "+
-		"this command in addition, at most once and after any later records of its key, and `dead-letters drop` "+
-		"discards it", command.Type, command.Address(), wire.CodeCommandIDReused, command.RecordID)
-	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: wire.HoldDifferent}
+	advice := "it has been corrected once already, so this command cannot be applied; check the stream with " +
+		"`stream show`, and discard the record with `dead-letters drop`"
+	if hold != wire.HoldCorrected {
+		hold = wire.HoldDifferent
+		advice = "`dead-letters apply` sends this command in addition, after any later records of its key, unless " +
+			"another correction is applied first; `dead-letters drop` discards it"
+	}
+
+	reason := fmt.Errorf("%s for %s: %s: a different command was accepted for the ID %q; %s",
+		command.Type, command.Address(), wire.CodeCommandIDReused, command.RecordID, advice)
+	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: hold}
 }
 
 // updateReplay records the result in a record's hold and mark.

@@ -220,8 +220,19 @@ func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
 }
 
 func TestRepeatedRecordWithoutIDIsADuplicate(t *testing.T) {
-	if got := resultOfReusedID(Command{}).verdict; got != duplicate {
+	if got := resultOfReusedID(Command{}, 0).verdict; got != duplicate {
 		t.Errorf("got %s, want %s", got, duplicate)
+	}
+}
+
+func TestSecondCorrectionIsNotOfferedForApply(t *testing.T) {
+	t.Parallel()
+	got := resultOfReusedID(Command{RecordID: "a1"}, wire.HoldCorrected)
+	if got.hold != wire.HoldCorrected {
+		t.Errorf("got the hold %s, want %s", got.hold, wire.HoldCorrected)
+	}
+	if strings.Contains(got.reason.Error(), "dead-letters apply") {
+		t.Errorf("got the reason %q, want no advice to apply the record", got.reason)
 	}
 }
 
