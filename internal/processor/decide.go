@@ -255,7 +255,7 @@ func (s *step) decide(
 	outcome.Digest = s.scratch.digest[:]
 
 	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
-	previous, err := part.lookup(key)
+	previous, err := s.previousOf(part, cmd, key)
 	if err != nil {
 		return err
 	}
@@ -287,8 +287,8 @@ func (s *step) decide(
 			return err
 		}
 
-		if hold != 0 && !isReleased(cmd, hold, previous) {
-			setHeld(outcome, hold, previous)
+		if hold != 0 && !cmd.Replay.Releases(hold) {
+			setHeld(outcome, hold)
 			return nil
 		}
 
@@ -445,7 +445,7 @@ func (s *step) append(
 		accepted.Types = s.scratch.types(result.events)
 	}
 
-	part.remember(key, accepted)
+	part.remember(entryKeyOf(key, &accepted), accepted)
 	return subject
 }
 
