@@ -87,7 +87,7 @@ func TestServiceKeyPublishers(t *testing.T) {
 		require.NoError(t, err)
 		services, err := signature.ParseServices(serviceKey+";service=billing", nil)
 		require.NoError(t, err)
-		_, err = services.Verify(&parsed, contentType, records[0].Value, time.Now())
+		_, err = services.Verify(topic, &parsed, contentType, records[0].Value, time.Now())
 		require.NoError(t, err)
 	}
 

@@ -62,7 +62,9 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 			return nil, err
 		}
 
-		engineConfig.Sign = key.Sign
+		engineConfig.Sign = func(c *wire.Command, contentType string, body []byte) error {
+			return key.Sign(cfg.Prefix, c, contentType, body)
+		}
 	}
 
 	engine, err := publish.New(ctx, engineConfig)

@@ -26,6 +26,9 @@ const forgedHeader = "test-forged"
 func (r *run) bill(s step) {
 	to := account(s.tenantName(), s.accountName(0))
 	r.addCall(call{stream: to, event: &bankv1.Credited{Ref: s.ref(), Amount: 2}})
+
+	r.restoring.RLock() // a restore would invalidate the signature
+	defer r.restoring.RUnlock()
 	r.publish(r.serviceCommand(to, &bankv1.Adjust{Ref: s.ref(), Amount: 2}, to.tenant))
 }
 
@@ -70,6 +73,9 @@ func (r *run) forge(s step) {
 	}
 
 	record.Headers[forgedHeader] = "1"
+
+	r.restoring.RLock()
+	defer r.restoring.RUnlock()
 	r.publish(record)
 }
 
@@ -110,11 +116,12 @@ func (r *run) serviceCommand(to stream, command body, keyTenant string) validate
 
 	const noTime, noVersion, noMetadata = "", "", ""
 	commandType := string(proto.MessageName(command))
+	signed := fmt.Sprint(time.Now().UnixMicro())
 	expires := fmt.Sprint(time.Now().Add(30 * time.Minute).UnixMicro())
 	mac := hmac.New(sha256.New, key)
 	for _, text := range []string{
-		"cqrsflow service key v1", keyID, expires, command.GetRef(), commandType, to.String(), "application/json",
-		noTime, noVersion, noMetadata, string(value),
+		"cqrsflow service key v1", keyID, signed, expires, r.target().Topic("bank.commands"), command.GetRef(),
+		commandType, to.String(), "application/json", noTime, noVersion, noMetadata, string(value),
 	} {
 		mac.Write(binary.BigEndian.AppendUint32(nil, uint32(len(text))))
 		mac.Write([]byte(text))
@@ -125,15 +132,13 @@ func (r *run) serviceCommand(to stream, command body, keyTenant string) validate
 		"ce_id":      command.GetRef(),
 		"ce_type":    commandType,
 		"ce_subject": to.aggregate + "/" + to.id,
-		"cqrs-auth":  fmt.Sprintf("v1;service-key=%s;expires=%s;mac=%s", keyID, expires, signature),
+		"cqrs-auth":  fmt.Sprintf("v1;service-key=%s;signed=%s;expires=%s;mac=%s", keyID, signed, expires, signature),
 	}}
 }
 
-// publish writes a record to the commands topic of the accounts. A restore would refuse a topic that has commands.
+// publish writes a record to the commands topic of the accounts. The caller must hold r.restoring, because a restore
+// would refuse a topic that has commands.
 func (r *run) publish(command validate.Record) {
-	r.restoring.RLock()
-	defer r.restoring.RUnlock()
-
 	record := &kgo.Record{Topic: r.target().Topic("bank.commands"), Key: []byte(command.Key), Value: command.Value}
 	for name, value := range command.Headers {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})

@@ -207,10 +207,11 @@ func (p *Process) signer(service string) *signature.Signer {
 	}
 
 	return &signature.Signer{
-		Keys:  p.commandKeys,
-		As:    principal.Principal{Kind: principal.Service, ID: service},
-		Valid: p.signatureValidity(),
-		Clock: kafkaclient.Now,
+		Keys:   p.commandKeys,
+		Prefix: p.Settings.General.Prefix,
+		As:     principal.Principal{Kind: principal.Service, ID: service},
+		Valid:  p.signatureValidity(),
+		Clock:  kafkaclient.Now,
 	}
 }
 

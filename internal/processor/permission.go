@@ -120,6 +120,21 @@ type sender struct {
 var errCopiedRecord = errors.New(
 	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
 
+// errSignedBeforeRestore denies a record that may be a copy of a command that the former system did not accept. A backup
+// does not contain the signatures of such commands.
+var errSignedBeforeRestore = fmt.Errorf("%w, because it was signed before the log was restored", signature.ErrExpired)
+
+// wasSignedBeforeRestore reports whether a restore began between the signing of a verified command and its arrival.
+func (p *partition) wasSignedBeforeRestore(cmd *wire.Command, received time.Time) bool {
+	if p.recovery == nil || p.recovery.Restored == 0 {
+		return false
+	}
+
+	// A restore appears to begin after the arrival if its clock was ahead. That must not deny every command until then.
+	restored := time.UnixMilli(p.recovery.Restored)
+	return !received.Before(restored) && signature.SignedAt(cmd).Before(restored)
+}
+
 // verifySender verifies the signature of a command, and sets the command's principal. An error means that the store has
 // failed.
 func (s *step) verifySender(
@@ -131,16 +146,22 @@ func (s *step) verifySender(
 ) error {
 	signer := &s.scratch.sender
 	*signer = sender{reactor: s.auth.keys == nil}
+	topic := part.topics.Commands
+	received := receivedAt(rec, now)
 	switch {
 	case signature.HasServiceKey(cmd):
-		signer.principal, signer.verifyErr = s.auth.services.Verify(cmd, contentType, rec.Value, receivedAt(rec, now))
+		signer.principal, signer.verifyErr = s.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
 		signer.signed = signer.verifyErr == nil
 		signer.serviceKey = true
 		signer.reactor = false
 	case s.auth.keys != nil && cmd.Auth != "":
-		message := signature.MessageOf(cmd, contentType, rec.Value)
-		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, receivedAt(rec, now))
+		message := signature.MessageOf(topic, cmd, contentType, rec.Value)
+		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, received)
 		signer.signed = signer.verifyErr == nil
+	}
+
+	if signer.signed && part.wasSignedBeforeRestore(cmd, received) {
+		*signer = sender{verifyErr: errSignedBeforeRestore, serviceKey: signer.serviceKey}
 	}
 
 	if signer.signed {

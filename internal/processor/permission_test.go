@@ -79,6 +79,7 @@ func signed(
 		c.ID = publish.NewCommandID()
 	}
 
+	c.Aggregate = "account"
 	s := signature.Signer{Keys: k, As: who, Valid: time.Minute, Clock: func() time.Time { return at }}
 	if err := s.Sign(&c, record.JSON, body); err != nil {
 		t.Fatal(err)
@@ -552,7 +553,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		}
 		cmd := c
 		l := &loadedStream{Snapshot: typ.EmptySnapshot()}
-		p := &partition{typ: typ, store: scratchPartition(t, 1000).store}
+		p := &partition{typ: typ, topics: accountTopics, store: scratchPartition(t, 1000).store}
 		if err := s.verifySender(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -14,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // The authorizer permits everything, so each denial comes from the rules for service keys.
@@ -40,7 +42,8 @@ func TestServiceKeys(t *testing.T) {
 	signedByService := func(operation string) wire.Command {
 		c := command("alice", operation)
 		c.ID = publish.NewCommandID()
-		require.NoError(t, key.Sign(&c, record.JSON, amount(1)))
+		c.Aggregate = "account"
+		require.NoError(t, key.Sign("", &c, record.JSON, amount(1)))
 		return c
 	}
 
@@ -56,7 +59,7 @@ func TestServiceKeys(t *testing.T) {
 		require.NoError(t, err)
 
 		revoked := signedByService("deposit")
-		require.NoError(t, revokedKey.Sign(&revoked, record.JSON, amount(1)))
+		require.NoError(t, revokedKey.Sign("", &revoked, record.JSON, amount(1)))
 		l.do(publisher, revoked, amount(1))
 		l.do(publisher, signedByService("withdraw"), amount(1))
 		l.do(publisher, signedByService("deposit"), amount(1)) // its outcome arrives after the hook was called
@@ -107,4 +110,59 @@ func TestAnUnsignedCommandReachesNoTenant(t *testing.T) {
 	outcome := l.do(l.publisher(), unsigned, amount(1))
 	require.Equal(t, event.Denied, outcome.Kind)
 	require.Contains(t, outcome.Message, "an unsigned command cannot name a tenant")
+}
+
+// A copy of a signed record must have no effect where the window does not know the original.
+func TestASignatureIsOnlyForItsLog(t *testing.T) {
+	t.Parallel()
+	keys := keyring(t, secret.GenerateText("system"))
+	keyText := secret.GenerateText("billing-1")
+	serviceKey, err := signature.ParseServiceKey(keyText)
+	require.NoError(t, err)
+
+	services, err := signature.ParseServices(keyText+";service=billing", keys)
+	require.NoError(t, err)
+
+	now := time.Now()
+	byApplication := command("alice", "deposit")
+	byApplication.ID = "c-1"
+	byApplication.Aggregate = "account"
+	byService := byApplication
+	signer := signature.Signer{Keys: keys, Prefix: "p1", As: ada}
+	require.NoError(t, signer.Sign(&byApplication, record.JSON, amount(1)))
+	require.NoError(t, serviceKey.Sign("p1", &byService, record.JSON, amount(1)))
+
+	// All records arrive a minute after they were signed.
+	rec := &kgo.Record{Value: amount(1)}
+	received := now.Add(time.Minute)
+	restoredAfter := func(d time.Duration) *topology.Recovery {
+		return &topology.Recovery{Restored: now.Add(d).UnixMilli()}
+	}
+	for name, tc := range map[string]struct {
+		prefix, aggregate string
+		recovery          *topology.Recovery
+		want              error
+	}{
+		"its own topic":                   {"p1", "account", nil, nil},
+		"another aggregate type":          {"p1", "visit", nil, signature.ErrSignature},
+		"another prefix":                  {"p2", "account", nil, signature.ErrSignature},
+		"restored before the signing":     {"p1", "account", restoredAfter(-time.Second), nil},
+		"restored after the signing":      {"p1", "account", restoredAfter(50 * time.Second), signature.ErrExpired},
+		"restored with a clock far ahead": {"p1", "account", restoredAfter(time.Hour), nil},
+	} {
+		for sender, cmd := range map[string]wire.Command{"application": byApplication, "service": byService} {
+			t.Run(name+"/"+sender, func(t *testing.T) {
+				t.Parallel()
+				part := scratchPartition(t, 1000)
+				part.topics = topology.TopicsOf(tc.prefix, tc.aggregate)
+				part.recovery = tc.recovery
+				cmd.Aggregate = tc.aggregate
+
+				s := step{auth: authChecker{keys: keys, services: services}}
+				require.NoError(t, s.verifySender(part, rec, &cmd, record.JSON, received))
+				require.ErrorIs(t, s.scratch.sender.verifyErr, tc.want)
+				require.Equal(t, tc.want == nil, cmd.Principal != "", "whether the command has a principal")
+			})
+		}
+	}
 }

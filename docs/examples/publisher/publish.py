@@ -14,14 +14,15 @@ from confluent_kafka import KafkaException, Producer
 VALID_SECONDS = 300
 
 
-def sign(service_key, stream, command_type, command_id, body):
+def sign(service_key, topic, stream, command_type, command_id, body):
     """Returns the header cqrs-auth, as docs/format/principal.md specifies it."""
     key_id, secret = service_key.split(":", 1)
-    expires = str(time.time_ns() // 1000 + VALID_SECONDS * 1_000_000)
+    now = time.time_ns() // 1000
+    signed, expires = str(now), str(now + VALID_SECONDS * 1_000_000)
     effective_time, expected_version, metadata = "", "", ""  # the record has none of these headers
     texts = [
-        "cqrsflow service key v1", key_id, expires, command_id, command_type, stream, "application/json",
-        effective_time, expected_version, metadata, body,
+        "cqrsflow service key v1", key_id, signed, expires, topic, command_id, command_type, stream,
+        "application/json", effective_time, expected_version, metadata, body,
     ]
 
     mac = hmac.new(base64.b64decode(secret), digestmod="sha256")
@@ -30,7 +31,7 @@ def sign(service_key, stream, command_type, command_id, body):
         mac.update(len(data).to_bytes(4, "big") + data)
 
     encoded = base64.urlsafe_b64encode(mac.digest()).decode().rstrip("=")
-    return f"v1;service-key={key_id};expires={expires};mac={encoded}"
+    return f"v1;service-key={key_id};signed={signed};expires={expires};mac={encoded}"
 
 
 def raise_error(error, _record):
@@ -52,7 +53,7 @@ def main():
     headers = {
         "ce_id": command_id,
         "ce_type": command_type,
-        "cqrs-auth": sign(os.environ["SERVICE_KEY"], stream, command_type, command_id, body),
+        "cqrs-auth": sign(os.environ["SERVICE_KEY"], topic, stream, command_type, command_id, body),
     }
     key = stream
     if stream.count("/") == 2:  # in a consistency boundary, such as */wallet/w-1

@@ -305,7 +305,7 @@ func TestReactionsAreSigned(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m := signature.MessageOf(&c, content, recs[0].Value)
+	m := signature.MessageOf(recs[0].Topic, &c, content, recs[0].Value)
 	if who, err := keys.Verify([]byte(c.Auth), &m, recs[0].Timestamp); err != nil || who.String() != "service:react" {
 		t.Errorf("Verify returned %s, %v, want service:react", who, err)
 	}

@@ -25,7 +25,7 @@ func TestCommandsAreSigned(t *testing.T) {
 	f := newFixture(t, func(c *Config) { c.Signer = &signature.Signer{Keys: keys} })
 	var signed []string
 	f.processor.override = func(c wire.Command, _, contentType string, body []byte) (wire.Outcome, error) {
-		m := signature.MessageOf(&c, contentType, body)
+		m := signature.MessageOf("cqrsflow.order.commands", &c, contentType, body)
 		p, err := keys.Verify([]byte(c.Auth), &m, time.Now())
 		if err != nil {
 			t.Errorf("%s: %v", c.Type, err)

@@ -12,7 +12,7 @@ import (
 // due.
 func TestDeadlineIsSigned(t *testing.T) {
 	signed := func(deadline string) []byte {
-		message := MessageOf(&wire.Command{ID: "c-1", Stream: "s-1", Deadline: deadline}, "", nil)
+		message := MessageOf(orderTopic, &wire.Command{ID: "c-1", Stream: "s-1", Deadline: deadline}, "", nil)
 		return appendSigned(nil, &message, &principal.Principal{}, "key", 1)
 	}
 	if bytes.Equal(signed("payUntil"), signed("")) {

@@ -28,7 +28,7 @@ func ExampleSigner() {
 
 	for _, stream := range []event.StreamID{"o-1", "o-2"} {
 		command.Stream = stream
-		message := signature.MessageOf(&command, "application/json", body)
+		message := signature.MessageOf("cqrsflow.order.commands", &command, "application/json", body)
 		sender, err := keys.Verify([]byte(command.Auth), &message, time.Now())
 		fmt.Println(stream, sender, err == nil)
 	}

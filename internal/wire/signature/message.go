@@ -15,8 +15,11 @@ import (
 // that affect the decision, and the metadata. The values must match the published record, because the verifier reads
 // them from the record.
 type Message struct {
+	// Topic is the name of the commands topic. It names the system's prefix, and the aggregate type or its boundary.
+	// Several systems can share a key, and several aggregate types can handle one type of command.
+	Topic     string
 	CommandID string
-	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder". It also determines the aggregate type.
+	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
 	Type string
 	// Stream includes the tenant, so a command cannot be moved to another tenant.
 	Stream event.StreamKey
@@ -48,13 +51,13 @@ type Message struct {
 
 // MessageOf returns the signed parts of a command, for signing or for verification. An empty content type means
 // application/json.
-func MessageOf(c *wire.Command, contentType string, body []byte) Message {
+func MessageOf(topic string, c *wire.Command, contentType string, body []byte) Message {
 	if contentType == "" {
 		contentType = "application/json"
 	}
 
 	return Message{
-		CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
+		Topic: topic, CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
 		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,
 		Metadata: c.Metadata.String(), Prepared: c.Prepared, Body: body,
 		Cause: c.Cause, After: c.After, SourceTime: c.SourceTime, Replay: c.Replay,
@@ -74,6 +77,7 @@ func appendSigned(b []byte, m *Message, p *principal.Principal, keyID string, ex
 	b = appendText(b, keyID)
 	b = binary.BigEndian.AppendUint64(b, uint64(expires))
 	b = appendPrincipal(b, p)
+	b = appendText(b, m.Topic)
 	b = appendText(b, m.CommandID)
 	b = appendText(b, m.Type)
 	b = appendText(b, string(m.Stream))

@@ -22,9 +22,9 @@ func TestOptionalPartsOfACommandAreSigned(t *testing.T) {
 		{Prepared: "a=1"},
 	}
 	for i := range commands {
-		header := sign(t, k, ada, MessageOf(&commands[i], "", nil))
+		header := sign(t, k, ada, MessageOf(orderTopic, &commands[i], "", nil))
 		for j := range commands {
-			other := MessageOf(&commands[j], "", nil)
+			other := MessageOf(orderTopic, &commands[j], "", nil)
 			if _, err := k.Verify(header, &other, now); (err == nil) != (i == j) {
 				t.Errorf("the signature of command %d for command %d: got %v", i, j, err)
 			}

@@ -26,9 +26,11 @@ var (
 	ada     = principal.Principal{Kind: principal.User, ID: "u-1", Roles: []string{"auditor", "clerk"}, Session: "s-1"}
 )
 
+const orderTopic = "cqrsflow.order.commands"
+
 func place() Message {
 	return Message{
-		CommandID: "c-1", Type: "order.v1.PlaceOrder", Stream: "o-1", ContentType: "application/json",
+		Topic: orderTopic, CommandID: "c-1", Type: "order.v1.PlaceOrder", Stream: "o-1", ContentType: "application/json",
 		Time: now, ExpectedVersion: new(event.Version(3)), Variant: "b", Body: []byte(`{"customer":"u-1"}`),
 	}
 }
@@ -81,15 +83,16 @@ func TestSignAndVerify(t *testing.T) {
 // side. The expected values were computed by another program, from docs/format/principal.md.
 func TestGoldenBytes(t *testing.T) {
 	k, m := keyring(t, "a"), place()
-	const want = "v1;key=a;user=u-1;roles=auditor,clerk;session=s-1;expires=1777636860000000;mac=HgRnOoeUoaLhT_adbMlie4z4lbfI0uifM7LKEOoEoSo"
+	const want = "v1;key=a;user=u-1;roles=auditor,clerk;session=s-1;expires=1777636860000000;mac=iuBl4c1F-4w6yCMTCkG7Y-46kPQQIgIu1xovjLeilfY"
 	if got := string(sign(t, k, ada, m)); got != want {
 		t.Errorf("the header is\n%s, want\n%s", got, want)
 	}
 
-	const signed = "63717273666c6f77207072696e636970616c2076310a0000000161000650c055947700000000047573657200000003752d3100000003732d31000000" +
-		"020000000761756469746f7200000005636c65726b00000003632d31000000136f726465722e76312e506c6163654f72646572000000036f2d310000" +
-		"00106170706c69636174696f6e2f6a736f6e010000000069f495c0000000000000000000000003000000016200000000478781d32cd0bfce77964b2e" +
-		"e8759e7a0cbcfb17454a9c4870422c3e17b4e04a"
+	const signed = "63717273666c6f77207072696e636970616c2076310a0000000161000650c05594770000000004757365720000000375" +
+		"2d3100000003732d31000000020000000761756469746f7200000005636c65726b0000001763717273666c6f772e6f72" +
+		"6465722e636f6d6d616e647300000003632d31000000136f726465722e76312e506c6163654f72646572000000036f2d" +
+		"31000000106170706c69636174696f6e2f6a736f6e010000000069f495c0000000000000000000000003000000016200" +
+		"000000478781d32cd0bfce77964b2ee8759e7a0cbcfb17454a9c4870422c3e17b4e04a"
 	if got := fmt.Sprintf("%x", appendSigned(nil, &m, &ada, "a", expires.UnixMicro())); got != signed {
 		t.Errorf("the signed bytes are\n%s, want\n%s", got, signed)
 	}

@@ -16,10 +16,16 @@ import (
 
 // serviceHeaderPrefix begins the header cqrs-auth of a command that a service key has signed:
 //
-//	v1;service-key=billing-1;expires=1790000000123456;mac=<base64url>
+//	v1;service-key=billing-1;signed=1789999700123456;expires=1790000000123456;mac=<base64url>
 //
 // The header names no principal, so the holder of the key has no way to claim one.
 const serviceHeaderPrefix = version + ";service-key="
+
+// serviceHeader contains the values of that header, except for the MAC. The times are in microseconds since 1970.
+type serviceHeader struct {
+	keyID           string
+	signed, expires int64
+}
 
 // signedByService is the first text in the input of a service key's HMAC.
 const signedByService = "cqrsflow service key v1"
@@ -57,42 +63,44 @@ func parseServiceKey(text string) (*ServiceKey, error) {
 	return &ServiceKey{id: id, secret: secret.Of(key)}, nil
 }
 
-// Sign sets c.Auth to a signature that is valid for [DefaultValid]. Use it as the Sign function of a
-// publish.Config. The command, including its ID, and its body must be exactly as they will be published. The
+// Sign sets c.Auth to a signature that is valid for [DefaultValid], in the system whose topics have the given prefix.
+// The command, including its ID and its aggregate type, and its body must be exactly as they will be published. The
 // error is [ErrSystemOnly] if the command has a field that only the application may set.
-func (k *ServiceKey) Sign(c *wire.Command, contentType string, body []byte) error {
+func (k *ServiceKey) Sign(prefix string, c *wire.Command, contentType string, body []byte) error {
 	if err := checkSystemFields(c); err != nil {
 		return err
 	}
 
-	message := MessageOf(c, contentType, body)
-	c.Auth = k.header(&message, time.Now().Add(DefaultValid).UnixMicro())
+	message := MessageOf(commandsTopic(prefix, c), c, contentType, body)
+	now := time.Now()
+	c.Auth = k.header(&message, now.UnixMicro(), now.Add(DefaultValid).UnixMicro())
 	return nil
 }
 
-// header returns the value of cqrs-auth. expires is in microseconds since 1970.
+// header returns the value of cqrs-auth. The times are in microseconds since 1970.
 //
 // The input of the HMAC consists only of texts, so that a publisher in another language needs only a few lines. See
 // docs/format/principal.md.
-func (k *ServiceKey) header(m *Message, expires int64) string {
+func (k *ServiceKey) header(m *Message, signed, expires int64) string {
+	signedText := strconv.FormatInt(signed, 10)
 	expiresText := strconv.FormatInt(expires, 10)
 	var expectedVersion string
 	if m.ExpectedVersion != nil {
 		expectedVersion = strconv.FormatInt(int64(*m.ExpectedVersion), 10)
 	}
 
-	var signed []byte
+	var input []byte
 	for _, text := range []string{
-		signedByService, k.id, expiresText, m.CommandID, m.Type, string(m.Stream), m.ContentType,
+		signedByService, k.id, signedText, expiresText, m.Topic, m.CommandID, m.Type, string(m.Stream), m.ContentType,
 		microsText(m.Time), expectedVersion, m.Metadata, string(m.Body),
 	} {
-		signed = appendText(signed, text)
+		input = appendText(input, text)
 	}
 
 	sum := hmac.New(sha256.New, k.secret.Reveal())
-	sum.Write(signed)
+	sum.Write(input)
 	mac := base64.RawURLEncoding.EncodeToString(sum.Sum(nil))
-	return serviceHeaderPrefix + k.id + ";expires=" + expiresText + ";mac=" + mac
+	return serviceHeaderPrefix + k.id + ";signed=" + signedText + ";expires=" + expiresText + ";mac=" + mac
 }
 
 // ErrSystemOnly means that a command with a service key has a header that only the application may set. It wraps

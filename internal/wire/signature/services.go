@@ -28,9 +28,9 @@ var (
 	// ErrOtherTenant means that the command is for a tenant to which its principal does not belong.
 	ErrOtherTenant = fmt.Errorf("%w: the principal does not belong to the tenant that the command names",
 		event.ErrInvalid)
-	// ErrValidTooLong means that the signature expires more than an hour after the command was received.
-	ErrValidTooLong = fmt.Errorf("%w: cqrs-auth must expire within an hour; expires is in microseconds since 1970",
-		event.ErrInvalid)
+	// ErrValidTooLong means that the signature expires more than an hour after the command was signed or received.
+	ErrValidTooLong = fmt.Errorf("%w: cqrs-auth must expire within an hour; signed and expires are in microseconds "+
+		"since 1970", event.ErrInvalid)
 )
 
 // Services verifies the commands that a [ServiceKey] has signed. Create it with [ParseServices]. The zero value has no
@@ -155,30 +155,32 @@ func (s Services) checkDistinct(key *ServiceKey, system *Keyring) error {
 // HasServiceKey reports whether a command claims to be signed with a service key. It verifies nothing.
 func HasServiceKey(c *wire.Command) bool { return strings.HasPrefix(c.Auth, serviceHeaderPrefix) }
 
-// Verify verifies c.Auth, and returns the principal that is configured for its key. The argument now is as for
-// [Keyring.Verify]. The errors are those of [Keyring.Verify], and [ErrSystemOnly], [ErrOtherTenant] and
-// [ErrValidTooLong]. After an error, the returned principal is anonymous.
-func (s Services) Verify(c *wire.Command, contentType string, body []byte, now time.Time) (principal.Principal, error) {
-	keyID, expires, err := parseServiceHeader(c.Auth)
+// Verify verifies c.Auth for a command in the given topic, and returns the principal that is configured for its key.
+// The argument now is as for [Keyring.Verify]. The errors are those of [Keyring.Verify], and [ErrSystemOnly],
+// [ErrOtherTenant] and [ErrValidTooLong]. After an error, the returned principal is anonymous.
+func (s Services) Verify(
+	topic string, c *wire.Command, contentType string, body []byte, now time.Time,
+) (principal.Principal, error) {
+	h, err := parseServiceHeader(c.Auth)
 	if err != nil {
 		return principal.Principal{}, err
 	}
 
-	sender, isKnown := s.byKeyID[keyID]
+	sender, isKnown := s.byKeyID[h.keyID]
 	if !isKnown {
 		return principal.Principal{}, ErrUnknownKey
 	}
 
 	// Comparing the whole header also rejects other spellings of the same values, which would pass as new signatures.
-	message := MessageOf(c, contentType, body)
-	expected := sender.key.header(&message, expires)
+	message := MessageOf(topic, c, contentType, body)
+	expected := sender.key.header(&message, h.signed, h.expires)
 	isOwnTenant := c.Tenant == "" || c.Tenant == sender.principal.Tenant
 	switch {
 	case !hmac.Equal([]byte(c.Auth), []byte(expected)): // in constant time
 		return principal.Principal{}, ErrSignature
-	case now.UnixMicro() > expires:
+	case now.UnixMicro() > h.expires:
 		return principal.Principal{}, ErrExpired
-	case now.Add(maxServiceValidity).UnixMicro() < expires:
+	case h.expires > min(h.signed, now.UnixMicro())+maxServiceValidity.Microseconds():
 		return principal.Principal{}, ErrValidTooLong
 	case !isOwnTenant && !sender.anyTenant:
 		return principal.Principal{}, ErrOtherTenant
@@ -191,18 +193,21 @@ func (s Services) Verify(c *wire.Command, contentType string, body []byte, now t
 	return sender.principal, nil
 }
 
-// parseServiceHeader returns the key's ID and the expiry time of a header that ServiceKey.header has written.
-func parseServiceHeader(value string) (keyID string, expires int64, err error) {
+// parseServiceHeader parses a header that ServiceKey.header has written.
+func parseServiceHeader(value string) (serviceHeader, error) {
 	rest, hasPrefix := strings.CutPrefix(value, serviceHeaderPrefix)
-	keyID, rest, _ = strings.Cut(rest, ";expires=")
+	keyID, rest, _ := strings.Cut(rest, ";signed=")
+	signedText, rest, _ := strings.Cut(rest, ";expires=")
 	expiresText, _, hasMAC := strings.Cut(rest, ";mac=")
-	expires, err = strconv.ParseInt(expiresText, 10, 64)
-	if !hasPrefix || !hasMAC || err != nil {
-		return "", 0, fmt.Errorf("%w: the header cqrs-auth is not %s<ID>;expires=<microseconds>;mac=<base64url>",
+	signed, signedErr := strconv.ParseInt(signedText, 10, 64)
+	expires, expiresErr := strconv.ParseInt(expiresText, 10, 64)
+	if !hasPrefix || !hasMAC || signedErr != nil || expiresErr != nil {
+		return serviceHeader{}, fmt.Errorf("%w: the header cqrs-auth is not "+
+			"%s<ID>;signed=<microseconds>;expires=<microseconds>;mac=<base64url>",
 			event.ErrMalformed, serviceHeaderPrefix)
 	}
 
-	return keyID, expires, nil
+	return serviceHeader{keyID: keyID, signed: signed, expires: expires}, nil
 }
 
 // MaxValid returns how long a signature of one of the services can be valid. It is 0 if there are no services.

@@ -34,17 +34,17 @@ func payment() wire.Command {
 
 // signAnything signs like a publisher that does not check its own command.
 func signAnything(key *ServiceKey, c *wire.Command, valid time.Duration) {
-	message := MessageOf(c, jsonType, nil)
-	c.Auth = key.header(&message, time.Now().Add(valid).UnixMicro())
+	message := MessageOf(orderTopic, c, jsonType, nil)
+	c.Auth = key.header(&message, time.Now().UnixMicro(), time.Now().Add(valid).UnixMicro())
 }
 
 func TestAServiceKeyProvesItsConfiguredPrincipal(t *testing.T) {
 	key, services := newService(t, ";service=billing;roles=clerk,auditor;tenant=acme")
 	command := payment()
-	require.NoError(t, key.Sign(&command, jsonType, []byte("{}")))
+	require.NoError(t, key.Sign("", &command, jsonType, []byte("{}")))
 	require.True(t, HasServiceKey(&command))
 
-	got, err := services.Verify(&command, jsonType, []byte("{}"), time.Now())
+	got, err := services.Verify(orderTopic, &command, jsonType, []byte("{}"), time.Now())
 	require.NoError(t, err)
 	require.Equal(t, principal.Principal{Kind: principal.Service, ID: "billing", Roles: []string{"auditor", "clerk"},
 		Tenant: "acme"}, got)
@@ -59,9 +59,10 @@ func TestTheSignatureOfAServiceKeyIsStable(t *testing.T) {
 	command.Time = time.Unix(1_700_000_000, 0)
 	command.ExpectedVersion = new(event.Version(3))
 	command.Metadata = event.Metadata{"channel": "web"}
-	message := MessageOf(&command, "", []byte("{}"))
-	require.Equal(t, "v1;service-key=billing-1;expires=1790000000000000;mac=a-QsYXxKTOAayAfP8RUFoiyFs7k8y9ckQhExznfXwGc",
-		key.header(&message, 1_790_000_000_000_000))
+	message := MessageOf(orderTopic, &command, "", []byte("{}"))
+	require.Equal(t, "v1;service-key=billing-1;signed=1789999700000000;expires=1790000000000000;"+
+		"mac=3BNlOXY1RC1qjNcN1rEQ2WkvvkAkBWLds65ULkz0Uuo",
+		key.header(&message, 1_789_999_700_000_000, 1_790_000_000_000_000))
 }
 
 func TestAServiceKeyCoversTheCommand(t *testing.T) {
@@ -76,23 +77,24 @@ func TestAServiceKeyCoversTheCommand(t *testing.T) {
 		"metadata":         func(c *wire.Command) { c.Metadata = event.Metadata{"a": "b"} },
 		"key":              func(c *wire.Command) { c.Auth = strings.Replace(c.Auth, "billing-1", "other", 1) },
 		"spelling":         func(c *wire.Command) { c.Auth = strings.Replace(c.Auth, "expires=", "expires=0", 1) },
+		"signing time":     func(c *wire.Command) { c.Auth = strings.Replace(c.Auth, "signed=", "signed=1", 1) },
 		"added claim":      func(c *wire.Command) { c.Auth += ";roles=admin" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			command := payment()
 			signAnything(key, &command, time.Minute)
 			change(&command)
-			_, err := services.Verify(&command, jsonType, nil, time.Now())
+			_, err := services.Verify(orderTopic, &command, jsonType, nil, time.Now())
 			require.ErrorIs(t, err, ErrSignature)
 		})
 	}
 
 	command := payment()
 	signAnything(key, &command, time.Minute)
-	_, err := services.Verify(&command, jsonType, []byte("{}"), time.Now())
+	_, err := services.Verify(orderTopic, &command, jsonType, []byte("{}"), time.Now())
 	require.ErrorIs(t, err, ErrSignature, "another body")
 
-	_, err = services.Verify(&command, "application/protobuf", nil, time.Now())
+	_, err = services.Verify(orderTopic, &command, "application/protobuf", nil, time.Now())
 	require.ErrorIs(t, err, ErrSignature, "another content type")
 }
 
@@ -111,10 +113,10 @@ func TestAServiceKeyClaimsNothingOfTheApplication(t *testing.T) {
 		t.Run(header, func(t *testing.T) {
 			command := payment()
 			claim(&command)
-			require.ErrorIs(t, key.Sign(&command, jsonType, nil), ErrSystemOnly)
+			require.ErrorIs(t, key.Sign("", &command, jsonType, nil), ErrSystemOnly)
 
 			signAnything(key, &command, time.Minute)
-			_, err := services.Verify(&command, jsonType, nil, time.Now())
+			_, err := services.Verify(orderTopic, &command, jsonType, nil, time.Now())
 			require.ErrorIs(t, err, ErrSystemOnly)
 			require.ErrorContains(t, err, header)
 		})
@@ -132,7 +134,7 @@ func TestAServiceKeyStaysInItsTenant(t *testing.T) {
 		command := payment()
 		command.Tenant = "acme"
 		signAnything(key, &command, time.Minute)
-		_, err := services.Verify(&command, jsonType, nil, time.Now())
+		_, err := services.Verify(orderTopic, &command, jsonType, nil, time.Now())
 		require.ErrorIs(t, err, want, "a key with %q", attributes)
 	}
 }
@@ -142,13 +144,25 @@ func TestAServiceKeyExpiresAndCanBeRevoked(t *testing.T) {
 	command := payment()
 	for valid, want := range map[time.Duration]error{-time.Second: ErrExpired, 2 * time.Hour: ErrValidTooLong} {
 		signAnything(key, &command, valid)
-		_, err := services.Verify(&command, jsonType, nil, time.Now())
+		_, err := services.Verify(orderTopic, &command, jsonType, nil, time.Now())
 		require.ErrorIs(t, err, want)
 	}
 
 	signAnything(key, &command, time.Minute)
-	_, err := Services{}.Verify(&command, jsonType, nil, time.Now())
+	_, err := Services{}.Verify(orderTopic, &command, jsonType, nil, time.Now())
 	require.ErrorIs(t, err, ErrUnknownKey)
+}
+
+// Otherwise the mistake would show only after a restore, which would deny all commands of the service.
+func TestASigningTimeInAnotherUnitIsRefused(t *testing.T) {
+	t.Parallel()
+	key, services := newService(t, ";service=billing")
+	command := payment()
+	message := MessageOf(orderTopic, &command, jsonType, nil)
+	command.Auth = key.header(&message, now.UnixMilli(), expires.UnixMicro())
+
+	_, err := services.Verify(orderTopic, &command, jsonType, nil, now)
+	require.ErrorIs(t, err, ErrValidTooLong)
 }
 
 func TestWrongServiceKeysAreRefused(t *testing.T) {

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -232,6 +233,7 @@ func (t *traffic) next() (command wire.Command, body []byte, err error) {
 	}
 
 	if t.guard != nil {
+		command.Aggregate = cmp.Or(command.Aggregate, t.typ.Name)
 		err = t.guard.signer.Sign(&command, record.Protobuf, body)
 	}
 

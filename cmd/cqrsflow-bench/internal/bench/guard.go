@@ -28,8 +28,9 @@ func (t *traffic) enableGuard() error {
 	}
 
 	g.signer = &signature.Signer{
-		Keys: g.keys,
-		As:   principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
+		Keys:   g.keys,
+		Prefix: t.prefix,
+		As:     principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
 	}
 	vocabulary, err := app.Vocabulary(&program.Set{Types: []*aggregates.Type{t.typ}})
 	if err != nil {

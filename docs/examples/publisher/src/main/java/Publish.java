@@ -42,7 +42,7 @@ public class Publish {
 
     record.headers().add("ce_id", commandId.getBytes(UTF_8));
     record.headers().add("ce_type", type.getBytes(UTF_8));
-    record.headers().add("cqrs-auth", sign(serviceKey, stream, type, commandId, body).getBytes(UTF_8));
+    record.headers().add("cqrs-auth", sign(serviceKey, topic, stream, type, commandId, body).getBytes(UTF_8));
 
     Map<String, Object> settings = Map.of("bootstrap.servers", brokers);
     try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
@@ -51,16 +51,18 @@ public class Publish {
   }
 
   /** Returns the header cqrs-auth, as docs/format/principal.md specifies it. */
-  static String sign(String serviceKey, String stream, String type, String commandId, String body)
+  static String sign(String serviceKey, String topic, String stream, String type, String commandId, String body)
       throws GeneralSecurityException {
     String[] idAndSecret = serviceKey.split(":", 2);
     String keyId = idAndSecret[0];
-    String expires = Long.toString(ChronoUnit.MICROS.between(Instant.EPOCH, Instant.now().plus(VALID)));
+    Instant now = Instant.now();
+    String signed = Long.toString(ChronoUnit.MICROS.between(Instant.EPOCH, now));
+    String expires = Long.toString(ChronoUnit.MICROS.between(Instant.EPOCH, now.plus(VALID)));
     // The record has none of these headers.
     String effectiveTime = "";
     String expectedVersion = "";
     String metadata = "";
-    List<String> texts = List.of("cqrsflow service key v1", keyId, expires, commandId, type, stream,
+    List<String> texts = List.of("cqrsflow service key v1", keyId, signed, expires, topic, commandId, type, stream,
         "application/json", effectiveTime, expectedVersion, metadata, body);
 
     Mac mac = Mac.getInstance("HmacSHA256");
@@ -72,6 +74,6 @@ public class Publish {
     }
 
     String encoded = Base64.getUrlEncoder().withoutPadding().encodeToString(mac.doFinal());
-    return "v1;service-key=" + keyId + ";expires=" + expires + ";mac=" + encoded;
+    return "v1;service-key=" + keyId + ";signed=" + signed + ";expires=" + expires + ";mac=" + encoded;
   }
 }
