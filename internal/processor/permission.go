@@ -120,8 +120,8 @@ type sender struct {
 var errCopiedRecord = errors.New(
 	"the record is a copy of a command that was not accepted; sign the command again to repeat it")
 
-// errSignedBeforeRestore denies a record that may be a copy of a command that the former system did not accept. A backup
-// does not contain the signatures of such commands.
+// errSignedBeforeRestore denies a record that may be a copy of a command that the former system did not accept. A
+// backup does not contain the signatures of such commands.
 var errSignedBeforeRestore = fmt.Errorf("%w, because it was signed before the log was restored", signature.ErrExpired)
 
 // wasSignedBeforeRestore reports whether a restore began between the signing of a verified command and its arrival.

@@ -30,7 +30,8 @@ const orderTopic = "cqrsflow.order.commands"
 
 func place() Message {
 	return Message{
-		Topic: orderTopic, CommandID: "c-1", Type: "order.v1.PlaceOrder", Stream: "o-1", ContentType: "application/json",
+		Topic:     orderTopic,
+		CommandID: "c-1", Type: "order.v1.PlaceOrder", Stream: "o-1", ContentType: "application/json",
 		Time: now, ExpectedVersion: new(event.Version(3)), Variant: "b", Body: []byte(`{"customer":"u-1"}`),
 	}
 }
