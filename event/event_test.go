@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -118,5 +119,32 @@ func TestSafeToRetry(t *testing.T) {
 
 	if err := event.Reject("no_way", "not %d", 7); err.Error() != "no_way: not 7" {
 		t.Error(err)
+	}
+}
+
+// Other systems store the key, so its form must not change.
+func TestIdempotencyKey(t *testing.T) {
+	t.Parallel()
+	original := event.Envelope{
+		Tenant: "acme", Aggregate: "order", Stream: "o-1", Version: 3, RecordedTime: time.UnixMicro(1790000000123456),
+	}
+	const want = "acme/order/o-1/3@1790000000123456"
+	if got := original.IdempotencyKey(); got != want {
+		t.Errorf("the key is %s, want %s", got, want)
+	}
+
+	restored := original
+	restored.Boundary = "sales"
+	restored.Partition = 1
+	restored.Offset = 2
+	restored.CommandOffset = 3
+	if got := restored.IdempotencyKey(); got != want {
+		t.Errorf("after a restore has moved the event, the key is %s, want %s", got, want)
+	}
+
+	replacement := original
+	replacement.RecordedTime = original.RecordedTime.Add(time.Microsecond)
+	if replacement.IdempotencyKey() == want {
+		t.Error("a new event with the version of a lost event has the same key")
 	}
 }

@@ -150,6 +150,28 @@ func TestIDsAreUnique(t *testing.T) {
 	}
 }
 
+func TestTheIDSurvivesARestore(t *testing.T) {
+	t.Parallel()
+	spec := outbound.Spec{On: []outbound.Handler{publishing("k", &schoolv1.Enrolment{})}}
+	idOf := func(e *event.Recorded) string {
+		records, err := spec.Records(e)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		return records[0].Headers["ce_id"]
+	}
+
+	restored := joined()
+	restored.Boundary = "other"
+	restored.Partition++
+	restored.Offset++
+	restored.CommandOffset++
+	if got, want := idOf(restored), idOf(joined()); got != want {
+		t.Errorf("after a restore has moved the event, the ID is %s, want %s", got, want)
+	}
+}
+
 func TestAFailingHandlerPreventsAllRecords(t *testing.T) {
 	invalid := outbound.On(func(*event.Recorded, *schoolv1.CourseJoined) (string, *schoolv1.ChangeEmail) {
 		return "k", &schoolv1.ChangeEmail{Email: "not an address"}

@@ -10,14 +10,14 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 )
 
-// A mail is sent for each shipped order. The function can be called twice for an event, so it passes on the event's ID.
-// subscriber.Part adds the subscriber to an application.
+// A mail is sent for each shipped order. The function can be called twice for an event, so it passes on the event's
+// idempotency key. subscriber.Part adds the subscriber to an application.
 func ExampleOn() {
 	send := func(_ context.Context, id, text string) error { fmt.Println(id, text); return nil }
 
 	_ = subscriber.Spec{Name: "shipping_mails", BeginAt: consumers.End, On: []subscriber.Handler{
 		subscriber.On(func(ctx context.Context, e *event.Recorded, _ *orderv1.OrderShipped) error {
-			key := e.Address().Origin(e.Version)
+			key := e.IdempotencyKey()
 			return send(ctx, key, "Your order "+string(e.Stream)+" is on its way.")
 		}),
 	}}

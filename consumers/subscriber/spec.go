@@ -83,8 +83,8 @@ type Handler struct {
 // If f fails, it is called again after a pause (see [Spec].RetryFor). If an event can never be handled, f must return
 // the result of consumers.DeadLetter. Package consumers describes the other errors.
 //
-// f can be called more than once for an event, for example after the process was killed. Give the receiving system an
-// idempotency key, such as e.Address().Origin(e.Version), which is unique across aggregate types and tenants.
+// f can be called more than once for an event, for example after the process was killed. Give the receiving system
+// e.IdempotencyKey(). Do not derive a key from the version or the position, because a restore can use these again.
 //
 // ctx ends after [Spec].Timeout, and when the process stops. To read states and lists or to run queries, get the App
 // from cqrsflow.FromContext. Calls with ctx run in the event's tenant, and continue its trace. A command that is sent

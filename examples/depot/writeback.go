@@ -2,6 +2,7 @@ package depot
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -31,9 +32,22 @@ func writeBack[E proto.Message](old *pgxpool.Pool) subscriber.Handler {
 			return err
 		}
 
-		_, err = old.Exec(ctx, `INSERT INTO events (stream_type, stream_id, version, type, data, created_at)
+		inserted, err := old.Exec(ctx, `INSERT INTO events (stream_type, stream_id, version, type, data, created_at)
 			VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT (stream_type, stream_id, version) DO NOTHING`,
 			e.Aggregate, e.Stream, e.Version, proto.MessageName(body).Name(), data, e.Time)
-		return err
+		if err != nil || inserted.RowsAffected() == 1 {
+			return err
+		}
+
+		// The call is a repetition, unless a restore has given the version of a lost event to this event.
+		var isRepetition bool
+		err = old.QueryRow(ctx, `SELECT created_at = $4 FROM events
+			WHERE stream_type = $1 AND stream_id = $2 AND version = $3`,
+			e.Aggregate, e.Stream, e.Version, e.Time).Scan(&isRepetition)
+		if err != nil || isRepetition {
+			return err
+		}
+
+		return consumers.DeadLetter(errors.New("the old table has another event with this version"))
 	})
 }

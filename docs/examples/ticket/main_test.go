@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,7 +41,7 @@ func TestSurvey(t *testing.T) {
 		}
 	}
 
-	for id := ""; id != "ticket/t-4/2"; {
+	for id := ""; !strings.HasPrefix(id, "ticket/t-4/2@"); {
 		select {
 		case id = <-sent:
 		case <-time.After(time.Minute):

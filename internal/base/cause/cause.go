@@ -128,7 +128,7 @@ func (c *Cause) Claim(command *wire.Command, body []byte) (id string, err error)
 	}
 
 	c.claims[address] = content
-	parts := []string{c.Subscriber, c.Event.Address().Origin(c.Event.Version), address.String()}
+	parts := []string{c.Subscriber, c.Event.IdempotencyKey(), address.String()}
 	return uuid.NewSHA1(namespace, []byte(strings.Join(parts, "\x00"))).String(), nil
 }
 

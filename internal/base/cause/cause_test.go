@@ -2,6 +2,7 @@ package cause_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -37,6 +38,14 @@ func TestTheIDDependsOnTheEventAndTheStream(t *testing.T) {
 	assert.NotEqual(t, id, mustClaim(t, newCall("charge", "globex", 1), "p-1", "body"))
 	assert.NotEqual(t, id, mustClaim(t, newCall("charge", "acme", 2), "p-1", "body"))
 	assert.NotEqual(t, id, mustClaim(t, newCall("charge", "acme", 1), "p-2", "body"))
+}
+
+// After a recovery, the target stream can still have the command of a lost event whose version is used again.
+func TestANewEventWithTheVersionOfALostEventHasAnotherID(t *testing.T) {
+	t.Parallel()
+	lost, replacement := newCall("charge", "acme", 1), newCall("charge", "acme", 1)
+	replacement.Event.RecordedTime = lost.Event.RecordedTime.Add(time.Microsecond)
+	assert.NotEqual(t, mustClaim(t, lost, "p-1", "body"), mustClaim(t, replacement, "p-1", "body"))
 }
 
 func TestACallSendsOneCommandToAStream(t *testing.T) {

@@ -27,7 +27,7 @@ var ErrDeclined = errors.New("the payment was declined")
 // paymentCalls returns the subscriber that charges and refunds.
 func paymentCalls(payments Payments) subscriber.Spec {
 	charge := func(ctx context.Context, e *event.Recorded, booked *bookingv1.Booked) error {
-		payment, err := payments.Charge(ctx, booked.Provider, e.Address().Origin(e.Version), booked.Cents)
+		payment, err := payments.Charge(ctx, booked.Provider, e.IdempotencyKey(), booked.Cents)
 		if errors.Is(err, ErrDeclined) {
 			return send(ctx, e.Stream, &bookingv1.Cancel{Reason: "declined"})
 		}
@@ -39,7 +39,7 @@ func paymentCalls(payments Payments) subscriber.Spec {
 	}
 
 	refund := func(ctx context.Context, e *event.Recorded, late *bookingv1.PaidTooLate) error {
-		if err := payments.Refund(ctx, late.Provider, e.Address().Origin(e.Version), late.Payment); err != nil {
+		if err := payments.Refund(ctx, late.Provider, e.IdempotencyKey(), late.Payment); err != nil {
 			return err
 		}
 

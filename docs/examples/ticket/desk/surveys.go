@@ -14,7 +14,7 @@ import (
 // Surveys is a subscriber that sends a survey when a ticket is closed.
 var Surveys = subscriber.Spec{Name: "surveys", BeginAt: consumers.End, On: []subscriber.Handler{
 	subscriber.On(func(ctx context.Context, e *event.Recorded, _ *ticketv1.Closed) error {
-		key := e.Address().Origin(e.Version)
+		key := e.IdempotencyKey()
 		return Send(ctx, key, "How did we do with ticket "+string(e.Stream)+"?")
 	}),
 }}

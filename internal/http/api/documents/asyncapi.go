@@ -388,8 +388,10 @@ func headerSchemas() map[string]*huma.Schema {
 			}, map[string]*huma.Schema{
 				"ce_specversion": text("1.0"),
 				"ce_source": text("The prefix of the topics and the aggregate type, such as " +
-					"`/cqrsflow/order` or `/cqrsflow/tenants/acme/order`. With `ce_id`, it identifies the event."),
-				"ce_id":      text("The stream ID, a slash and the version."),
+					"`/cqrsflow/order` or `/cqrsflow/tenants/acme/order`. With `ce_id` and `ce_recordedtime`, " +
+					"it identifies the event."),
+				"ce_id": text("The stream ID, a slash and the version. " +
+					"A restore can give the ID of a lost event to a new event."),
 				"ce_type":    text("The event's type."),
 				"ce_subject": subject,
 				"ce_transaction": text("If the command is a transaction: its type, a semicolon, and its " +
