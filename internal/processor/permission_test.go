@@ -556,7 +556,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 		}
 		cmd := c
 		l := &loadedStream{Snapshot: typ.EmptySnapshot()}
-		p := &partition{typ: typ, store: scratchPartition(t, 1000).store}
+		p := &partition{typ: typ, topics: accountTopics, store: scratchPartition(t, 1000).store}
 		if err := s.verifySender(p, r, &cmd, record.JSON, tc.now); err != nil {
 			t.Fatal(err)
 		}

@@ -15,8 +15,11 @@ import (
 // that affect the decision, and the metadata. The values must match the published record, because the verifier reads
 // them from the record.
 type Message struct {
+	// Topic is the name of the commands topic. It names the system's prefix, and the aggregate type or its boundary.
+	// Several systems can share a key, and several aggregate types can handle one type of command.
+	Topic     string
 	CommandID string
-	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder". It also determines the aggregate type.
+	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
 	Type string
 	// Stream includes the tenant, so a command cannot be moved to another tenant.
 	Stream event.StreamKey
@@ -42,31 +45,23 @@ type Message struct {
 	Cause             wire.Cause
 	After, SourceTime time.Time
 	Replay            wire.Replay
-	// Log is the aggregate type or boundary to which a reactor has sent the command, and is empty for other senders.
-	// Without it, a copy in the topic of another log would become a verified dead letter.
-	Log string
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
 
 // MessageOf returns the signed parts of a command, for signing or for verification. An empty content type means
 // application/json.
-func MessageOf(c *wire.Command, contentType string, body []byte) Message {
+func MessageOf(topic string, c *wire.Command, contentType string, body []byte) Message {
 	if contentType == "" {
 		contentType = "application/json"
 	}
 
-	message := Message{
-		CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
+	return Message{
+		Topic: topic, CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
 		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,
 		Metadata: c.Metadata.String(), Prepared: c.Prepared, Body: body,
 		Cause: c.Cause, After: c.After, SourceTime: c.SourceTime, Replay: c.Replay,
 	}
-	if c.Cause.Reactor != "" {
-		message.Log = c.Address().Log()
-	}
-
-	return message
 }
 
 // signedFor is the prefix of the signed bytes of a command. It ensures that a signature that was made for another
@@ -82,6 +77,7 @@ func appendSigned(b []byte, m *Message, p *principal.Principal, keyID string, ex
 	b = appendText(b, keyID)
 	b = binary.BigEndian.AppendUint64(b, uint64(expires))
 	b = appendPrincipal(b, p)
+	b = appendText(b, m.Topic)
 	b = appendText(b, m.CommandID)
 	b = appendText(b, m.Type)
 	b = appendText(b, string(m.Stream))
@@ -100,7 +96,7 @@ func appendSigned(b []byte, m *Message, p *principal.Principal, keyID string, ex
 	// unambiguous, because only the hash follows, and its length is fixed.
 	optional := []string{
 		m.Deadline, m.Metadata, m.Prepared,
-		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), m.Replay.String(), m.Log,
+		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), m.Replay.String(),
 	}
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]
