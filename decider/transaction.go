@@ -36,8 +36,8 @@ func Shared() Option {
 // one command of a tenant at a time.
 //
 // For clients, a transaction is an ordinary command with one endpoint, one outcome and one idempotency key. The stream
-// that the command is sent to, tx.Stream, is called the subject. The subject does not have to exist or to change. Only
-// the transaction's policy is checked, against the subject's state. The policies of the steps are not checked.
+// that the command is sent to, tx.Stream, is called the target. The target does not have to exist or to change. Only
+// the transaction's policy is checked, against the target's state. The policies of the steps are not checked.
 //
 // Like every handler, f must be pure. It can use up to 1,000 streams and append up to 1,000 events. The size limit for
 // one event (ProcessorConfig.EventBytes) applies to all of these events together.
@@ -82,7 +82,7 @@ var Step CommandOption = commandOptionFunc(func(h *handler) {
 // Tx gives the handler of a [Transaction] access to streams. Pass it to [Aggregate.Read] and [Aggregate.Do]. A Tx is
 // valid only until the handler returns, and is not safe for concurrent use.
 type Tx struct {
-	// CommandInfo describes the transaction. Its Stream is the ID of the subject, and its Version is the subject's
+	// CommandInfo describes the transaction. Its Stream is the ID of the target, and its Version is the target's
 	// version before the transaction.
 	CommandInfo
 	engine *aggregates.Tx

@@ -55,7 +55,7 @@ type Envelope struct {
 // Transaction identifies a command that may have changed several streams. The zero value means that the command was not
 // a transaction.
 type Transaction struct {
-	// Type is the full protobuf name of the command. Aggregate and Stream identify the subject, which is the stream
+	// Type is the full protobuf name of the command. Aggregate and Stream identify the target, which is the stream
 	// that the command was sent to.
 	Type, Aggregate string
 	Stream          StreamID

@@ -25,7 +25,7 @@ const (
 // events or discard them. The processor, `cqrsflow compare` and package decidertest all use Tx, with different Load
 // functions. It is not safe for concurrent use.
 type Tx struct {
-	// Command is the transaction's command. The stream that this command is sent to is called the subject.
+	// Command is the transaction's command. The stream that this command is sent to is called the target.
 	Command wire.Command
 	// Member returns the aggregate type that the application has registered under a name, or nil if the boundary has no
 	// such type.
@@ -37,7 +37,7 @@ type Tx struct {
 	// default variant.
 	Variants map[string]string
 
-	// Streams are the streams that the transaction has used, in order, beginning with the subject. Events are in the
+	// Streams are the streams that the transaction has used, in order, beginning with the target. Events are in the
 	// order of the steps.
 	Streams []*TxStream
 	Events  []TxEvent
@@ -61,7 +61,7 @@ type TxStream struct {
 	ID   event.StreamID
 	Snapshot
 	// Before is the stream before the transaction, as Tx.Load returned it. Commanded is true if the stream is the
-	// subject, or a step was attempted on it.
+	// target, or a step was attempted on it.
 	Before    Snapshot
 	Commanded bool
 }
@@ -79,17 +79,17 @@ type TxEvent struct {
 // Run decides the transaction. After an error, the caller must discard Events. A rejection is an *event.Rejection. Any
 // other error comes from Load or indicates a bug in the application. Run does not recover from panics.
 func (tx *Tx) Run(body any) error {
-	subject, err := tx.Read(tx.Command.Aggregate, tx.Command.Stream)
+	target, err := tx.Read(tx.Command.Aggregate, tx.Command.Stream)
 	if err != nil {
 		return err
 	}
 
-	subject.Commanded = true
-	if IsDeleted(subject.State) {
-		return RejectDeleted(subject.Type.Name, subject.ID)
+	target.Commanded = true
+	if IsDeleted(target.State) {
+		return RejectDeleted(target.Type.Name, target.ID)
 	}
 
-	err = tx.variant(subject.Type).Transact(tx, body)
+	err = tx.variant(target.Type).Transact(tx, body)
 	if tx.failed != nil {
 		return tx.failed
 	}

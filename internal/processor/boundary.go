@@ -112,8 +112,8 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 	result := &s.scratch.decision
 	if !errors.Is(err, errStuck) { // after a timeout, the trial's goroutine still uses tx
 		for i, stream := range tx.Streams {
-			isSubject := i == 0
-			if !isSubject && stream.Commanded {
+			isTarget := i == 0
+			if !isTarget && stream.Commanded {
 				result.others = append(result.others, loader.streams[i].id)
 			}
 		}
@@ -180,7 +180,7 @@ func (s *step) attachStreams(
 }
 
 // otherStreams returns the streams that contain the events of a repeated transaction, except for the transaction's
-// subject.
+// target.
 func otherStreams(outcome *wire.Outcome) (keys []event.StreamKey) {
 	for _, ref := range outcome.Events {
 		address := outcome.AddressOf(ref)

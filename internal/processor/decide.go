@@ -236,7 +236,7 @@ func (s *step) decide(
 
 	// 2. Load and replay.
 	streamKey := cmd.Address().Key()
-	subject, err := part.load(streamKey)
+	target, err := part.load(streamKey)
 	if err != nil && isUnreadable(err) {
 		outcome.Kind = event.Rejected
 		outcome.Code = wire.CodeStreamUndecodable
@@ -248,9 +248,9 @@ func (s *step) decide(
 		return err
 	}
 
-	outcome.Version = subject.Version
+	outcome.Version = target.Version
 	// Temporal queries require that recorded times never decrease within a stream, even after a clock was wrong.
-	outcome.RecordedTime = latest(outcome.RecordedTime, subject.RecordedTime)
+	outcome.RecordedTime = latest(outcome.RecordedTime, target.RecordedTime)
 	s.scratch.digest = s.scratch.digestOf(cmd, senderInput(&commandType, body), rec.Value)
 	outcome.Digest = s.scratch.digest[:]
 
@@ -266,8 +266,8 @@ func (s *step) decide(
 
 	// 3. Check permission. This comes before step 4, because a caller who has lost the permission must not get the
 	// state. A deleted stream is the exception: it has no state to reveal, and no owner who could be permitted.
-	repeatsOnDeleted := previous != nil && s.scratch.sender.verifyErr == nil && aggregates.IsDeleted(subject.State)
-	if !repeatsOnDeleted && !s.isPermitted(part, rec, cmd, &commandType, body, subject) {
+	repeatsOnDeleted := previous != nil && s.scratch.sender.verifyErr == nil && aggregates.IsDeleted(target.State)
+	if !repeatsOnDeleted && !s.isPermitted(part, rec, cmd, &commandType, body, target) {
 		if s.isOwnRepetition(cmd, previous) {
 			setOwnRepetition(outcome, previous)
 			return nil
@@ -304,7 +304,7 @@ func (s *step) decide(
 		outcome.Kind = event.Accepted
 		outcome.Replayed = previous.Offset != rec.Offset
 		outcome.Events = previous.Refs()
-		s.attachState(part, cmd, subject, outcome)
+		s.attachState(part, cmd, target, outcome)
 		if repeatsOnDeleted { // without a check of the permission, the other streams of a transaction stay hidden
 			return nil
 		}
@@ -313,17 +313,17 @@ func (s *step) decide(
 	}
 
 	// 5. Check the preconditions: the expected version, and the time of a deadline.
-	if cmd.ExpectedVersion != nil && *cmd.ExpectedVersion != subject.Version {
+	if cmd.ExpectedVersion != nil && *cmd.ExpectedVersion != target.Version {
 		outcome.Kind = event.Conflict
 		outcome.Code = wire.CodeVersionConflict
 		outcome.Message = fmt.Sprintf("expected version %d of %s, but it is %d",
-			*cmd.ExpectedVersion, cmd.Stream, subject.Version)
-		s.attachState(part, cmd, subject, outcome)
+			*cmd.ExpectedVersion, cmd.Stream, target.Version)
+		s.attachState(part, cmd, target, outcome)
 		return nil
 	}
 
 	if cmd.Deadline != "" &&
-		!aggregates.Due(subject.State, cmd.Deadline, deadlineTime(s.clock, rec, outcome.RecordedTime)) {
+		!aggregates.Due(target.State, cmd.Deadline, deadlineTime(s.clock, rec, outcome.RecordedTime)) {
 		outcome.Kind = event.Conflict
 		outcome.Code = wire.CodeNotDue
 		outcome.Message = fmt.Sprintf("the deadline %s of %s is not due", cmd.Deadline, cmd.Stream)
@@ -332,7 +332,7 @@ func (s *step) decide(
 
 	// 6. Decide.
 	cmd.RecordedTime = outcome.RecordedTime
-	cmd.Version = subject.Version
+	cmd.Version = target.Version
 	if cmd.Time.IsZero() {
 		cmd.Time = outcome.RecordedTime
 	}
@@ -340,7 +340,7 @@ func (s *step) decide(
 	cmd.Time = cmd.Time.Truncate(time.Microsecond)
 	current := &s.scratch.attempt
 	result := &s.scratch.decision
-	*current = attempt{cmd: cmd, body: body, subject: subject, transaction: commandType.Transaction}
+	*current = attempt{cmd: cmd, body: body, target: target, transaction: commandType.Transaction}
 
 	var claims []claim
 	err = s.decideWithVariant(part, current)
@@ -366,10 +366,10 @@ func (s *step) decide(
 	default:
 		// 7. Append.
 		outcome.Correction = previous != nil || cmd.Replay.Releases(wire.HoldDifferent)
-		subject = s.append(part, rec, key, claims, now, outcome)
+		target = s.append(part, rec, key, claims, now, outcome)
 	}
 
-	s.attachState(part, cmd, subject, outcome)
+	s.attachState(part, cmd, target, outcome)
 	return s.attachStreams(part, cmd, result.others, outcome)
 }
 
@@ -382,10 +382,10 @@ func (s *step) append(
 	claims []claim,
 	now time.Time,
 	outcome *wire.Outcome,
-) (subject *loadedStream) {
+) (target *loadedStream) {
 	cmd := s.scratch.attempt.cmd
 	result := &s.scratch.decision
-	subject = s.scratch.attempt.subject
+	target = s.scratch.attempt.target
 	outcome.Kind = event.Accepted
 	outcome.RecordedTime = cmd.RecordedTime
 	outcome.Events = s.scratch.refs[:0]
@@ -417,8 +417,8 @@ func (s *step) append(
 
 	for _, streamChange := range result.changes {
 		part.overlay.streams[streamChange.after.id] = streamChange.after
-		if streamChange.after.id == subject.id {
-			subject = streamChange.after
+		if streamChange.after.id == target.id {
+			target = streamChange.after
 		}
 	}
 
@@ -437,7 +437,7 @@ func (s *step) append(
 		}
 	}
 
-	accepted := store.Accepted{Offset: rec.Offset, Version: subject.Version}
+	accepted := store.Accepted{Offset: rec.Offset, Version: target.Version}
 	completeEntry(&accepted, outcome)
 	if s.scratch.attempt.transaction {
 		accepted.Steps = slices.Clone(outcome.Events)
@@ -446,7 +446,7 @@ func (s *step) append(
 	}
 
 	part.remember(entryKeyOf(key, &accepted), accepted)
-	return subject
+	return target
 }
 
 // fieldsOf returns a copy of a rejection's first field errors. It omits the others, to keep the outcome small.

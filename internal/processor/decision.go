@@ -15,8 +15,8 @@ import (
 type attempt struct {
 	cmd  *wire.Command
 	body any
-	// subject is the stream that the command is sent to.
-	subject *loadedStream
+	// target is the stream that the command is sent to.
+	target *loadedStream
 	// transaction reports whether the command spans several streams. This is unrelated to Kafka transactions.
 	transaction bool
 	variant     aggregates.Variant
@@ -36,7 +36,7 @@ type decision struct {
 	// are the keys of these fields.
 	loggedBodies [][]byte
 	keys         []personal.Key
-	// others are the streams, besides the subject, to which a transaction has sent a step. They are also set after a
+	// others are the streams, besides the target, to which a transaction has sent a step. They are also set after a
 	// rejection.
 	others []event.StreamKey
 	// bytes is the total size of the event bodies. refBytes is the size of the outcome's references to the events, in
@@ -133,7 +133,7 @@ func (s *step) runUnprotected(part *partition, att *attempt) (err error) {
 // decideSingleStream decides a command of one stream.
 func (s *step) decideSingleStream(part *partition, att *attempt) (err error) {
 	var bodies []any
-	state := att.subject.State
+	state := att.target.State
 	if att.trial == "" {
 		bodies, err = att.variant.Decide(*att.cmd, att.body, state)
 	} else {
@@ -157,14 +157,14 @@ func (s *step) decideSingleStream(part *partition, att *attempt) (err error) {
 	}
 
 	result := &s.scratch.decision
-	changeIndex := result.change(att.subject)
+	changeIndex := result.change(att.target)
 	for _, body := range bodies {
 		if err := s.addEvent(part, att, changeIndex, att.cmd.Stream, body); err != nil {
 			return err
 		}
 	}
 
-	result.changes[changeIndex].after.State = att.subject.typ.Evolve(att.subject.State, bodies...)
+	result.changes[changeIndex].after.State = att.target.typ.Evolve(att.target.State, bodies...)
 	return nil
 }
 

@@ -248,7 +248,7 @@ func (s *step) isOwnRepetition(cmd *wire.Command, previous *store.Accepted) bool
 	return previous.Digest == s.scratch.digest
 }
 
-// setOwnRepetition sets the outcome for isOwnRepetition. It reveals only what the command did to its subject.
+// setOwnRepetition sets the outcome for isOwnRepetition. It reveals only what the command did to its target.
 func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {
 	outcome.Kind = event.Accepted
 	outcome.Replayed = previous.Offset != outcome.CommandOffset

@@ -23,13 +23,13 @@ const (
 // an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the header was
 // not used.
 func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
-	defaultVariant, _ := att.subject.typ.Variant("")
+	defaultVariant, _ := att.target.typ.Variant("")
 	att.variant = defaultVariant
 	if att.cmd.Variant == "" {
 		return s.run(part, att)
 	}
 
-	selected, result := s.selectVariant(att.subject.typ, att.cmd)
+	selected, result := s.selectVariant(att.target.typ, att.cmd)
 	if result == variantUsed {
 		att.recordedVariant = att.cmd.Variant
 	}

@@ -21,7 +21,7 @@ type Command struct {
 	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
 	Type string
 	// Tenant, Boundary, Aggregate and Stream form the Address of the command's stream. For a transaction, this stream
-	// is the subject.
+	// is the target.
 	Tenant, Boundary, Aggregate string
 	Stream                      event.StreamID
 	// Time is when the action happened in the real world. If it is zero in a published command, the processor uses

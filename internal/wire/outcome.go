@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 )
 
-// StreamState describes a stream, other than the subject, on which a transaction ran a step. Version and State have the
+// StreamState describes a stream, other than the target, on which a transaction ran a step. Version and State have the
 // same meaning as in [Outcome].
 type StreamState struct {
 	Aggregate string

@@ -69,7 +69,7 @@ func (Model) Views() map[string]string {
 }
 
 // Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
-// transactions also by subject. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
+// transactions also by target. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
 // "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
 func (Model) Indexes() map[string]string {
 	return map[string]string{

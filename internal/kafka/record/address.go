@@ -125,7 +125,7 @@ func header(r *kgo.Record, key string) []byte {
 	return nil
 }
 
-// addTransaction adds the header ce_transaction of a transaction's event: its type and its subject,
+// addTransaction adds the header ce_transaction of a transaction's event: its type and its target,
 // "school.v1.Enrol;student/s-1".
 func (e *Encoder) addTransaction(t *event.Transaction) {
 	if t.Type != "" {

@@ -127,14 +127,14 @@ func repairTransaction(cmd *command, subjectExcluded bool) {
 	if subjectExcluded {
 		transaction.Aggregate = first.Aggregate
 		transaction.Stream = first.Stream
-		cmd.digest = nil // the command cannot be repeated without its subject
+		cmd.digest = nil // the command cannot be repeated without its target
 		cmd.isCorrection = false
 	}
 
-	// If only the subject's events remain, make them an ordinary command. A transaction needs a boundary, which the
+	// If only the target's events remain, make them an ordinary command. A transaction needs a boundary, which the
 	// application may have removed together with the excluded types.
-	subject := event.Address{Tenant: first.Tenant, Aggregate: transaction.Aggregate, Stream: transaction.Stream}
-	if !slices.ContainsFunc(cmd.events, func(e event.Envelope) bool { return e.Address() != subject }) {
+	target := event.Address{Tenant: first.Tenant, Aggregate: transaction.Aggregate, Stream: transaction.Stream}
+	if !slices.ContainsFunc(cmd.events, func(e event.Envelope) bool { return e.Address() != target }) {
 		transaction = event.Transaction{}
 	}
 

@@ -212,7 +212,7 @@ func (s *sorter) eventOf(line *foreignLine) (event.Envelope, error) {
 
 	checked := envelope
 	if slices.Contains(s.withoutAggregates, envelope.Target().Aggregate) {
-		// The transaction's subject is left out. Restorer.plan assigns and checks a new subject later.
+		// The transaction's target is left out. Restorer.plan assigns and checks a new subject later.
 		checked.Transaction = event.Transaction{}
 	}
 

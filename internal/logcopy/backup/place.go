@@ -100,18 +100,18 @@ func (l *layout) place(envelope event.Envelope) (event.Envelope, error) {
 	}
 
 	if envelope.Transaction.Type != "" {
-		subject, err := l.address(envelope.Target())
+		target, err := l.address(envelope.Target())
 		if err != nil {
 			return envelope, err
 		}
 
-		if stream.Boundary == "" || subject.Boundary != stream.Boundary {
+		if stream.Boundary == "" || target.Boundary != stream.Boundary {
 			return envelope, fmt.Errorf(
 				"%w: the transaction %s of %s has changed %s, so the program must have them in one decider.Boundary",
-				event.ErrConfig, envelope.Transaction.Type, subject, stream)
+				event.ErrConfig, envelope.Transaction.Type, target, stream)
 		}
 
-		envelope.Transaction.Aggregate = subject.Aggregate
+		envelope.Transaction.Aggregate = target.Aggregate
 	}
 
 	envelope.Tenant = stream.Tenant

@@ -181,12 +181,12 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 	}
 
 	topics := w.topics(last.Address().Log())
-	subject := last.Target()
+	target := last.Target()
 	outcome := wire.Outcome{
-		Tenant:        subject.Tenant,
-		Boundary:      subject.Boundary,
-		Aggregate:     subject.Aggregate,
-		Stream:        subject.Stream,
+		Tenant:        target.Tenant,
+		Boundary:      target.Boundary,
+		Aggregate:     target.Aggregate,
+		Stream:        target.Stream,
 		CommandID:     last.CausationID,
 		Kind:          event.Accepted,
 		Version:       last.Version,

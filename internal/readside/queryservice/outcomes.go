@@ -171,7 +171,7 @@ func (s *Service) canSeeOutcome(
 }
 
 // hasTransactionEvents reports whether an outcome from the history belongs to a transaction that appended events. Such
-// a transaction has an outcome for each stream. In the outcome of its subject (the stream that it was sent to), the
+// a transaction has an outcome for each stream. In the outcome of its target (the stream that it was sent to), the
 // events name their streams. The outcomes of the other streams can be recognized only by the field Command.
 func hasTransactionEvents(outcome wire.Outcome) bool {
 	if len(outcome.Events) == 0 {

@@ -229,24 +229,24 @@ func (s *Service) isDeleted(ctx context.Context, stream Stream) (bool, error) {
 	return s.cfg.History.IsDeleted(ctx, stream.Type.Name, stream.ID)
 }
 
-// CanSeeSubject reports whether the caller may know the subject of the transaction that appended an event. The subject
-// is the stream to which the transaction was sent. The caller may know it if the event is in the subject's stream, if
-// the caller sent the transaction, or if the caller may read the subject. CanSeeSubject loads no state, so it ignores
+// CanSeeTarget reports whether the caller may know the target of the transaction that appended an event. The target
+// is the stream to which the transaction was sent. The caller may know it if the event is in the target's stream, if
+// the caller sent the transaction, or if the caller may read the target. CanSeeTarget loads no state, so it ignores
 // the relations that depend on the state.
-func (s *Service) CanSeeSubject(ctx context.Context, envelope *event.Envelope) bool {
-	subject := envelope.Transaction
-	isInSubject := subject.Aggregate == envelope.Aggregate && subject.Stream == envelope.Stream
-	if !s.HasPolicies() || isInSubject {
+func (s *Service) CanSeeTarget(ctx context.Context, envelope *event.Envelope) bool {
+	target := envelope.Transaction
+	isInTarget := target.Aggregate == envelope.Aggregate && target.Stream == envelope.Stream
+	if !s.HasPolicies() || isInTarget {
 		return true
 	}
 
-	typ := s.Aggregate(subject.Aggregate)
+	typ := s.Aggregate(target.Aggregate)
 	if typ == nil {
 		return false
 	}
 
 	isSender := envelope.Principal == typ.Caller(principal.FromContext(ctx)).String()
-	return isSender || s.scopeOf(ctx, typ, Read).ContainsInEveryState(typ, subject.Stream)
+	return isSender || s.scopeOf(ctx, typ, Read).ContainsInEveryState(typ, target.Stream)
 }
 
 // ReadableAggregates returns the aggregate types of which the caller may read at least some streams.

@@ -244,7 +244,7 @@ func TestAForbiddenRelationHidesStreams(t *testing.T) {
 	envelope := &event.Envelope{Aggregate: "lab-test", Stream: "a"}
 	envelope.Transaction.Aggregate = "lab-test"
 	envelope.Transaction.Stream = "b"
-	if f.CanSeeSubject(f.ada, envelope) {
+	if f.CanSeeTarget(f.ada, envelope) {
 		t.Error("an event names the forbidden subject of its transaction")
 	}
 }

@@ -311,7 +311,7 @@ func (x *Outcome) GetRestricted() bool {
 	return false
 }
 
-// StreamState is the state, after a transaction, of a stream that took part in it but is not its subject.
+// StreamState is the state, after a transaction, of a stream that took part in it but is not its target.
 type StreamState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The stream's aggregate type, such as "course".

@@ -44,8 +44,8 @@ const (
 // Transaction is a command that may have changed several streams.
 type Transaction struct {
 	Type      string `json:"type" example:"school.v1.Enrol"`
-	Aggregate string `json:"aggregate,omitempty" doc:"The aggregate type of the subject, which is the stream that the transaction was sent to. Absent if the caller may not see the subject." example:"student"`
-	Stream    string `json:"stream,omitempty" doc:"The ID of the subject. The outcome in that stream lists all events of the transaction." example:"s-1"`
+	Aggregate string `json:"aggregate,omitempty" doc:"The aggregate type of the target, which is the stream that the transaction was sent to. Absent if the caller may not see the target." example:"student"`
+	Stream    string `json:"stream,omitempty" doc:"The ID of the target. The outcome in that stream lists all events of the transaction." example:"s-1"`
 }
 
 // StreamState is the state of a stream that a transaction used, other than the stream that it was sent to.

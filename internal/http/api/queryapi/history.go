@@ -51,7 +51,7 @@ func (h *Handler) ListEvents(call *apicore.Call) error {
 	list := EventList{Items: make([]apicore.Event, 0, len(events))}
 	for i := range events {
 		item := apicore.EventOf(call.Aggregate, &events[i])
-		h.hideSubject(ctx, &item, &events[i].Envelope)
+		h.hideTarget(ctx, &item, &events[i].Envelope)
 		list.Items = append(list.Items, item)
 	}
 
@@ -92,10 +92,10 @@ func (h *Handler) GetState(call *apicore.Call) error {
 	})
 }
 
-// hideSubject removes the subject of a transaction (the stream that it was sent to) from a rendered event, unless the
+// hideTarget removes the target of a transaction (the stream that it was sent to) from a rendered event, unless the
 // caller may see that stream.
-func (h *Handler) hideSubject(ctx context.Context, rendered *apicore.Event, envelope *event.Envelope) {
-	if rendered.Transaction != nil && !h.service.CanSeeSubject(ctx, envelope) {
+func (h *Handler) hideTarget(ctx context.Context, rendered *apicore.Event, envelope *event.Envelope) {
+	if rendered.Transaction != nil && !h.service.CanSeeTarget(ctx, envelope) {
 		rendered.Transaction = &apicore.Transaction{Type: envelope.Transaction.Type}
 	}
 }

@@ -62,7 +62,7 @@ func (h *Handler) ListRelated(call *apicore.Call) error {
 	for i := range events.Items {
 		stored := &events.Items[i]
 		item := apicore.EventOf(h.service.Aggregate(stored.Aggregate), stored)
-		h.hideSubject(ctx, &item, &stored.Envelope)
+		h.hideTarget(ctx, &item, &stored.Envelope)
 		if h.cfg.Reactions != nil {
 			for _, commandID := range h.cfg.Reactions(&stored.Envelope) {
 				causes[commandID] = stored.Aggregate + "/" + stored.ID()
