@@ -60,7 +60,7 @@ func newApp(c Config, parts []Part) (*App, error) {
 
 	a, err := app.New(program, settings, options)
 	if err != nil && !options.Embed && !settings.Has("kafka.brokers") {
-		return nil, fmt.Errorf("%w\nfor development, add the part embedded.Servers() instead", err)
+		return nil, fmt.Errorf("%w\nfor development, add the part embedded.Part() instead", err)
 	}
 	if err != nil {
 		return nil, err

@@ -523,7 +523,7 @@ func TestNewReportsMistakes(t *testing.T) {
 		"need cqrsflow.Config.Postgres (or CQRSFLOW_POSTGRES_URL)": {Config: cqrsflow.Config{Kafka: seeds}},
 		"needs cqrsflow.Config.PrincipalKeys": {
 			Config: cqrsflow.Config{Kafka: seeds},
-			parts:  []cqrsflow.Part{embedded.Servers()},
+			parts:  []cqrsflow.Part{embedded.Part()},
 		},
 		"pass only those for connections": {
 			Config: cqrsflow.Config{Kafka: append(seeds, kgo.ConsumerGroup("mine"))},

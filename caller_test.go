@@ -47,7 +47,7 @@ func TestADetachedContextGainsNoPermissions(t *testing.T) {
 	t.Parallel()
 	t.Run("the App from New", func(t *testing.T) {
 		cfg := cqrsflow.Config{DataDir: t.TempDir(), Authenticate: login}
-		app, err := cqrsflow.New(cfg, append(freight.Parts(fillNothing[*freightv1.Book]), embedded.Servers())...)
+		app, err := cqrsflow.New(cfg, append(freight.Parts(fillNothing[*freightv1.Book]), embedded.Part())...)
 		require.NoError(t, err)
 		requireRefusedWithoutPrincipal(t, app)
 	})

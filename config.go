@@ -18,7 +18,7 @@ import (
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/configuration.md lists all settings. Each feature has a
 // separate Config in its package.
 //
-// Kafka and PostgreSQL are required, unless the application has the part embedded.Servers.
+// Kafka and PostgreSQL are required, unless the application has the part embedded.Part.
 type Config struct {
 	// Kafka contains the options for connecting to Kafka, such as kgo.SeedBrokers, kgo.DialTLSConfig, kgo.SASL and
 	// kgo.WithHooks. All of cqrsflow's Kafka clients apply the options from the environment variables CQRSFLOW_KAFKA_…
@@ -88,9 +88,9 @@ type Config struct {
 	// "./.cqrsflow".
 	DataDir string `key:"data"`
 
-	// Partitions is the number of partitions of each log, which is the five topics of an aggregate type or boundary.
-	// The default is 2. Built-in aggregate types and boundaries without tenants get one partition. The number cannot
-	// change once the topics exist.
+	// Partitions is the number of partitions of each log. A log consists of the five topics of an aggregate type or
+	// boundary. The default is 2. Built-in aggregate types and boundaries without tenants get one partition. The number
+	// cannot change once the topics exist.
 	Partitions int `key:"partitions"`
 	// LogPartitions overrides Partitions for single logs, by the name of the aggregate type or boundary. No topic is
 	// created while it contains an unknown name.
@@ -114,7 +114,7 @@ type Config struct {
 	// Origins are the sites whose pages may use the HTTP API (CORS), such as "https://shop.example".
 	Origins []string `key:"http.origins"`
 	// Hosts are the names under which the ports of the process may be requested, such as "shop.example". IP addresses
-	// and "localhost" are always accepted. The default is all names, but no other names on embedded servers.
+	// and "localhost" are always accepted. By default, all other names are accepted, too, except with embedded servers.
 	Hosts []string `key:"http.hosts"`
 	// TrustedProxies are the addresses or networks of proxies that report the client's address in X-Forwarded-For.
 	TrustedProxies []string `key:"http.trusted_proxies"`

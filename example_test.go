@@ -16,7 +16,7 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// An application with its own router and login. With embedded.Servers, the App starts Kafka and PostgreSQL unless the
+// An application with its own router and login. With embedded.Part, the App starts Kafka and PostgreSQL unless the
 // Config has their addresses.
 func ExampleNew() {
 	data, err := os.MkdirTemp("", "shop")
@@ -28,7 +28,7 @@ func ExampleNew() {
 		Authenticate: login, // func(*http.Request) (principal.Principal, error)
 		Logger:       slog.New(slog.DiscardHandler),
 		DataDir:      data,
-	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")), embedded.Servers())
+	}, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")), embedded.Part())
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -474,7 +474,7 @@ func TestMistakesWithPrepareFailTheStart(t *testing.T) {
 			reactor.Part(reactor.Spec{Name: "books", BeginAt: consumers.Start, On: []reactor.Handler{bookOnNote}})),
 	} {
 		t.Run(want, func(t *testing.T) {
-			_, err := cqrsflow.New(cqrsflow.Config{}, append(parts, embedded.Servers())...)
+			_, err := cqrsflow.New(cqrsflow.Config{}, append(parts, embedded.Part())...)
 			require.ErrorIs(t, err, event.ErrConfig)
 			require.ErrorContains(t, err, want)
 		})

@@ -74,20 +74,20 @@ func AsService(service string) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Service = service }}
 }
 
-// Timeout limits the time of a [Route]'s handler. After the timeout, the request's context ends and the caller gets a
-// 504. The default is 20 s, and the maximum is one minute.
-func Timeout(timeout time.Duration) RouteOption {
+// RouteTimeout limits the time of a [Route]'s handler. After the timeout, the request's context ends and the caller
+// gets a 504. The default is 20 s, and the maximum is one minute.
+func RouteTimeout(timeout time.Duration) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Timeout = timeout }}
 }
 
-// MaxBody limits the body of a request to a [Route], in bytes. A larger request gets a 413, and does not reach the
+// RouteMaxBody limits the body of a request to a [Route], in bytes. A larger request gets a 413, and does not reach the
 // handler. The default is 1 MiB, and the maximum is 64 MiB.
-func MaxBody(bytes int64) RouteOption {
+func RouteMaxBody(bytes int64) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.MaxBody = bytes }}
 }
 
-// Summary describes a [Route] in the API documentation, in one sentence.
-func Summary(text string) RouteOption {
+// RouteSummary describes a [Route] in the API documentation, in one sentence.
+func RouteSummary(text string) RouteOption {
 	return RouteOption{func(r *routeapi.Route) { r.Summary = text }}
 }
 
@@ -99,7 +99,7 @@ func Accepts[T any]() RouteOption {
 }
 
 // Returns declares in the API documentation that a [Route] responds with a status and a T as JSON. T is a protobuf
-// message, as codec.JSON encodes it, or any other type that encoding/json supports. The handler still writes the
+// message, as schemas.JSON encodes it, or any other type that encoding/json supports. The handler still writes the
 // response and sets its Content-Type. By default, the documentation shows a 2XX response without a type.
 //
 // Use the option once for each status. [New] returns an error if a status is repeated, or is not from 200 to 299.

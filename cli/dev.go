@@ -36,7 +36,7 @@ func newDevCmd(program *app.Program) devCmd {
 // Run runs all roles on embedded servers. The data stays for the next start.
 func (c *devCmd) Run(env *subcommand.Env) error {
 	if env.Program.Feature("embedded") == nil {
-		return errors.New("dev needs embedded servers: add embedded.Servers() to this program, or use serve")
+		return errors.New("dev needs embedded servers: add embedded.Part() to this program, or use serve")
 	}
 
 	if len(c.ResetAggregate) > 0 && (c.Reset || c.Restore != "") {

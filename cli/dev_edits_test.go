@@ -35,7 +35,7 @@ import (
 // use makes the next start run a program with these parts and the embedded servers.
 func (d *hotelDev) use(parts ...cqrsflow.Part) {
 	var err error
-	d.program, err = app.NewProgram(append(parts, embedded.Servers())...)
+	d.program, err = app.NewProgram(append(parts, embedded.Part())...)
 	require.NoError(d.t, err)
 }
 

@@ -15,6 +15,6 @@ func ExampleMain() {
 	cli.Main(
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "status"), cqrsflow.Search("notes.text")),
 		cqrsflow.Policies(order.Policies),
-		accounts.Part(), gateway.Part(), console.Part(), embedded.Servers(),
+		accounts.Part(), gateway.Part(), console.Part(), embedded.Part(),
 	)
 }

@@ -3,7 +3,7 @@
 //
 //	func main() {
 //		cli.Main(cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer")),
-//			accounts.Part(), gateway.Part(), console.Part(), embedded.Servers())
+//			accounts.Part(), gateway.Part(), console.Part(), embedded.Part())
 //	}
 //
 // An application that has its own main function and HTTP router calls [cqrsflow.New] instead.

@@ -98,7 +98,7 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 		outbound.Part(outbound.Spec{
 			Name: "arrivals", Topic: "public.arrivals", BeginAt: consumers.Start, On: []outbound.Handler{publish},
 		}),
-		personaldata.Part(), alteringPart(), compare.Part(), embedded.Servers())
+		personaldata.Part(), alteringPart(), compare.Part(), embedded.Part())
 	require.NoError(d.t, err)
 }
 

@@ -21,7 +21,7 @@ import (
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.
 func allParts() []cqrsflow.Part {
 	return append(sample.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(),
-		elasticsearch.Part(), otlp.Part(), embedded.Servers(),
+		elasticsearch.Part(), otlp.Part(), embedded.Part(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }

@@ -2,8 +2,8 @@
 // handlers say what becomes of an event or a record.
 //
 // Each kind of consumer has a package below this one: projection, elasticsearch (search indexes), reactor,
-// subscriber, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list,
-// pause and move all of them with `cqrsflow consumer`.
+// subscriber, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list
+// and pause all of them with `cqrsflow consumer`, and can move reactors, subscribers, and inbound and outbound topics.
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md compares the kinds.
 //
 // # Errors

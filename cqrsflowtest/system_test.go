@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Policies(order.Policies),
-		embedded.Servers())
+		embedded.Part())
 }
 
 // A query that waits for the position of a command sees its effect.

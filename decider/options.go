@@ -24,7 +24,7 @@ func Plural(name string) Option {
 // Attributes exposes facts about a state to authorization policies. Without it, a policy can check only whether the
 // stream exists.
 //
-// The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with codec.Word. For
+// The function f must be pure. Each value must be a string, a bool or an int64. Convert enums with schemas.Word. For
 // every state, including the empty state, f must return the same keys with the same types.
 //
 // Only policies for commands can use attributes. Declare the users of a stream with [Relation] instead.

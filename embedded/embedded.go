@@ -41,11 +41,11 @@ type Config struct {
 	PostgresRepository string `key:"postgres.repository" format:"http" help:"Maven repository from which PostgreSQL is downloaded if it is not installed."`
 }
 
-// Servers adds the servers, with the default configuration. [cqrsflow.New] starts each server for which no address is
+// Part adds the servers, with the default configuration. [cqrsflow.New] starts each server for which no address is
 // configured. On the command line, `dev` starts the servers, and `serve` never does.
-func Servers() cqrsflow.Part { return Config{}.Part() }
+func Part() cqrsflow.Part { return Config{}.Part() }
 
-// Part is like [Servers], but uses this configuration.
+// Part is like the function Part, but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
 	return app.FeaturePart(app.Feature{
 		Name:            "embedded",
@@ -54,7 +54,7 @@ func (c Config) Part() cqrsflow.Part {
 		OfflinePostgres: startOfflinePostgres,
 		Settings: config.Section{
 			Title:  "Embedded servers",
-			About:  "Kafka and PostgreSQL inside the process (embedded.Servers), as in 'cqrsflow dev'.",
+			About:  "Kafka and PostgreSQL inside the process (embedded.Part), as in 'cqrsflow dev'.",
 			Struct: c,
 		},
 	})

@@ -8,9 +8,9 @@ import (
 )
 
 // `go run . dev` starts Kafka and PostgreSQL inside the process.
-func ExampleServers() {
+func ExamplePart() {
 	cli.Main(
 		cqrsflow.Aggregate(order.Aggregate),
-		embedded.Servers(),
+		embedded.Part(),
 	)
 }

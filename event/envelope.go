@@ -24,10 +24,13 @@ type Envelope struct {
 	CausationID string
 	// CorrelationID is shared by a client's command and by all events and commands that result from it.
 	CorrelationID string
-	// Origin, Reactions, Awaited, TraceParent and Principal come from the command that caused the event.
-	Origin      string
-	Reactions   int
-	Awaited     bool
+	// Origin identifies the event that began the chain of reactions which led to this event (see Address.Origin), and
+	// Reactions is the length of that chain. Both are zero if a client has sent the command.
+	Origin    string
+	Reactions int
+	// Awaited is true if the sender waits for the reactions to its command.
+	Awaited bool
+	// TraceParent is the W3C trace context of the command. Principal is its sender, such as "user:u-1".
 	TraceParent string
 	Principal   string
 	// Metadata is the metadata of the command that caused the event, or nil. Do not modify it.

@@ -49,8 +49,8 @@ type Outcome struct {
 	Tenant, Aggregate string
 	Stream            StreamID
 	CommandID         string
-	// Command is the command's type. It is set only if the command appended no events.
-	Command string
+	// CommandType is the command's type. It is set only if the command appended no events.
+	CommandType string
 
 	Kind Kind
 	// Code is a stable identifier for programs, and Message is an explanation for people. Both are empty if the command

@@ -130,7 +130,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 	case consumer == nil:
 		return describe("is no longer in the program. Run `cqrsflow projection drop %s`, and delete its indexes in "+
 			"Elasticsearch if it has any.", name)
-	case !consumer.IsReadModel():
+	case !consumer.Kind.IsReadModel():
 		return Remainder{}, false // a subscriber has no rows
 	case consumer.Off:
 		return describe("is turned off, and keeps the data until it is turned on again or its index is deleted.")

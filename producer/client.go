@@ -177,10 +177,9 @@ func (c *Client[S]) Await(
 
 // State decodes the state in an outcome, which must belong to this client's aggregate type. It returns the zero value
 // if the outcome contains no state (see [Result.State]).
-func (c *Client[S]) State(public event.Outcome) (S, error) {
-	outcome := wire.OutcomeOf(public)
+func (c *Client[S]) State(outcome event.Outcome) (S, error) {
 	var zero S
-	if err := c.checkType(public); err != nil {
+	if err := c.checkType(outcome); err != nil {
 		return zero, err
 	}
 
@@ -193,8 +192,8 @@ func (c *Client[S]) State(public event.Outcome) (S, error) {
 	var err error
 	if outcome.Version == 0 {
 		decoded = c.typ.Initial()
-	} else if outcome.State != nil {
-		decoded, err = c.typ.Codec.DecodeState(outcome.State)
+	} else if encoded := wire.OutcomeOf(outcome).State; encoded != nil {
+		decoded, err = c.typ.Codec.DecodeState(encoded)
 	}
 
 	state, _ := decoded.(S)
@@ -223,15 +222,15 @@ func (c *Client[S]) States(outcome event.Outcome) (map[event.StreamID]S, error) 
 // Events decodes the events in an outcome of [Client.Await], which must belong to this client's aggregate type. It
 // omits the events of a transaction's other streams. It returns nil for a repeated command, and if the events
 // were too large for the outcome.
-func (c *Client[S]) Events(public event.Outcome) (bodies []any, err error) {
-	outcome := wire.OutcomeOf(public)
-	if err := c.checkType(public); err != nil {
+func (c *Client[S]) Events(outcome event.Outcome) (bodies []any, err error) {
+	if err := c.checkType(outcome); err != nil {
 		return nil, err
 	}
 
-	for i := range outcome.Bodies {
-		envelope := outcome.Envelope(i)
-		if envelope.Address() != outcome.Address() {
+	recorded := wire.OutcomeOf(outcome)
+	for i := range recorded.Bodies {
+		envelope := recorded.Envelope(i)
+		if envelope.Address() != recorded.Address() {
 			continue
 		}
 

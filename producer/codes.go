@@ -1,18 +1,16 @@
 package producer
 
-import "github.com/cqrsflow/cqrsflow/internal/wire"
-
 // The codes of the rejections by the command processor that callers usually handle. The processor and the command
 // handlers have further codes.
 const (
 	// CodeInvalid means that the command violates a rule, such as a validation rule of its schema.
-	CodeInvalid = wire.CodeInvalid
+	CodeInvalid = "invalid_command"
 	// CodePermissionDenied means that the policies do not permit the command.
-	CodePermissionDenied = wire.CodePermissionDenied
+	CodePermissionDenied = "permission_denied"
 	// CodeVersionConflict means that the stream does not have the expected version (see [IfVersion]).
-	CodeVersionConflict = wire.CodeVersionConflict
+	CodeVersionConflict = "version_conflict"
 	// CodeNotUnique means that another stream has the same value in a unique field (see [decider.Unique]).
-	CodeNotUnique = wire.CodeNotUnique
+	CodeNotUnique = "not_unique"
 	// CodeStreamDeleted means that the stream has been deleted (see [decider.Delete]).
-	CodeStreamDeleted = wire.CodeStreamDeleted
+	CodeStreamDeleted = "stream_deleted"
 )

@@ -37,7 +37,7 @@ type PublisherConfig struct {
 	Logger *slog.Logger
 }
 
-// Publisher has the connections with which a program outside the application sends commands. Create it with
+// Publisher sends commands from a program outside the application. Create it with
 // [NewPublisher], and close it when it is no longer needed. It is safe for concurrent use.
 type Publisher struct {
 	transport

@@ -30,8 +30,8 @@ type Config struct {
 	// Keys encrypt the TOTP secrets (seeds) of second factors, and sign links and refresh tokens. The format is
 	// "<id>:<base64 of 32 bytes>". Separate several keys with commas, and put the current key first.
 	Keys string `key:"identity.keys" secret:"true" format:"keys" help:"Keys that encrypt the seeds of second factors and sign links and refresh tokens, as <id>:<base64 of 32 bytes>, … The first key is used for new values."`
-	// Hashing is the maximum number of passwords that are hashed at the same time. The default is 2.
-	Hashing int `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`
+	// MaxConcurrentHashes is the maximum number of passwords that are hashed at the same time. The default is 2.
+	MaxConcurrentHashes int `key:"identity.hashing" default:"2" min:"1" max:"64" help:"Number of passwords hashed at the same time. Each takes one core and 19 MiB. Sixteen times as many requests can wait; further requests are rejected."`
 	// Lifetime is the maximum duration of a session. The default and upper limit is 24 h.
 	Lifetime time.Duration `key:"identity.session_lifetime" default:"24h" min:"1m" max:"24h" help:"Maximum duration of a session."`
 	// Idle is the maximum time between two refreshes of a session. The default and upper limit is 1 h.

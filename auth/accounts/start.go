@@ -206,7 +206,7 @@ func (p *process) prepareIdentity(context.Context) (err error) {
 		return p.Settings.InvalidValue("identity.keys", err)
 	}
 
-	if serviceConfig.Passwords, err = password.NewPool(password.Config{Concurrent: cfg.Hashing}); err != nil {
+	if serviceConfig.Passwords, err = password.NewPool(password.Config{Concurrent: cfg.MaxConcurrentHashes}); err != nil {
 		return err
 	}
 

@@ -41,6 +41,6 @@ func main() {
 		console.Part(),
 		otlp.Part(),
 		personaldata.Part(),
-		embedded.Servers(),
+		embedded.Part(),
 	)...)
 }

@@ -35,7 +35,7 @@ func main() {
 		compare.Part(revenue, orders),
 		elasticsearch.Part(),
 		otlp.Part(),
-		embedded.Servers(),
+		embedded.Part(),
 		scaffold.Part(),
 	)
 	cli.Main(parts...)

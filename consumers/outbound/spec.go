@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Spec specifies an outbound topic. Name, Topic, BeginAt and On are required.
@@ -49,8 +48,8 @@ type Encoding string
 
 // The values of Encoding.
 const (
-	JSON     Encoding = codec.ContentTypeJSON     // as in the HTTP API; see schemas.JSON
-	Protobuf Encoding = codec.ContentTypeProtobuf // the binary format
+	JSON     Encoding = "application/json"     // as in the HTTP API; see schemas.JSON
+	Protobuf Encoding = "application/protobuf" // the binary format
 )
 
 // validate returns an error that wraps [event.ErrConfig] for the first invalid field. The core checks the name and the

@@ -64,7 +64,7 @@ func ExampleSpec_apply() {
 					return consumers.DeadLetter(errors.New("the order has no customer"))
 				}
 
-				customer := projection.Text(placed.GetCustomer())
+				customer := projection.CleanText(placed.GetCustomer())
 				_, err := tx.Exec(ctx, `INSERT INTO order_customers VALUES ($1, $2)`, string(e.Stream), customer)
 				if err != nil {
 					return err

@@ -126,7 +126,7 @@ func On[E proto.Message](f func(q *pgx.Batch, e *event.Recorded, body E)) Handle
 }
 
 // Queue calls the handlers in s.On for the events, which adds their statements to q. It then passes all string
-// arguments in q through [Text]. Applications need Queue only to inspect the statements in tests.
+// arguments in q through [CleanText]. Applications need Queue only to inspect the statements in tests.
 func (s Spec) Queue(q *pgx.Batch, events []event.Recorded) {
 	for i := range events {
 		e := &events[i]
@@ -143,12 +143,12 @@ func (s Spec) Queue(q *pgx.Batch, events []event.Recorded) {
 		}
 	}
 
-	// PostgreSQL rejects text that contains U+0000. Without Text, any caller could send that character to get a stream
-	// dead-lettered.
+	// PostgreSQL rejects text that contains U+0000. Without CleanText, any caller could send that character to get a
+	// stream dead-lettered.
 	for _, statement := range q.QueuedQueries {
 		for i, argument := range statement.Arguments {
 			if text, ok := argument.(string); ok {
-				statement.Arguments[i] = Text(text)
+				statement.Arguments[i] = CleanText(text)
 			}
 		}
 	}

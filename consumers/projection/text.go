@@ -6,9 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// Text replaces U+0000 and invalid UTF-8, which PostgreSQL's text and jsonb cannot store, by the replacement
+// CleanText replaces U+0000 and invalid UTF-8, which PostgreSQL's text and jsonb cannot store, by the replacement
 // character U+FFFD.
-func Text(s string) string {
+func CleanText(s string) string {
 	if utf8.ValidString(s) && strings.IndexByte(s, 0) < 0 {
 		return s
 	}
@@ -16,9 +16,9 @@ func Text(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
 }
 
-// JSON is like Text, but for JSON text, where U+0000 appears as the escape sequence \u0000. It may modify the slice
-// that it receives.
-func JSON(text []byte) []byte {
+// CleanJSON is like CleanText, but for JSON text, where U+0000 appears as the escape sequence \u0000. It may modify the
+// slice that it receives.
+func CleanJSON(text []byte) []byte {
 	const escaped, instead = `\u0000`, `\ufffd`
 	if !bytes.Contains(text, []byte(escaped)) {
 		return text

@@ -56,7 +56,7 @@ type Command struct {
 	Body proto.Message
 }
 
-// Decide calls [decider.Aggregate.Decide] with the command and the body of c. Use it in tests that inspect the result
+// Decide calls [decider.Aggregate.Decide] with c.CommandInfo and c.Body. Use it in tests that inspect the result
 // directly.
 func Decide[S proto.Message](a *decider.Aggregate[S], c Command, state S) (decider.Events, error) {
 	return a.Decide(c.CommandInfo, state, c.Body)

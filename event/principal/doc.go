@@ -1,4 +1,4 @@
-// Package principal identifies and authenticates the sender of a command.
+// Package principal identifies the sender of a command.
 //
 // A [Principal] is a user or a service. Within a process, a context carries the principal: see [NewContext] and
 // [FromContext]. A service that works for several tenants selects a tenant with [WithTenant].

@@ -9,7 +9,7 @@ import (
 )
 
 // Label is the route that prints the label of a parcel.
-var Label = cqrsflow.Route("GET /v1/labels/{id}", label, cqrsflow.Summary("Print the label of a parcel."))
+var Label = cqrsflow.Route("GET /v1/labels/{id}", label, cqrsflow.RouteSummary("Print the label of a parcel."))
 
 func label(w http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 	row, err := cqrsflow.Read(app, Parcels).State(r.Context(), event.StreamID(r.PathValue("id")))

@@ -57,7 +57,7 @@ func CardWebhook(secret string) cqrsflow.Part {
 		return nil
 	}
 	return cqrsflow.Route("POST /webhooks/cards", handle, cqrsflow.Public(), cqrsflow.AsService("cards"),
-		cqrsflow.Summary("Receive a card payment from the payment provider."))
+		cqrsflow.RouteSummary("Receive a card payment from the payment provider."))
 }
 
 // hasSignature reports whether signature is the body's HMAC-SHA256, in hex. Without a secret, no signature is valid,

@@ -32,9 +32,6 @@ type Consumer struct {
 	Sink func(p *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store
 }
 
-// IsReadModel reports whether the consumer has rows or documents that are built from the log.
-func (c Consumer) IsReadModel() bool { return c.Kind != contract.Subscriber }
-
 // IsIndex reports whether the consumer keeps its documents outside of PostgreSQL.
 func (c Consumer) IsIndex() bool { return c.Kind == contract.Index }
 

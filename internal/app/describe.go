@@ -29,6 +29,12 @@ func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
 		all = append(all, subscribers.Effects{Spec: s.Spec, Reads: s.Projection.Wants})
 	}
 
+	for _, feature := range p.Features {
+		if feature.Effects != nil {
+			all = append(all, feature.Effects(p)...)
+		}
+	}
+
 	return all
 }
 
@@ -77,7 +83,7 @@ func (p *Program) StoresForeignRecords() bool {
 // ConsumerNames returns the names of the consumers of all kinds that the program can have.
 func (p *Program) ConsumerNames(settings *config.Settings) (names []string) {
 	for _, c := range p.Consumers(settings) {
-		if c.IsReadModel() {
+		if c.Kind.IsReadModel() {
 			names = append(names, c.Model.Name())
 		}
 	}

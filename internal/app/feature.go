@@ -37,6 +37,8 @@ type Feature struct {
 	// Consumers returns the feature's consumers of the log. The parameter served contains the aggregate types that the
 	// HTTP API serves.
 	Consumers func(served []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
+	// Effects returns the feature's consumers of events that cannot be rebuilt.
+	Effects func(*Program) []contract.Effects
 	// Describe returns the feature's other consumers, such as those of foreign topics.
 	Describe func(*Program) []contract.Description
 	// Policies are added to the built-in policies.

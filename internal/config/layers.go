@@ -229,14 +229,14 @@ var partsByKeyPrefix = map[string]string{
 	"gateway":       "gateway.Part()",
 	"console":       "console.Part()",
 	"elasticsearch": "elasticsearch.Part()",
-	"dev":           "embedded.Servers()",
+	"dev":           "embedded.Part()",
 }
 
 // hint returns a suggestion for an unknown name: the most similar candidate, or the missing part that defines such
 // settings. name and candidates must not include prefix, which all names share.
 func (s *Schema) hint(prefix, name string, candidates []string) string {
 	word, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(name, "_", ".")), ".")
-	// Ignore dev.password: accounts.Part() defines it, so it exists even without embedded.Servers().
+	// Ignore dev.password: accounts.Part() defines it, so it exists even without embedded.Part().
 	belongsToPart := func(setting Setting) bool {
 		return strings.HasPrefix(setting.Key, word+".") && setting.Key != "dev.password"
 	}

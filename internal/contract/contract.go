@@ -35,7 +35,8 @@ type Description struct {
 	//
 	// Otherwise the consumer's handlers may do anything, such as read earlier states or send commands, and its progress
 	// is in PostgreSQL. A backup reads that progress before its cut. An event would otherwise count as handled,
-	// although the cut lacks the command that its handler has sent.
+	// although the cut lacks the command that its handler has sent. After a switch to a copy of the log, the consumer
+	// must wait while its committed offsets have topology.SubscriberState.Copied.
 	IsTransactional bool
 	// Targets are the logs to which a transactional consumer sends commands.
 	Targets []string

@@ -31,3 +31,6 @@ func (k Kind) Noun() string {
 
 	return string(k)
 }
+
+// IsReadModel reports whether consumers of the kind are built from the log, so that they can be rebuilt at any time.
+func (k Kind) IsReadModel() bool { return k == Projection || k == Index }

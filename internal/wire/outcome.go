@@ -99,7 +99,7 @@ func (o *Outcome) Public() event.Outcome {
 		Aggregate:     o.Aggregate,
 		Stream:        o.Stream,
 		CommandID:     o.CommandID,
-		Command:       o.Command,
+		CommandType:   o.Command,
 		Kind:          o.Kind,
 		Code:          o.Code,
 		Message:       o.Message,

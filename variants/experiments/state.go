@@ -47,8 +47,8 @@ type Metric struct {
 	// Kind is "mean" or "conversion". The measured values are first added up for each unit. A "mean" metric is the mean
 	// of these sums. A "conversion" metric is the share of units whose sum is above zero.
 	Kind string `json:"kind"`
-	// Lower reports whether lower values are better.
-	Lower bool `json:"lower,omitempty"`
+	// LowerIsBetter is true if lower values are better.
+	LowerIsBetter bool `json:"lower,omitempty"`
 	// Event is the type of the events to measure. If it is empty, the metric uses the values that clients post to
 	// /v1/experiments/{id}/outcomes. (These outcomes are measurements, not the outcomes of commands.)
 	Event string `json:"event,omitempty"`

@@ -31,7 +31,7 @@ var parts = []cqrsflow.Part{
 	reactor.Part(desk.Serials),
 	subscriber.Part(desk.Surveys),
 	cqrsflow.Policies(desk.Policies),
-	accounts.Part(), gateway.Part(), console.Part(), embedded.Servers(),
+	accounts.Part(), gateway.Part(), console.Part(), embedded.Part(),
 }
 
 func main() { cli.Main(parts...) }

@@ -121,7 +121,7 @@ func (d *dev) discardReadModels(ctx context.Context) error {
 	for _, consumer := range d.Program.Consumers(d.Settings) {
 		// The unverifiable projections carry out erasures, and use no code of the application.
 		isOutdated := !consumer.Unverifiable || slices.Contains(pendingReaders, consumer.Model.Name())
-		if !consumer.IsReadModel() || !isOutdated {
+		if !consumer.Kind.IsReadModel() || !isOutdated {
 			continue
 		}
 

@@ -79,6 +79,6 @@ func main() {
 			BeginAt: consumers.Start,
 			On:      []outbound.Handler{outbound.On(publishCredit)},
 		}),
-		embedded.Servers(),
+		embedded.Part(),
 	)
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
@@ -132,7 +131,7 @@ func (a *Admin) ReadModel(name string) (*Stored, error) {
 
 	var names []string
 	for _, consumer := range a.Consumers {
-		isReadModel := consumer.Kind() == contract.Projection || consumer.Kind() == contract.Index
+		isReadModel := consumer.Kind().IsReadModel()
 		switch {
 		case consumer.Name() == name && isReadModel:
 			return consumer.(*Stored), nil

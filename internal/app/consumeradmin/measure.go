@@ -75,7 +75,8 @@ func (a *Admin) Measure(ctx context.Context, scope Scope) (*Measurement, error) 
 // readStore reads the progress before the dead letters and the waiting events, because events move in that direction.
 func (m *Measurement) readStore(ctx context.Context) (err error) {
 	isStored := func(c Consumer) bool {
-		return c.Kind() == contract.Projection || c.Kind() == contract.Index || c.Kind() == contract.Subscriber
+		_, ok := c.(*Stored)
+		return ok
 	}
 	if !slices.ContainsFunc(m.Consumers, isStored) {
 		return nil

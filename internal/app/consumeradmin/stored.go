@@ -55,7 +55,7 @@ func (s *Stored) Kind() contract.Kind { return s.kind }
 // Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
 func (s *Stored) Groups() (groups []consumerstate.Group) {
 	versions := s.removedVersions
-	if s.kind == contract.Subscriber {
+	if !s.kind.IsReadModel() {
 		versions = []int{contract.EffectVersion}
 	}
 
@@ -73,7 +73,7 @@ func (s *Stored) groupID(version int) string {
 // Status implements Consumer.
 func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
 	status := pipelineapi.Consumer{
-		Rebuildable: s.kind != contract.Subscriber && s.Store != nil, Waiting: m.waitingEvents[s.Name()],
+		Rebuildable: s.kind.IsReadModel() && s.Store != nil, Waiting: m.waitingEvents[s.Name()],
 	}
 	s.addProgress(ctx, m, &status)
 	for _, stream := range m.deadLetters {
@@ -242,7 +242,7 @@ func (s *Stored) Drop(ctx context.Context, request DeadLetterRequest) (int, erro
 	switch {
 	case !request.All:
 		return s.admin.Store.Drop(ctx, s.selectionOf(request))
-	case s.kind != contract.Subscriber:
+	case s.kind.IsReadModel():
 		return 0, fmt.Errorf("%w: %[2]s is a read model, whose rows would lack the dropped events; drop them one at a "+
 			"time, or fix the cause and run `cqrsflow dead-letters retry %[2]s`", event.ErrInvalid, s.Name())
 	case request.Hold != 0:
@@ -263,7 +263,7 @@ func (s *Stored) selectionOf(request DeadLetterRequest) pgstore.Selection {
 
 // Seek implements Consumer.
 func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
-	if s.kind != contract.Subscriber {
+	if s.kind.IsReadModel() {
 		return seek.Plan{}, fmt.Errorf("%w: %[2]s is a read model, whose rows would no longer match its position; to "+
 			"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
 	}

@@ -55,7 +55,7 @@ type VersionResult struct {
 func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 	list := []ProjectionVersion{}
 	for _, stored := range a.Stored() {
-		if stored.Kind() == contract.Subscriber {
+		if !stored.Kind().IsReadModel() {
 			continue
 		}
 

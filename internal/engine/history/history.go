@@ -259,10 +259,10 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 		envelope.Aggregate,
 		string(envelope.Stream),
 		int64(envelope.Version),
-		projection.Text(envelope.Type),
+		projection.CleanText(envelope.Type),
 		envelope.Time,
 		envelope.RecordedTime,
-		projection.Text(envelope.ContentType),
+		projection.CleanText(envelope.ContentType),
 		data,
 		nullableText(envelope.CausationID),
 		nullableText(envelope.CorrelationID),
@@ -324,7 +324,7 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 	if len(outcome.Fields) > 0 {
 		clean := make([]event.FieldError, len(outcome.Fields))
 		for i, f := range outcome.Fields {
-			clean[i] = event.FieldError{Field: projection.Text(f.Field), Message: projection.Text(f.Message)}
+			clean[i] = event.FieldError{Field: projection.CleanText(f.Field), Message: projection.CleanText(f.Message)}
 		}
 
 		encoded, err := json.Marshal(clean)
@@ -339,7 +339,7 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 		refs := make([]eventRef, len(outcome.Events))
 		for i, ref := range outcome.Events {
 			refs[i] = eventRef{
-				Type:      projection.Text(ref.Type),
+				Type:      projection.CleanText(ref.Type),
 				Sequence:  ref.Version,
 				Aggregate: ref.Aggregate,
 				Stream:    ref.Stream,
@@ -356,8 +356,8 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 
 	copy(row, []any{
 		outcome.Aggregate,
-		projection.Text(string(outcome.Stream)),
-		projection.Text(outcome.CommandID),
+		projection.CleanText(string(outcome.Stream)),
+		projection.CleanText(outcome.CommandID),
 		int16(outcome.Kind),
 		nullableText(outcome.Code),
 		nullableText(outcome.Message),
@@ -388,7 +388,7 @@ func nullableText(s string) any {
 		return nil
 	}
 
-	return projection.Text(s)
+	return projection.CleanText(s)
 }
 
 // Parallel implements pgmodel.Parallel. Partitions are independent, because the model only appends rows.

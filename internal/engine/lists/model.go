@@ -444,7 +444,7 @@ func (m Model) encode(changed *row) (encodedState, error) {
 		return encodedState{}, err
 	}
 
-	encoded.view = new(string(projection.JSON(viewJSON)))
+	encoded.view = new(string(projection.CleanJSON(viewJSON)))
 	encoded.words = m.List.Vector(changed.id, view.(proto.Message)) // listing.New checks this type
 	return encoded, nil
 }

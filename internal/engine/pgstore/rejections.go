@@ -65,7 +65,8 @@ func (r eventRejections) Find(ctx context.Context, command string) (*cause.Rejec
 		`AND "offset" = $6 AND command = $7`
 	session := r.queue.session
 	found := cause.Rejection{Command: command}
-	err := session.sink.store.pool.QueryRow(ctx, read, append(session.key(), r.offset, projection.Text(command))...).
+	err := session.sink.store.pool.QueryRow(ctx, read,
+		append(session.key(), r.offset, projection.CleanText(command))...).
 		Scan((*uint8)(&found.Kind), &found.Code, &found.IsFinal)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
@@ -113,8 +114,9 @@ func (r eventRejections) Save(ctx context.Context, rejection cause.Rejection) er
 
 	session := r.queue.session
 	return r.queue.change(ctx, "store the rejection of a command", func(statements *pgx.Batch) {
-		insert := session.queue(statements, save, r.offset, projection.Text(rejection.Command), int(rejection.Kind),
-			projection.Text(rejection.Code), rejection.IsFinal)
+		insert := session.queue(statements, save, r.offset, projection.CleanText(rejection.Command),
+			int(rejection.Kind),
+			projection.CleanText(rejection.Code), rejection.IsFinal)
 		insert.Exec(func(tag pgconn.CommandTag) error {
 			if tag.RowsAffected() == 0 {
 				return fmt.Errorf("%w: the event has been handled or dropped meanwhile", wire.ErrFenced)
@@ -131,7 +133,7 @@ func (r eventRejections) Delete(ctx context.Context, command string) error {
 	return r.queue.change(ctx, "delete the rejection of a command", func(statements *pgx.Batch) {
 		r.queue.session.queue(statements,
 			`DELETE FROM {meta}.rejections WHERE`+inPartition+`AND "offset" = $6 AND command = $7 AND NOT final`,
-			r.offset, projection.Text(command))
+			r.offset, projection.CleanText(command))
 		statements.Queue(waitForDisk)
 	})
 }

@@ -385,8 +385,8 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []ru
 	dependent := make([]bool, n)
 	for i, letter := range letters {
 		offsets[i] = letter.Offset
-		streams[i] = projection.Text(string(letter.Stream))
-		reasons[i] = projection.Text(letter.Reason)
+		streams[i] = projection.CleanText(string(letter.Stream))
+		reasons[i] = projection.CleanText(letter.Reason)
 		attempts[i] = int32(letter.Attempts)
 		retries[i] = letter.Retry
 		times[i] = letter.DeadLetteredAt

@@ -151,7 +151,7 @@ func TestJSON(t *testing.T) {
 		`"\\\u0000\n\u0000"`: `"\\\ufffd\n\ufffd"`,
 		`"\u0001\\"`:         `"\u0001\\"`,
 	} {
-		if got := string(projection.JSON([]byte(text))); got != want {
+		if got := string(projection.CleanJSON([]byte(text))); got != want {
 			t.Errorf("%s becomes %s, want %s", text, got, want)
 		}
 	}

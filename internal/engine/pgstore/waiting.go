@@ -72,7 +72,7 @@ func (s *session) queueWaiting(statements *pgx.Batch, events []runner.WaitingEve
 	for _, e := range events {
 		offsets = append(offsets, e.Offset)
 		streams = append(streams, string(e.Stream))
-		keys = append(keys, projection.Text(e.Key))
+		keys = append(keys, projection.CleanText(e.Key))
 		records = append(records, e.Record)
 		since = append(since, e.Since)
 	}
@@ -264,7 +264,7 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 
 		q.session.queue(statements, `UPDATE {meta}.waiting SET attempts = $7, reason = $8, due_at = $9
 			WHERE`+inPartition+`AND "offset" = $6 AND due_at IS NOT NULL`,
-			attempt.Offset, attempt.Attempts+1, projection.Text(attempt.Reason), attempt.RetryAt)
+			attempt.Offset, attempt.Attempts+1, projection.CleanText(attempt.Reason), attempt.RetryAt)
 		if attempt.RetryAt.IsZero() {
 			deadStreams = append(deadStreams, string(attempt.Stream))
 			releasedKeys = append(releasedKeys, attempt.Key)

@@ -124,7 +124,7 @@ func EmptyReadModels(
 	log *slog.Logger,
 ) ([]string, error) {
 	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
-		return c.Off || !c.IsReadModel()
+		return c.Off || !c.Kind.IsReadModel()
 	})
 	database := deployment.StoreConfig(settings, log)
 	if err := pgstore.Migrate(ctx, database, app.ModelsOf(consumers)...); err != nil {

@@ -77,7 +77,7 @@ var programs = map[string][]cqrsflow.Part{
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(programVariable); name != "" {
-		cli.Main(append(programs[name], personaldata.Part(), embedded.Servers())...)
+		cli.Main(append(programs[name], personaldata.Part(), embedded.Part())...)
 	}
 
 	pgtest.Main(m)

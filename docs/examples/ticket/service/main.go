@@ -23,7 +23,7 @@ func main() {
 	app, err := cqrsflow.New(cqrsflow.Config{Authenticate: login},
 		cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer"), cqrsflow.Search("subject")),
 		cqrsflow.Policies(ticket.Policies), // users see and change only their own tickets
-		console.Part(), embedded.Servers()) // Kafka and PostgreSQL, until Config names your own
+		console.Part(), embedded.Part())    // Kafka and PostgreSQL, until Config names your own
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func main() {
 		parts = append(parts, depot.WriteBack(old))
 	}
 
-	cli.Main(append(parts, accounts.Part(), gateway.Part(), embedded.Servers())...)
+	cli.Main(append(parts, accounts.Part(), gateway.Part(), embedded.Part())...)
 }
 
 func price(_ context.Context, zone string) (int32, error) {

@@ -28,7 +28,7 @@ import (
 var pages embed.FS
 
 func main() {
-	parts := append(school.Parts(), console.Part(), embedded.Servers(),
+	parts := append(school.Parts(), console.Part(), embedded.Part(),
 		school.CardWebhook(os.Getenv("SCHOOL_CARD_SECRET")), school.MonthlyFees())
 	if len(os.Args) > 1 {
 		cli.Main(parts...)
