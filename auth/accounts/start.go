@@ -206,7 +206,8 @@ func (p *process) prepareIdentity(context.Context) (err error) {
 		return p.Settings.InvalidValue("identity.keys", err)
 	}
 
-	if serviceConfig.Passwords, err = password.NewPool(password.Config{Concurrent: cfg.MaxConcurrentHashes}); err != nil {
+	serviceConfig.Passwords, err = password.NewPool(password.Config{Concurrent: cfg.MaxConcurrentHashes})
+	if err != nil {
 		return err
 	}
 

@@ -114,14 +114,21 @@ var reactorPrincipal = principal.Principal{Kind: principal.Service, ID: wire.Rea
 // wasAccepted reports whether a failed record contains a reactor's command that has been accepted before. A copy can
 // fail before it is recognized as a repetition: its signature may have expired, or an unsigned header may be malformed.
 func (s *step) wasAccepted(part *partition, rec *kgo.Record, cmd *wire.Command) (bool, error) {
-	accepted, err := part.lookup(commandKeyOf(cmd.Address().Key(), reactorPrincipal, cmd.ID))
+	// The body may not have been decoded. A reactor encodes it in the same way as the digest does.
+	digest := s.scratch.digestOf(cmd, nil, rec.Value)
+	key := commandKeyOf(cmd.Address().Key(), reactorPrincipal, cmd.ID)
+	correction, err := part.lookup(correctionKey(key))
+	if err != nil || (correction != nil && correction.Digest == digest) {
+		return err == nil, err
+	}
+
+	accepted, err := part.lookup(key)
 	switch {
 	case accepted == nil:
 		return false, err
 	case !accepted.HasDigest:
 		return cmd.Replay == 0, nil
 	default:
-		// The body may not have been decoded. A reactor encodes it in the same way as the digest does.
-		return accepted.Digest == s.scratch.digestOf(cmd, nil, rec.Value), nil
+		return accepted.Digest == digest, nil
 	}
 }

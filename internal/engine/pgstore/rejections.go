@@ -138,10 +138,11 @@ func (r eventRejections) Delete(ctx context.Context, command string) error {
 	})
 }
 
-// UnfinishedWithRejections returns the events of a subscriber that have a stored rejection, and may be handled again.
-func (s *Store) UnfinishedWithRejections(ctx context.Context, consumer string) ([]event.Position, error) {
-	rows, _ := s.pool.Query(ctx, `SELECT DISTINCT aggregate, partition, "offset" FROM {meta}.rejections r
-		WHERE consumer = $1 AND `+isUnfinished+` ORDER BY 1, 2, 3`, consumer)
+// EventsWithRejections returns the events of a subscriber that have a stored rejection, including finished events.
+func (s *Store) EventsWithRejections(ctx context.Context, consumer string) ([]event.Position, error) {
+	rows, _ := s.pool.Query(ctx,
+		`SELECT DISTINCT aggregate, partition, "offset" FROM {meta}.rejections WHERE consumer = $1 ORDER BY 1, 2, 3`,
+		consumer)
 	positions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (at event.Position, err error) {
 		err = row.Scan(&at.Aggregate, &at.Partition, &at.Offset)
 		return at, err

@@ -22,10 +22,10 @@ func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
 			*batch.FirstValid, batch.To.Next)
 	}
 
-	// An event stays dropped in a replay. But after a loss, other events can have its offset.
+	// An event stays dropped in a replay. But after a loss, other events can have its offset. Rejections stay, because
+	// their events may have survived, and the commands of a new event have other IDs.
 	if batch.To.TopicID != batch.From.TopicID {
 		s.queue(statements, `DELETE FROM {meta}.dropped WHERE`+inPartition+`AND "offset" >= $6`, batch.To.Next)
-		s.queue(statements, `DELETE FROM {meta}.rejections WHERE`+inPartition+`AND "offset" >= $6`, batch.To.Next)
 	}
 
 	// In a replay, the processor holds a command that was rejected, so that an operator can apply it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -17,6 +18,18 @@ import (
 // release changes their order, a retry of the first command would send the second one again, under the ID of the
 // first. So each of them has a checksum of the others (wire.Cause.Others). The checksum leaves out the command itself,
 // which a release may correct.
+
+// unknownOthers replaces the checksum when a restore encrypts the event, because the checksum then gets a key.
+const unknownOthers = "0000000000000000"
+
+// isSameCommand reports whether a command that has been derived again is the one that was stored.
+func isSameCommand(derived, stored contract.PendingCommand) bool {
+	if stored.Others == unknownOthers {
+		derived.Others = unknownOthers
+	}
+
+	return derived == stored
+}
 
 // setOthers sets Cause.Others in all commands of an event. An error wraps event.ErrUnavailable.
 func (r *Reactor) setOthers(commands []outgoing, e *sourceEvent) error {

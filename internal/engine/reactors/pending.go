@@ -288,25 +288,21 @@ func pendingFormOf(c *wire.Command) contract.PendingCommand {
 // selectPending returns the commands of a restored event that were pending in the backup. It fails if the event no
 // longer causes one of them, because another command at its position may have been decided already.
 func selectPending(caused []outgoing, pending []contract.PendingCommand, e *sourceEvent) ([]outgoing, error) {
-	missing := map[contract.PendingCommand]bool{}
-	for _, command := range pending {
-		missing[command] = true
-	}
-
+	missing := slices.Clone(pending)
 	var selected []outgoing
 	for _, command := range caused {
-		if form := pendingFormOf(&command.Command); missing[form] {
+		form := pendingFormOf(&command.Command)
+		isThis := func(stored contract.PendingCommand) bool { return isSameCommand(form, stored) }
+		if slices.ContainsFunc(missing, isThis) {
 			selected = append(selected, command)
-			delete(missing, form)
+			missing = slices.DeleteFunc(missing, isThis)
 		}
 	}
 
-	for _, command := range pending {
-		if missing[command] {
-			return nil, fmt.Errorf("%w: the backup lacks the command %s to %s, but in this release, event %s "+
-				"does not cause the same commands; retry it with the release that sent the command, or drop it",
-				event.ErrInvalid, command.Type, command.Stream, e.ID())
-		}
+	if len(missing) > 0 {
+		return nil, fmt.Errorf("%w: the backup lacks the command %s to %s, but in this release, event %s "+
+			"does not cause the same commands; retry it with the release that sent the command, or drop it",
+			event.ErrInvalid, missing[0].Type, missing[0].Stream, e.ID())
 	}
 
 	return selected, nil

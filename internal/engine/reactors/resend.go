@@ -339,5 +339,5 @@ func (r *Reactor) deriveAgain(
 // put a command there that has been decided already.
 func (o *outgoing) replaces(letter record.DeadLetter) bool {
 	return o.body.To == letter.Stream.In(letter.Aggregate) &&
-		pendingFormOf(&o.Command) == deadCommandOf(letter).PendingCommand
+		isSameCommand(pendingFormOf(&o.Command), deadCommandOf(letter).PendingCommand)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -107,6 +108,7 @@ func (e restoredEvent) pendingRecord(commands []contract.PendingCommand, isRepla
 
 	for _, command := range commands {
 		command.ID = e.commandID(command.ID)
+		command.Others = e.others(command.Others)
 		ptr.commands = append(ptr.commands, command)
 	}
 
@@ -124,7 +126,7 @@ func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.
 	}
 	letter := record.DeadLetter{
 		Cause: wire.Cause{
-			Reactor: e.reactor, Event: source, Failures: 1, Count: command.Count, Others: command.Others,
+			Reactor: e.reactor, Event: source, Failures: 1, Count: command.Count, Others: e.others(command.Others),
 		},
 		CommandID:      e.commandID(command.ID),
 		Aggregate:      to.Log(),
@@ -162,4 +164,13 @@ func (e restoredEvent) commandID(former string) string {
 	}
 
 	return cause.IndexedID(CommandID(e.reactor, e.Restored, 0), index)
+}
+
+// others returns the value that wire.Cause.Others has after the restore.
+func (e restoredEvent) others(former string) string {
+	if former != "" && !personal.IsEncrypted(e.Original.Data) && personal.IsEncrypted(e.Restored.Data) {
+		return unknownOthers
+	}
+
+	return former
 }

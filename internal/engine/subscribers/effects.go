@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -71,11 +72,16 @@ func (e Effects) Pending(ctx context.Context, system contract.System) (pending c
 // storedCheckpoints contains a subscriber's checkpoints by partition.
 type storedCheckpoints map[event.Position]pgstore.EventCheckpoint
 
-// readCheckpoints returns the checkpoints, except for those of topics that were replaced or have lost events.
+// readCheckpoints returns the checkpoints, except for those of topics that were replaced or have lost events. The
+// result is nil only if nothing at all is stored.
 func (e Effects) readCheckpoints(
 	ctx context.Context, system contract.System, store *pgstore.Store,
 ) (storedCheckpoints, error) {
 	all, err := store.EventCheckpoints(ctx, e.Name, contract.EffectVersion)
+	if err != nil || len(all) == 0 {
+		return nil, err
+	}
+
 	valid := storedCheckpoints{}
 	for _, checkpoint := range all {
 		partition := event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}
@@ -84,7 +90,7 @@ func (e Effects) readCheckpoints(
 		}
 	}
 
-	return valid, err
+	return valid, nil
 }
 
 // PendingAt implements contract.Effects. The checkpoints in PostgreSQL are exact. The offsets in Kafka follow them with
@@ -151,7 +157,7 @@ func (e Effects) readStore(
 	ctx context.Context, system contract.System, store *pgstore.Store, pending *contract.Pending,
 ) (storedCheckpoints, error) {
 	checkpoints, err := e.readCheckpoints(ctx, system, store)
-	if err != nil || len(checkpoints) == 0 {
+	if checkpoints == nil {
 		return nil, err
 	}
 
@@ -173,16 +179,23 @@ func (e Effects) readStore(
 	}
 
 	// A backup has no rejections. After a restore, the processor holds the commands of these events instead.
-	withRejections, err := store.UnfinishedWithRejections(ctx, e.Name)
+	withRejections, err := store.EventsWithRejections(ctx, e.Name)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, at := range withRejections {
-		pending.Replays = append(pending.Replays, contract.ReplayRange{First: at, End: at.Offset + 1})
+		isUnread := at.Offset >= checkpoints[contract.PartitionOf(at)].Next
+		if isUnread || slices.ContainsFunc(pending.Events,
+			func(e contract.PendingEvent) bool { return e.Event == at }) {
+			pending.Replays = append(pending.Replays, contract.ReplayRange{First: at, End: at.Offset + 1})
+		}
 	}
 
-	pending.Dropped, err = store.Dropped(ctx, e.Name)
+	if len(checkpoints) > 0 { // After a loss, other events can have the offsets of the dropped ones.
+		pending.Dropped, err = store.Dropped(ctx, e.Name)
+	}
+
 	return checkpoints, err
 }
 

@@ -213,6 +213,7 @@ func TestWithPostgres(t *testing.T) {
 	})
 
 	t.Run("a lost dead letter stays pending", func(t *testing.T) { testBackupAfterAFailover(t, server, db) })
+	t.Run("a backup after a recovery", func(t *testing.T) { testBackupAfterARecovery(t, server, db) })
 
 	t.Run("merged partitions repeat no mails", func(t *testing.T) { testMergedPartitions(t, server, db) })
 

@@ -63,6 +63,29 @@ func testBackupAfterAFailover(t *testing.T, server *postgres.Server, db *pgx.Con
 	assert.EqualValues(t, 2, restored.Pending["mails"], "the dead-lettered event and the later one")
 }
 
+// testBackupAfterARecovery takes a backup while the subscriber's checkpoints still refer to the log before a loss.
+func testBackupAfterARecovery(t *testing.T, server *postgres.Server, db *pgx.Conn) {
+	_, err := db.Exec(t.Context(), "CREATE DATABASE recovered")
+	require.NoError(t, err)
+	live := newMailFixture(t, server, "recovered", 1)
+	live.startProcessor(t.TempDir())
+	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 4}) // becomes a dead letter
+	live.send("", "purse/b", &schoolv1.Transfer{To: "b", Amount: 1})
+	store, stop := live.subscribe()
+	live.expect(1)
+	live.awaitNoLag()
+	stop()
+
+	_, err = store.Pool().Exec(t.Context(), `UPDATE {meta}.checkpoints SET topic_id = $1`, [16]byte{1})
+	require.NoError(t, err)
+	dir := t.TempDir()
+	live.take(dir)
+
+	manifests, err := readManifests(dir, 0)
+	require.NoError(t, err)
+	assert.Len(t, manifests[0].BeforeCut["mails"].Events, 1, "the dead letters in the backup")
+}
+
 func (m *mailFixture) awaitNoLag() {
 	logtest.Until(m.t, "the subscriber has committed all events", func() bool {
 		lags, _ := m.admin.Lag(m.t.Context(), contract.GroupID("", "mails", 1))
