@@ -11,6 +11,7 @@ import (
 	sample "github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cdnow"
 	"github.com/cqrsflow/cqrsflow/otlp"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
@@ -20,8 +21,8 @@ import (
 
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.
 func allParts() []cqrsflow.Part {
-	return append(sample.Parts(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(), experiments.Part(),
-		elasticsearch.Part(), otlp.Part(), embedded.Part(),
+	return append(sample.Parts(), cdnow.Part(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(),
+		experiments.Part(), elasticsearch.Part(), otlp.Part(), embedded.Part(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }

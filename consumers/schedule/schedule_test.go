@@ -73,7 +73,7 @@ func TestInvalidSpecs(t *testing.T) {
 	valid := schedule.Spec{Name: "valid", Cron: "@daily", Location: "UTC", Run: printLetters}
 	for want, change := range map[string]func(*schedule.Spec){
 		`the schedule "valid": it needs another Name`:  func(s *schedule.Spec) { s.Name = "valid" },
-		`the schedule "A b": the Name must be`:         func(s *schedule.Spec) { s.Name = "A b" },
+		`the schedule "A b": its Name must be`:         func(s *schedule.Spec) { s.Name = "A b" },
 		`"other": the cron expression "0 25 * * *" is`: func(s *schedule.Spec) { s.Cron = "0 25 * * *" },
 		`"other": the Location must name a time zone`:  func(s *schedule.Spec) { s.Location = "" },
 		`"other": the function Run is missing`:         func(s *schedule.Spec) { s.Run = nil },

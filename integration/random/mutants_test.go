@@ -135,8 +135,8 @@ var mutants = []mutant{
 		}, {
 			// While an erased key is retained, the receipt also waits for every subscriber that could need the key.
 			file: "personaldata/retained.go",
-			old:  "return c.name == handling.Subscriber }",
-			new:  "return c.name == handling.Subscriber || (MUTANT && a.storesPersonalData(c.name)) }",
+			old:  "return c.Name == handling.Subscriber }",
+			new:  "return c.Name == handling.Subscriber || (MUTANT && a.passesErasures(c.Name)) }",
 		}},
 		needs: pausesContacts,
 	},

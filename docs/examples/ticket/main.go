@@ -7,14 +7,18 @@ import (
 	"example.com/shop/desk"
 	"example.com/shop/device"
 	"example.com/shop/ticket"
-	ticketv1 "example.com/shop/ticket/v1"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/cli"
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/web/console"
 	"github.com/cqrsflow/cqrsflow/web/gateway"
+
+	ticketv1 "example.com/shop/ticket/v1"
 )
 
 var parts = []cqrsflow.Part{

@@ -4,12 +4,13 @@ package booking
 import (
 	"time"
 
-	bookingv1 "example.com/shop/booking/v1"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	bookingv1 "example.com/shop/booking/v1"
 )
 
 // TimeToPay is how long a booking waits for its payment.

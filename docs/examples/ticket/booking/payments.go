@@ -5,13 +5,14 @@ import (
 	"errors"
 	"time"
 
-	bookingv1 "example.com/shop/booking/v1"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	bookingv1 "example.com/shop/booking/v1"
 )
 
 // Payments is the client of the payment providers. A call that is repeated with the same idempotency key has no second

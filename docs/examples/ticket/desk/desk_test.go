@@ -3,12 +3,13 @@ package desk_test
 import (
 	"testing"
 
-	"example.com/shop/desk"
-	devicev1 "example.com/shop/device/v1"
-	ticketv1 "example.com/shop/ticket/v1"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection/projectiontest"
+
+	"example.com/shop/desk"
+	devicev1 "example.com/shop/device/v1"
+	ticketv1 "example.com/shop/ticket/v1"
 )
 
 func TestOpenTickets(t *testing.T) {

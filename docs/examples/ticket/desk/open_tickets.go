@@ -6,12 +6,13 @@ import (
 	"embed"
 	"time"
 
-	ticketv1 "example.com/shop/ticket/v1"
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/query"
+
+	ticketv1 "example.com/shop/ticket/v1"
 )
 
 //go:embed *.sql

@@ -1,11 +1,11 @@
 package desk
 
 import (
-	ticketv1 "example.com/shop/ticket/v1"
-
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	ticketv1 "example.com/shop/ticket/v1"
 )
 
 // Replacements is a reactor that closes a ticket when a new ticket replaces it. It ignores events from before its first

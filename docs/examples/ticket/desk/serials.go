@@ -1,11 +1,11 @@
 package desk
 
 import (
-	devicev1 "example.com/shop/device/v1"
-
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	devicev1 "example.com/shop/device/v1"
 )
 
 // Serials is a reactor that keeps serial numbers unique. It claims the number of a new device, and withdraws the

@@ -4,11 +4,11 @@ import (
 	"context"
 	"log/slog"
 
-	ticketv1 "example.com/shop/ticket/v1"
-
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	ticketv1 "example.com/shop/ticket/v1"
 )
 
 // Surveys is a subscriber that sends a survey when a ticket is closed.

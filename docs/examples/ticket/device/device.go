@@ -4,10 +4,10 @@ package device
 import (
 	"embed"
 
-	devicev1 "example.com/shop/device/v1"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	devicev1 "example.com/shop/device/v1"
 )
 
 // Schema contains the .proto files, whose comments appear in the API's documentation.

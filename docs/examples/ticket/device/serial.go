@@ -1,9 +1,9 @@
 package device
 
 import (
-	devicev1 "example.com/shop/device/v1"
-
 	"github.com/cqrsflow/cqrsflow/decider"
+
+	devicev1 "example.com/shop/device/v1"
 )
 
 // Serial gives each serial number to the first device that claims it. The serial number is the stream ID, so all claims

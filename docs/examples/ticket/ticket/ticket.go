@@ -4,10 +4,10 @@ package ticket
 import (
 	"embed"
 
-	ticketv1 "example.com/shop/ticket/v1"
-
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
+
+	ticketv1 "example.com/shop/ticket/v1"
 )
 
 // Schema contains the .proto files, whose comments appear in the API's documentation.

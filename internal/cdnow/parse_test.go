@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
-const data = "../../../integration/testdata/cdnow.txt.gz"
+const data = "../../integration/testdata/cdnow.txt.gz"
 
 // The totals of the real file are those in the data set's description.
 func TestParseRealData(t *testing.T) {
