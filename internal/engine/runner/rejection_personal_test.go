@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 )
@@ -34,4 +36,10 @@ func TestDeadLetterQuotesNoPersonalData(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADependentDeadLetterIsMarkedAlthoughItsReasonIsRedacted(t *testing.T) {
+	personalLog := &aggregates.Type{Personal: true}
+	assert.True(t, rejectedLetter("a", 0, personalLog.Redact(ErrDependent), 1).IsDependent)
+	assert.False(t, rejectedLetter("a", 0, errors.New(ErrDependent.Error()), 1).IsDependent)
 }

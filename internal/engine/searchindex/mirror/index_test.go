@@ -247,25 +247,26 @@ func TestDeadLetteredRows(t *testing.T) {
 	second := s.Event("a", 2, blue("bea"))
 	third := s.Event("b", 1, blue("cleo"))
 	s.Apply(first)
-	park := func(to runner.Session, reason string) {
+	park := func(to runner.Session, reason error) {
 		t.Helper()
 		b := searchtest.Batch(to, second, third)
 		b.Events = b.Events[1:]
-		b.AddDeadLetters = []runner.DeadLetter{
-			{Stream: "a", Offset: second.Offset, Reason: reason, Attempts: 1, DeadLetteredAt: time.Now()},
-		}
+		b.AddDeadLetters = []runner.DeadLetter{{
+			Stream: "a", Offset: second.Offset, Reason: reason.Error(), Attempts: 1, DeadLetteredAt: time.Now(),
+			IsDependent: errors.Is(reason, runner.ErrDependent),
+		}}
 		if err := to.Apply(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
 	}
-	park(s.Rows, "a test")
+	park(s.Rows, errors.New("a test"))
 	var poison *runner.RejectionError
 	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, second, third)); !errors.As(err, &poison) ||
 		poison.Offset != second.Offset {
 		t.Fatalf("an event whose row is dead-lettered: %v", err)
 	}
 
-	park(s.Mirror, poison.Err.Error())
+	park(s.Mirror, poison.Err)
 	retried := func() bool {
 		t.Helper()
 		all, err := s.Mirror.DeadLetters(t.Context())

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "rewrite generated files and golden resp
 // TestCommentsAreCurrent fails if a comment in a schema has changed and comments.json has not.
 func TestCommentsAreCurrent(t *testing.T) {
 	found := map[string]string{}
-	err := filepath.WalkDir("../../../../schemas", func(path string, e fs.DirEntry, err error) error {
+	readFile := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".proto" {
 			return err
 		}
@@ -30,9 +30,11 @@ func TestCommentsAreCurrent(t *testing.T) {
 		}
 
 		return err
-	})
-	if err != nil {
-		t.Fatal(err)
+	}
+	for _, dir := range []string{"../../../../schemas", "../../../schemas"} {
+		if err := filepath.WalkDir(dir, readFile); err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	var b bytes.Buffer
