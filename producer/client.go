@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +72,11 @@ type CommandOption struct{ apply func(*wire.Command) }
 // WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
 // within a day, it is not executed again. Without WithID, each call generates a new ID, except in a subscriber (see
 // [Client.Do]).
-func WithID(id string) CommandOption { return CommandOption{func(c *wire.Command) { c.ID = id }} }
+//
+// If the ID is empty, the command is not sent, and the error wraps [event.ErrInvalid].
+func WithID(id string) CommandOption {
+	return CommandOption{func(c *wire.Command) { c.ID = cmp.Or(id, emptyKeyID) }}
+}
 
 // WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
 // and stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
@@ -80,7 +85,7 @@ func WithID(id string) CommandOption { return CommandOption{func(c *wire.Command
 // If the key is empty, the command is not sent, and the error wraps [event.ErrInvalid].
 func WithIdempotencyKey(key string) CommandOption {
 	if key == "" {
-		return WithID(emptyKeyID)
+		return WithID("")
 	}
 
 	return CommandOption{func(c *wire.Command) {
@@ -94,7 +99,8 @@ func WithIdempotencyKey(key string) CommandOption {
 func WithTime(t time.Time) CommandOption { return CommandOption{func(c *wire.Command) { c.Time = t }} }
 
 // emptyKeyID marks a command whose idempotency key is empty, because an option cannot return an error. It is not a
-// valid ID. If an ID were derived, unrelated commands would be dropped as repetitions of each other.
+// valid ID. If an ID were derived, unrelated commands would be dropped as repetitions of each other. If one were
+// generated, a repetition would be executed again.
 const emptyKeyID = "\x00"
 
 // idempotencyNamespace is the namespace of the IDs that WithIdempotencyKey derives (UUIDv5, RFC 9562). It must never

@@ -1,9 +1,13 @@
 package producer
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -25,4 +29,13 @@ func TestWithIdempotencyKey(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestAnEmptyIDOrKeyIsInvalid(t *testing.T) {
+	for name, option := range map[string]CommandOption{"ID": WithID(""), "key": WithIdempotencyKey("")} {
+		_, err := complete(&wire.Command{}, &emptypb.Empty{}, []CommandOption{option})
+		if !errors.Is(err, event.ErrInvalid) {
+			t.Errorf("with an empty %s, the error is %v, want ErrInvalid", name, err)
+		}
+	}
 }

@@ -23,7 +23,8 @@
 // enum value ("shipped"), an amount of money ("11.77"), or a date in UTC ("2026-01-31"). If a field or a value is
 // invalid, the read returns [event.ErrInvalid].
 //
-// An unset field counts as its zero value. The exception is an unset time, which matches only filters made by [Not].
+// An unset number or bool counts as its zero value. An empty string, an unset enum and an unset time match only filters
+// made by [Not].
 //
 // # Consistency
 //

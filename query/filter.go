@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
 	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -130,6 +131,12 @@ func formatValue(value any) (string, error) {
 	isBoolOrNumber := kind >= reflect.Bool && kind <= reflect.Float64
 	if kind != reflect.String && !isBoolOrNumber {
 		return "", fmt.Errorf("takes strings, numbers, bools, times or enums, not %T", value)
+	}
+
+	if kind == reflect.Float32 || kind == reflect.Float64 {
+		// fmt would write a million as 1e+06, which is neither an integer nor an amount of money.
+		number := reflect.ValueOf(value)
+		return strconv.FormatFloat(number.Float(), 'f', -1, number.Type().Bits()), nil
 	}
 
 	return fmt.Sprint(value), nil

@@ -13,13 +13,14 @@ import (
 
 func TestCombineFormatsValues(t *testing.T) {
 	noon := time.Date(2026, 1, 31, 13, 0, 0, 0, time.FixedZone("CET", 3600))
-	options, err := readoptions.Combine(query.Not(query.AllOf("tags", []string{"a", "b"}, 7, true, noon)))
+	options, err := readoptions.Combine(query.Not(query.AllOf("tags", []string{"a", "b"}, 7, 1e21, true, noon)))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	filter := options.Filters[0]
-	if want := []string{"a", "b", "7", "true", "2026-01-31T12:00:00Z"}; !slices.Equal(filter.Values, want) {
+	want := []string{"a", "b", "7", "1000000000000000000000", "true", "2026-01-31T12:00:00Z"}
+	if !slices.Equal(filter.Values, want) {
 		t.Errorf("the values are %q, want %q", filter.Values, want)
 	}
 	if filter.Operator != readoptions.OpAllOf || !filter.Negated {
