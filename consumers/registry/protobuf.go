@@ -21,6 +21,9 @@ import (
 //
 //   - A field or an enum value has the same name in both schemas, but not the same number. Case, underscores and the
 //     prefix of an enum's values are ignored.
+//   - A field or an enum value has another name in each schema, and one schema reserves the name that the other uses.
+//     Without the reservation, a number that the writer has reused looks like a rename.
+//   - A field is encoded as another type than V declares, according to the writer's schema or in the record's body.
 //   - A field has another type or default. V may have a 64-bit integer in place of a 32-bit integer. A well-known type,
 //     such as google.protobuf.Timestamp, must be the same. Another message or enum may have another name if its fields
 //     or values have the same names.
@@ -85,8 +88,11 @@ func (c *protobufCodec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 		if incompatibility != nil {
 			return incompatibility
 		}
+		if err := proto.Unmarshal(body, target.(proto.Message)); err != nil {
+			return err
+		}
 
-		return proto.Unmarshal(body, target.(proto.Message))
+		return checkWireTypes(body, c.descriptor())
 	}, nil
 }
 

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -76,11 +77,17 @@ func compareMembers[M member](c *protoComparison, writer, reader *protoType, wri
 	for _, w := range written {
 		namesake := indexByName(read, w.GetName())
 		counterpart := indexByNumber(read, w.GetNumber())
+		isReplaced := func(r M) bool {
+			return r.GetNumber() == w.GetNumber() && (writer.reserves(r.GetName()) || reader.reserves(w.GetName()))
+		}
 		switch {
 		case namesake >= 0 && read[namesake].GetNumber() != w.GetNumber():
 			return renumberingError(reader, read[namesake], w)
 		case c.isPublishing && (namesake < 0 || read[namesake].GetName() != w.GetName()):
 			return fmt.Errorf("%s.%s is missing", writer.name, w.GetName())
+		case namesake < 0 && slices.ContainsFunc(read, isReplaced):
+			return fmt.Errorf("the number %d of %s has another meaning in the writer's %s, because one schema "+
+				"reserves the name that the other uses", w.GetNumber(), reader.name, w.GetName())
 		case counterpart >= 0 && namesake < 0 && isTypeRenamed:
 			return fmt.Errorf("%s.%s would be read from the writer's %s.%s",
 				reader.name, read[counterpart].GetName(), writer.name, w.GetName())
@@ -231,6 +238,11 @@ func (c *protoComparison) compareFields(writer, reader *protoType, pair fieldPai
 	if readerType != "" {
 		if err := c.compareTypes(writerType, readerType); err != nil {
 			return err
+		}
+
+		fieldType := cmp.Or(c.writer.types[writerType], c.reader.types[readerType])
+		if writer.isDelimited(pair.written, fieldType) != reader.isDelimited(pair.read, fieldType) {
+			return errors.New("it has features.message_encoding = DELIMITED in only one of the schemas")
 		}
 	}
 

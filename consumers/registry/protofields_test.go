@@ -99,6 +99,26 @@ func TestProtobufRefusesAWriterThatItWouldMisread(t *testing.T) {
 			edition + `option features.field_presence = IMPLICIT; ` + transfer(`int64 discount = 1;`),
 			edition + transfer(`int64 discount = 1;`), "as unset",
 		},
+		"a delimited field": {
+			edition + transfer(`Transfer a = 1 [features.message_encoding = DELIMITED];`),
+			proto3 + transfer(`Transfer a = 1;`), "DELIMITED",
+		},
+		"a delimited file": {
+			edition + `option features.message_encoding = DELIMITED; ` + transfer(`repeated Transfer a = 1;`),
+			proto3 + transfer(`repeated Transfer a = 1;`), "DELIMITED",
+		},
+		"a name that the writer reserves": {
+			proto3 + transfer(`reserved "cents"; int64 discount = 2;`),
+			proto3 + transfer(`int64 cents = 2;`), "reserves",
+		},
+		"a name that the reader reserves": {
+			proto3 + transfer(`int64 cents = 2;`),
+			edition + transfer(`reserved cents; int64 discount = 2;`), "reserves",
+		},
+		"a reserved enum value": {
+			proto3 + transfer(`Kind kind = 1; enum Kind { reserved "KIND_PAID"; NONE = 0; KIND_FAILED = 1; }`),
+			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; PAID = 1; }`), "reserves",
+		},
 		"another enum": {
 			proto3 + transfer(`Size a = 1; enum Size { SMALL = 0; }`),
 			proto3 + transfer(`Color a = 1; enum Color { RED = 0; }`), "RED would be read from",
@@ -198,6 +218,14 @@ func TestProtobufReadsWhatKeepsItsMeaning(t *testing.T) {
 		"enum values with a new prefix": {
 			proto3 + transfer(`Kind kind = 1; enum Kind { KIND_NONE = 0; KIND_PAID = 1; KIND_NOT_PAID = 2; }`),
 			proto3 + transfer(`Kind kind = 1; enum Kind { NONE = 0; PAID = 1; }`),
+		},
+		"a removed field with a reserved name": {
+			proto3 + transfer(`reserved "cents"; int64 discount = 3;`), proto3 + transfer(`int64 cents = 2;`),
+		},
+		"maps and enums in a delimited file": {
+			edition + `option features.message_encoding = DELIMITED; ` +
+				transfer(`map<string, Transfer> a = 1; Kind kind = 2; enum Kind { NONE = 0; }`),
+			proto3 + transfer(`map<string, Transfer> a = 1; Kind kind = 2; enum Kind { NONE = 0; }`),
 		},
 		"an optional field as a plain field": {
 			proto3 + transfer(`optional int64 discount = 1;`), proto3 + transfer(`int64 discount = 1;`),
@@ -311,4 +339,46 @@ func TestProtobufNeverGuessesBetweenTwoCountings(t *testing.T) {
 
 	_, err = registry.ProtobufCodecOf(newNested("Fee")).Match(schema)
 	require.ErrorContains(t, err, ambiguity)
+}
+
+func TestProtobufChecksTheTypesInTheBody(t *testing.T) {
+	t.Parallel()
+	schema := proto2 + transfer(`optional int64 cents = 1; repeated Transfer parts = 2; map<string, int64> fees = 3;
+		repeated int64 days = 4; optional Kind kind = 5; enum Kind { NONE = 0; }
+		optional group Leg = 6 { optional int64 cents = 1; }`)
+	read := func(body string) error {
+		return readProtobuf(t, serde.Schema{Text: schema}, "\x00"+body, newMessage(t, schema, "Transfer"))
+	}
+
+	const double = "12345678"
+	for name, body := range map[string]string{
+		"a double":             "\x09" + double,
+		"a packed single":      "\x0a\x01\x07",
+		"a group as a message": "\x13\x14",
+		"in a message":         "\x12\x09\x09" + double,
+		"in a map":             "\x1a\x09\x11" + double,
+		"in a group":           "\x33\x09" + double + "\x34",
+	} {
+		require.ErrorContains(t, read(body), "the body has another type", name)
+	}
+
+	for name, body := range map[string]string{
+		"an unknown field":             "\x79" + double,
+		"packed and unpacked":          "\x22\x01\x07\x20\x07",
+		"a new value of a closed enum": "\x28\x07",
+		"a group":                      "\x33\x08\x07\x34",
+	} {
+		require.NoError(t, read(body), name)
+	}
+}
+
+func TestProtobufPublishesNothingThatTheSubjectExpectsDelimited(t *testing.T) {
+	t.Parallel()
+	own := registry.ProtobufCodecOf(newMessage(t, proto3+transfer(`Transfer a = 1;`), "Transfer"))
+	registered := edition + transfer(`Transfer a = 1 [features.message_encoding = DELIMITED];`)
+	_, err := own.Match(serde.Schema{Text: registered})
+	require.ErrorContains(t, err, "DELIMITED")
+
+	_, err = registry.ProtobufCodecOf(newMessage(t, registered, "Transfer")).Match(serde.Schema{Text: registered})
+	require.NoError(t, err, "both schemas have the feature")
 }

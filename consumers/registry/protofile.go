@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bufbuild/protocompile/options"
@@ -49,6 +50,26 @@ func (t *protoType) hasPresence(field *descriptorpb.FieldDescriptorProto) bool {
 	feature := cmp.Or(
 		field.GetOptions().GetFeatures().GetFieldPresence(), t.file.GetOptions().GetFeatures().GetFieldPresence())
 	return t.file.GetSyntax() != "proto3" && feature != descriptorpb.FeatureSet_IMPLICIT
+}
+
+// isDelimited reports whether a field of a message has the encoding of a group by a feature of editions. fieldType is
+// the message or enum of the field, and is nil for a built-in type that the schema lacks.
+func (t *protoType) isDelimited(field *descriptorpb.FieldDescriptorProto, fieldType *protoType) bool {
+	if t.isMapEntry() || fieldType.isMapEntry() || (fieldType != nil && fieldType.enum != nil) {
+		return false
+	}
+
+	feature := cmp.Or(
+		field.GetOptions().GetFeatures().GetMessageEncoding(), t.file.GetOptions().GetFeatures().GetMessageEncoding())
+	return feature == descriptorpb.FeatureSet_DELIMITED
+}
+
+// reserves reports whether a message or an enum reserves a name. Case, underscores and the name of the enum as a prefix
+// are ignored.
+func (t *protoType) reserves(name string) bool {
+	shorten := func(name string) string { return strings.TrimPrefix(lettersOf(name), lettersOf(t.enum.GetName())) }
+	isName := func(reserved string) bool { return shorten(reserved) == shorten(name) }
+	return slices.ContainsFunc(slices.Concat(t.message.GetReservedName(), t.enum.GetReservedName()), isName)
 }
 
 // protoFile is a parsed file.

@@ -1,0 +1,62 @@
+package registry
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// checkWireTypes returns an error if a field of a message, at any depth, is encoded as another type. proto.Unmarshal
+// leaves such a field unset. The check reads the body, because the entries of maps do not keep their unknown fields.
+// The body must have been unmarshaled, which limits its depth.
+func checkWireTypes(body []byte, message protoreflect.MessageDescriptor) error {
+	for len(body) > 0 {
+		number, wireType, size := protowire.ConsumeField(body)
+		if size < 0 {
+			return protowire.ParseError(size)
+		}
+
+		if field := message.Fields().ByNumber(number); field != nil {
+			_, _, tagSize := protowire.ConsumeTag(body)
+			if err := checkWireValue(body[tagSize:size], wireType, field); err != nil {
+				return err
+			}
+		}
+
+		body = body[size:]
+	}
+
+	return nil
+}
+
+func checkWireValue(value []byte, wireType protowire.Type, field protoreflect.FieldDescriptor) error {
+	isPacked := field.IsList() && field.Message() == nil && wireType == protowire.BytesType
+	switch {
+	case wireType != wireTypeOf(field.Kind()) && !isPacked:
+		return fmt.Errorf("the body has another type than %s in the field %s", field.Kind(), field.FullName())
+	case field.Kind() == protoreflect.MessageKind:
+		content, _ := protowire.ConsumeBytes(value)
+		return checkWireTypes(content, field.Message())
+	case field.Kind() == protoreflect.GroupKind:
+		content, _ := protowire.ConsumeGroup(field.Number(), value)
+		return checkWireTypes(content, field.Message())
+	default:
+		return nil
+	}
+}
+
+func wireTypeOf(kind protoreflect.Kind) protowire.Type {
+	switch kind {
+	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
+		return protowire.BytesType
+	case protoreflect.GroupKind:
+		return protowire.StartGroupType
+	case protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind, protoreflect.FloatKind:
+		return protowire.Fixed32Type
+	case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
+		return protowire.Fixed64Type
+	default:
+		return protowire.VarintType
+	}
+}
