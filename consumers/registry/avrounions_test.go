@@ -26,7 +26,7 @@ type change struct {
 
 // holder is the Go type for a schema of avroField.
 type holder[V any] struct {
-	A V `avro:"a"`
+	A V `avro:"a" json:"a"`
 }
 
 func itemRecord(name string) string { return avroRecord(name, `{"name": "sku", "type": "string"}`) }

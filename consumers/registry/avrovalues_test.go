@@ -119,3 +119,53 @@ func TestAvroPublishesNoUncheckedStringAsAUUID(t *testing.T) {
 	_, err := codecOf(t, avro.Format[any](avroField(`"string"`))).Match(serde.Schema{Text: avroField(avroUUID)})
 	require.ErrorContains(t, err, "the logical type uuid")
 }
+
+// checkField returns the error at the start for a struct whose only field has a type of Avro.
+func checkField[V any](kind string) error {
+	_, err := serde.Format(avro.Format[holder[V]](avroField(kind))).Codec()
+	return err
+}
+
+func TestAvroTakesNoOtherUnitForNanoseconds(t *testing.T) {
+	t.Parallel()
+	const connectMicros = `{"type": "long", "connect.name": "io.debezium.time.MicroDuration"}`
+	const want = "a time.Duration needs the logical type"
+	for _, kind := range []string{connectMicros, `["null", ` + connectMicros + `]`, millis, `"long"`} {
+		require.ErrorContains(t, checkField[*time.Duration](kind), want, kind)
+	}
+
+	require.ErrorContains(t, encodeField[any](t, connectMicros, time.Hour), want)
+	require.NoError(t, encodeField(t, `["null", {"type": "long", "logicalType": "time-micros"}]`, new(time.Hour)))
+	require.NoError(t, checkField[int64](connectMicros))
+}
+
+func TestAvroTakesNoAnnotatedBytesForText(t *testing.T) {
+	t.Parallel()
+	const decimal = `{"type": "bytes", "connect.name": "org.apache.kafka.connect.data.Decimal"}`
+	for _, kind := range []string{decimal, `{"type": "fixed", "name": "F", "size": 2, "logicalType": "money"}`} {
+		require.ErrorContains(t, checkField[string](kind), "use []byte", kind)
+		require.ErrorContains(t, encodeField[any](t, kind, "12"), "need a []byte", kind)
+		require.NoError(t, encodeField(t, kind, []byte{0x30, 0x39}), kind)
+	}
+
+	require.NoError(t, encodeField(t, `["null", `+decimal+`]`, &[]byte{1}))
+	require.NoError(t, encodeField[[]byte](t, `["null", `+decimal+`]`, nil))
+	require.NoError(t, checkField[string](`"bytes"`))
+	require.NoError(t, checkField[string](`{"connect.name": "Decimal", `+avroPrice[1:]))
+}
+
+func TestAvroNeedsANilForNull(t *testing.T) {
+	t.Parallel()
+	for name, err := range map[string]error{
+		"a number": checkField[int64](`["null", "long"]`),
+		"a time":   checkField[time.Time](`[` + millis + `, "null"]`),
+		"a record": checkField[item](`["null", ` + itemRecord("Added") + `]`),
+		"an item":  checkField[[]string](`{"type": "array", "items": ["null", "string"]}`),
+	} {
+		require.ErrorContains(t, err, "cannot tell null from its zero value", name)
+	}
+
+	require.NoError(t, checkField[*int64](`["null", "long"]`))
+	require.NoError(t, checkField[[]byte](`["null", "bytes"]`))
+	require.NoError(t, checkField[any](`["null", "long"]`))
+}

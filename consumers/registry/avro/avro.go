@@ -21,7 +21,12 @@ import (
 // Format returns the format for values of type V with an Avro schema, which is JSON without references. V is usually a
 // struct with a field for each field of the schema, with tags such as `avro:"parcel"`. The documentation of
 // github.com/twmb/avro lists the Go types. The application fails to start if the schema is invalid, if V lacks one of
-// its fields, or if V has a floating-point type with fewer digits than its double or decimal.
+// its fields, or if a Go type would change a value:
+//
+//   - A floating-point type has fewer digits than its double or decimal.
+//   - A union with null has a type that cannot be nil. Use a pointer, a slice, a map or an interface.
+//   - A time.Duration has neither the logical type time-millis nor time-micros. Use an integer.
+//   - Bytes have only a connect.name or an unknown logical type, and another Go type than []byte or any.
 //
 // A union of a record, an enum or a fixed with anything but null needs a struct with a pointer for each branch, of
 // which exactly one is set. So does a union of several logical types. The tag is the name of the branch, such as

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // typeCheck finds the mistakes in a Go type that would fail for every value, or would silently change a value.
@@ -22,6 +23,10 @@ func checkGoType(schema *node, goType reflect.Type) error {
 }
 
 func (c typeCheck) check(schema *node, goType reflect.Type) error {
+	if err := checkNull(schema, goType); err != nil {
+		return err
+	}
+
 	goType = withoutPointers(goType)
 	pair := typePair{schema: schema, goType: goType}
 	if c.visited[pair] {
@@ -45,6 +50,11 @@ func (c typeCheck) check(schema *node, goType reflect.Type) error {
 		return c.checkRecord(schema, goType)
 	case schema.element != nil && isContainer:
 		return c.check(schema.element, goType.Elem())
+	case goType == reflect.TypeFor[time.Duration]() && schema.kind != "null" && !isTimeOfDay(schema.logicalType()):
+		return errDuration
+	case schema.isOpaque() && goType.Kind() != reflect.Interface && !isBytes(goType):
+		return fmt.Errorf("the Go type %v would get the raw bytes of a type that Avro does not define, such as a "+
+			"decimal of Kafka Connect without a logicalType; use []byte, and convert it", goType)
 	default:
 		return checkPrecision(schema, goType)
 	}
@@ -94,6 +104,36 @@ func (c typeCheck) checkChoice(union *node, goType reflect.Type) error {
 	}
 
 	return nil
+}
+
+// checkNull returns an error if null would become the zero value of a Go type. The struct of a choice shows null by
+// having no branch set.
+func checkNull(schema *node, goType reflect.Type) error {
+	isNull := func(branch *node) bool { return branch.kind == "null" }
+	nillable := []reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface}
+	if slices.ContainsFunc(schema.branches, isNull) && !schema.isChoice() && !slices.Contains(nillable, goType.Kind()) {
+		return fmt.Errorf("the Go type %v cannot tell null from its zero value; use *%v", goType, goType)
+	}
+
+	return nil
+}
+
+// errDuration is for the types in which the library takes a time.Duration for nanoseconds, whatever their unit is.
+const errDuration = valueError("a time.Duration needs the logical type time-millis or time-micros; " +
+	"for any other unit, use an integer and convert it")
+
+func isTimeOfDay(logicalType string) bool {
+	return logicalType == "time-millis" || logicalType == "time-micros"
+}
+
+// isOpaque reports whether a type consists of bytes with an annotation that the library does not interpret.
+func (n *node) isOpaque() bool {
+	isAnnotated := text(n.attributes, "connect.name") != "" || text(n.attributes, "logicalType") != ""
+	return (n.kind == "bytes" || n.kind == "fixed") && isAnnotated && n.logicalType() == ""
+}
+
+func isBytes(goType reflect.Type) bool {
+	return (goType.Kind() == reflect.Slice || goType.Kind() == reflect.Array) && goType.Elem().Kind() == reflect.Uint8
 }
 
 // checkPrecision returns an error if a floating-point type has fewer digits than a type of the schema.

@@ -27,6 +27,9 @@ func goSchemaOf(root *node) (schema string, hasChoice bool) {
 // wrapperPrefix begins the names of the records that stand for the branches of a choice.
 const wrapperPrefix = "cqrsflow_branch_"
 
+// opaqueKey is the attribute by which checkValue recognizes an opaque type. See [node.isOpaque].
+const opaqueKey = "cqrsflow_opaque"
+
 // isChoice reports whether a type is a union whose branch a plain Go value might not reveal, such as a union of two
 // records, of an enum and a string, or of a date and a timestamp.
 func (n *node) isChoice() bool {
@@ -92,6 +95,9 @@ func (p *printer) print(n *node) any {
 	}
 	if p.forGoValues {
 		copyLogicalType(definition, n.attributes)
+	}
+	if p.forGoValues && n.isOpaque() {
+		definition[opaqueKey] = true
 	}
 
 	switch n.kind {

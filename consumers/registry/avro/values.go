@@ -35,6 +35,10 @@ func checkValue(value reflect.Value, schema *avro.SchemaNode) error {
 		return nil
 	case isWrapper(schema.Name):
 		return checkOneBranch(value)
+	case value.Type() == reflect.TypeFor[time.Duration]() && !isTimeOfDay(schema.LogicalType):
+		return errDuration
+	case schema.Props[opaqueKey] != nil && !isBytes(value.Type()):
+		return valueError("bytes of a type that Avro does not define need a []byte")
 	case schema.Type == "string":
 		return checkString(value, schema.LogicalType == "uuid")
 	case schema.Type == "map":
