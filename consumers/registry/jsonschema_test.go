@@ -91,8 +91,11 @@ func TestJSONRecognizesAnotherTitle(t *testing.T) {
 		`{"title": "Removed"}`: registry.ErrOtherType,
 		`{"title": "Added"}`:   nil,
 		`{}`:                   nil,
-		`{"$ref": "#/$defs/a", "$defs": {"a": {"title": "Removed"}}}`: registry.ErrOtherType,
-		`{"title": "Changes", "oneOf": [{}]}`:                         nil,
+		`{"$ref": "#/$defs/a", "$defs": {"a": {"title": "Removed"}}}`:                      registry.ErrOtherType,
+		`{"allOf": [{"title": "Removed"}]}`:                                                registry.ErrOtherType,
+		`{"$id": "urn:a", "$ref": "urn:a#/$defs/a", "$defs": {"a": {"title": "Removed"}}}`: registry.ErrOtherType,
+		`{"$ref": "#"}`:                       nil,
+		`{"title": "Changes", "oneOf": [{}]}`: nil,
 	} {
 		_, err := codecOf(t, jsonschema.Format[any](`{"title": "Added"}`)).Decoder(serde.Schema{Text: writer})
 		require.ErrorIs(t, err, want, writer)
@@ -139,7 +142,6 @@ func TestJSONNeedsTheSameUnitInBothSchemas(t *testing.T) {
 	for name, tc := range map[string]struct{ writer, reader string }{
 		"in a reference":           {with(`{"$ref": "micros.json"}`), with(millis)},
 		"in a part of a reference": {with(`{"$ref": "./types.json#/$defs/a"}`), with(plain)},
-		"in an unknown reference":  {`{"$ref": "unknown.json"}`, with(millis)},
 		"only in the reader":       {with(plain), with(millis)},
 		"an undeclared number":     {with(`{}`), with(millis)},
 		"in one alternative":       {`{"oneOf": [` + with(micros) + `,` + with(millis) + `]}`, with(millis)},
@@ -192,4 +194,97 @@ func TestJSONNeedsANameForEachField(t *testing.T) {
 
 	_, err := serde.Format(jsonschema.Format[tagged](`{}`)).Codec()
 	require.NoError(t, err)
+}
+
+const (
+	jsonMicros = `{"type": "integer", "title": "io.debezium.time.MicroTimestamp"}`
+	jsonMillis = `{"type": "integer", "title": "io.debezium.time.Timestamp"}`
+)
+
+// compareJSON returns the error for all records of a writer, whose member "a" is read into a V.
+func compareJSON[V any](t *testing.T, writer, reader string) error {
+	t.Helper()
+	references := []serde.Reference{{Name: "micros.json", Text: jsonMicros}}
+	codec := codecOf(t, jsonschema.Format[holder[V]](reader))
+	_, err := codec.Decoder(serde.Schema{Text: writer, References: references})
+	return err
+}
+
+func jsonMember(schema string) string { return `{"properties": {"a": ` + schema + `}}` }
+
+func TestJSONFindsAUnitWhereverItIsDeclared(t *testing.T) {
+	t.Parallel()
+	referring := func(reference, definition string) string {
+		return `{"$id": "http://a/b", "properties": {"a": {"$ref": "` + reference + `"}},
+			"$defs": {` + definition + `}}`
+	}
+	microsWith := func(keyword string) string { return `"t": {` + keyword + `, ` + jsonMicros[1:] }
+	for name, writer := range map[string]string{
+		"the $id of the root":     referring("http://a/b#/$defs/t", `"t": `+jsonMicros),
+		"a relative $id":          referring("http://a/c", microsWith(`"$id": "c"`)),
+		"an anchor of draft 4":    referring("#t", microsWith(`"id": "#t"`)),
+		"an anchor of draft 7":    referring("#t", microsWith(`"$id": "#t"`)),
+		"an $anchor":              referring("b#t", microsWith(`"$anchor": "t"`)),
+		"an escaped pointer":      referring("#/$defs/a~1b%20c", `"a/b c": `+jsonMicros),
+		"a pointer into an array": referring("#/$defs/t/oneOf/0", `"t": {"oneOf": [`+jsonMicros+`]}`),
+		"a reference beside $id":  referring("micros.json", ""),
+		"a pattern":               `{"patternProperties": {"^a": ` + jsonMicros + `, "^b": ` + jsonMillis + `}}`,
+		"a condition":             `{"if": {}, "then": ` + jsonMember(jsonMicros) + `}`,
+		"a title around the type": jsonMember(
+			`{"title": "io.debezium.time.MicroTimestamp", "oneOf": [{"type": "null"}, {"type": "integer"}]}`),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			require.NoError(t, compareJSON[int64](t, writer, jsonMember(jsonMicros)))
+			require.ErrorContains(t, compareJSON[int64](t, writer, jsonMember(`{"type": "integer"}`)), "has the unit")
+		})
+	}
+}
+
+func TestJSONRefusesAnUnknownReferenceThatItReads(t *testing.T) {
+	t.Parallel()
+	for _, writer := range []string{
+		`{"$ref": "unknown.json"}`, jsonMember(`{"$ref": "#missing"}`), jsonMember(`{"$dynamicRef": "#t"}`),
+	} {
+		require.ErrorContains(t, compareJSON[int64](t, writer, `{}`), "cannot be resolved", writer)
+	}
+
+	require.NoError(t, compareJSON[int64](t, `{"properties": {"b": {"$ref": "unknown.json"}}}`, `{}`))
+	require.NoError(t, compareJSON[string](t, jsonMember(`{"$ref": "unknown.json"}`), `{}`))
+}
+
+func TestJSONChecksTheUnitOfAnUndeclaredField(t *testing.T) {
+	t.Parallel()
+	type embedding struct{ holder[*int64] }
+	writer, nested := jsonMember(jsonMicros), jsonMember(jsonMember(jsonMicros))
+	for name, err := range map[string]error{
+		"only required":       compareJSON[int64](t, writer, `{"required": ["a"]}`),
+		"without a type":      compareJSON[int64](t, writer, jsonMember(`{}`)),
+		"in another case":     compareJSON[int64](t, `{"properties": {"A": `+jsonMicros+`}}`, `{}`),
+		"in the writer's map": compareJSON[int64](t, `{"additionalProperties": `+jsonMicros+`}`, `{}`),
+		"embedded":            compareJSON[embedding](t, nested, `{}`),
+		"in a map":            compareJSON[map[string]int64](t, nested, `{}`),
+		"in a slice":          compareJSON[[]int64](t, jsonMember(`{"prefixItems": [`+jsonMicros+`]}`), `{}`),
+	} {
+		require.ErrorContains(t, err, "has the unit", name)
+	}
+
+	require.NoError(t, compareJSON[int64](t, jsonMember(`{"type": "integer"}`), `{}`))
+	require.NoError(t, compareJSON[scan](t, nested, `{}`), "the struct lacks the member")
+}
+
+func TestJSONDoesNotSkipATypeThatExtendsAnother(t *testing.T) {
+	t.Parallel()
+	const reader = `{"title": "Added"}`
+	err := compareJSON[int64](t, `{"allOf": [{"title": "Base"}, {"required": ["a"]}]}`, reader)
+	require.ErrorContains(t, err, `extends "Base"`)
+	require.NotErrorIs(t, err, registry.ErrOtherType)
+
+	require.NoError(t, compareJSON[int64](t, `{"allOf": [{"title": "Base"}, {"title": "Added"}]}`, reader))
+}
+
+func TestJSONRefusesADuration(t *testing.T) {
+	t.Parallel()
+	_, err := serde.Format(jsonschema.Format[holder[[]*time.Duration]](`{}`)).Codec()
+	require.ErrorContains(t, err, "in A: a time.Duration")
 }

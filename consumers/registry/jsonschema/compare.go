@@ -1,85 +1,18 @@
 package jsonschema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"path"
+	"reflect"
 	"regexp"
 	"slices"
-	"strings"
-
-	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
-// object is a schema or a part of it. It is nil if that part is missing or is not a JSON object.
-type object = map[string]any
-
-func asObject(value any) object {
-	converted, _ := value.(object)
-	return converted
-}
-
-// part is a schema, or one of its subschemas.
-type part struct {
-	// documents contains the referenced schemas by their names, and the main schema under "".
-	documents map[string]any
-	// document and pointer identify the part, as in "line.json" and "/properties/time".
-	document, pointer string
-	keywords          object
-}
-
-// rootOf returns the outermost part of a schema. A text that is not JSON has no keywords.
-func rootOf(schema serde.Schema) part {
-	documents := map[string]any{}
-	for _, reference := range schema.References {
-		documents[path.Clean(reference.Name)], _ = jsonschema.UnmarshalJSON(strings.NewReader(reference.Text))
-	}
-
-	documents[""], _ = jsonschema.UnmarshalJSON(strings.NewReader(schema.Text))
-	return part{documents: documents, keywords: asObject(documents[""])}
-}
-
-func (p part) String() string { return p.document + "#" + p.pointer }
-
-func (p part) child(name string, value any) part {
-	p.pointer += "/" + name
-	p.keywords = asObject(value)
-	return p
-}
-
-func (p part) get(name string) part { return p.child(name, p.keywords[name]) }
-
-// referenced returns the part that the keyword $ref names. The result has no keywords if there is no such part.
-func (p part) referenced() part {
-	reference, ok := p.keywords["$ref"].(string)
-	if !ok {
-		return part{}
-	}
-
-	name, pointer, _ := strings.Cut(reference, "#")
-	found := part{documents: p.documents, document: p.document}
-	if name != "" {
-		found.document = path.Clean(name)
-	}
-
-	found.keywords = asObject(p.documents[found.document])
-	if pointer != "" {
-		for name := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
-			found = found.get(name)
-		}
-	}
-
-	return found
-}
-
-func (p part) title() string {
-	title, _ := p.keywords["title"].(string)
-	return title
-}
+func (p part) title() string { return p.text("title") }
 
 func (p part) isNumber() bool {
 	types, isList := p.keywords["type"].([]any)
@@ -93,43 +26,76 @@ func (p part) isNumber() bool {
 // qualifiedName matches a title such as "io.debezium.time.Timestamp".
 var qualifiedName = regexp.MustCompile(`^([a-z]\w*\.){2,}\w+$`)
 
-// hasUnit reports whether a part is a number whose title is the name of a type in Kafka Connect, and not a description.
-func (p part) hasUnit() bool {
-	isConnectName := p.keywords["connect.type"] != nil || qualifiedName.MatchString(p.title())
-	return p.isNumber() && p.title() != "" && isConnectName
+// connectName returns the title that is the name of a type in Kafka Connect, and not a description, or "".
+func (p part) connectName() string {
+	if p.keywords["connect.type"] != nil || qualifiedName.MatchString(p.title()) {
+		return cmp.Or(p.title(), p.outerName)
+	}
+
+	return p.outerName
 }
+
+func (p part) hasUnit() bool { return p.isNumber() && p.connectName() != "" }
+
+// unit returns the title by which a number is compared if either schema gives the number a unit.
+func (p part) unit() string { return cmp.Or(p.connectName(), p.title()) }
+
+func (p part) hasSeveralTypes() bool { return p.keywords["oneOf"] != nil || p.keywords["anyOf"] != nil }
 
 // compareAnnotations returns an error for the differences that the validation of a body cannot find: another type with
 // the same members, or a number in another unit.
-func compareAnnotations(writer, reader part) error {
-	written, read := titledPart(writer), titledPart(reader)
-	hasSeveralTypes := written.keywords["oneOf"] != nil || written.keywords["anyOf"] != nil
-	if written.title() != "" && read.title() != "" && written.title() != read.title() && !hasSeveralTypes {
-		return fmt.Errorf("%w: its schema has the title %.200q, and not %q",
-			registry.ErrOtherType, written.title(), read.title())
+func compareAnnotations(writer, reader part, goType reflect.Type) error {
+	if err := compareTitles(titledPart(writer), titledPart(reader).title()); err != nil {
+		return err
 	}
 
-	return unitComparison{}.compare("", []part{writer}, []part{reader})
+	return unitComparison{}.compare("", []part{writer}, []part{reader}, goType)
 }
 
-// titledPart returns a schema or, if that has only a reference, the referenced part.
-func titledPart(root part) part {
-	if root.title() == "" && root.keywords["properties"] == nil {
-		return root.referenced()
+func compareTitles(written part, title string) error {
+	if title == "" || written.title() == title || written.hasSeveralTypes() {
+		return nil
+	}
+	if written.title() != "" {
+		return fmt.Errorf("%w: its schema has the title %.200q, and not %q",
+			registry.ErrOtherType, written.title(), title)
 	}
 
-	return root
+	// One of several combined titles can be that of a common base. That is no proof of another type, which a handler
+	// might skip.
+	titled := slices.DeleteFunc(withAlternatives(written.bases()), func(p part) bool { return p.title() == "" })
+	if len(titled) > 0 && !slices.ContainsFunc(titled, func(p part) bool { return p.title() == title }) {
+		return fmt.Errorf("the writer's schema has no title, but extends %.200q and not %q; if it is the expected "+
+			"type, remove the title from the application's schema", titled[0].title(), title)
+	}
+
+	return nil
+}
+
+// titledPart returns a schema or, if that only stands for one other part, that part.
+func titledPart(p part) part {
+	isVisited := map[string]bool{}
+	for p.title() == "" && p.keywords["properties"] == nil && !p.hasSeveralTypes() && !isVisited[p.location] {
+		isVisited[p.location] = true
+		if bases := p.bases(); len(bases) == 1 {
+			p = bases[0]
+		}
+	}
+
+	return p
 }
 
 // unitComparison contains the pairs of parts that have been compared, because references can be recursive.
 type unitComparison map[string]bool
 
-// compare compares the units of all parts that describe the value at a location, such as "/lines/*/time".
-func (c unitComparison) compare(location string, writer, reader []part) error {
+// compare compares the units of all parts that describe the value at a location, such as "/lines/*/time". goType is the
+// type that gets the value, even if the reader's schema does not declare the value. It can be nil.
+func (c unitComparison) compare(location string, writer, reader []part, goType reflect.Type) error {
 	const maxPairs = 10_000
 	writer, reader = withAlternatives(writer), withAlternatives(reader)
-	pair := fmt.Sprint(writer, reader)
-	if len(reader) == 0 || c[pair] {
+	goType = withoutPointers(goType)
+	pair := fmt.Sprintf("%v %v %p", writer, reader, goType)
+	if c[pair] || holdsNoNumber(goType) || (len(reader) == 0 && (goType == nil || len(writer) == 0)) {
 		return nil
 	}
 	if len(c) == maxPairs {
@@ -137,29 +103,41 @@ func (c unitComparison) compare(location string, writer, reader []part) error {
 	}
 
 	c[pair] = true
-	if err := compareNumbers(location, writer, reader); err != nil {
-		return err
+	if i := slices.IndexFunc(writer, part.hasUnknownReference); i >= 0 {
+		return fmt.Errorf("the reference at %.200s of the writer's schema cannot be resolved, so its title and its "+
+			"units are unknown", writer[i].location)
+	}
+	if goType != nil || slices.ContainsFunc(reader, part.isNumber) {
+		if err := compareNumbers(location, writer, reader); err != nil {
+			return err
+		}
 	}
 
+	return c.compareContents(location, writer, reader, goType)
+}
+
+// compareContents compares the members of an object and the items of an array.
+func (c unitComparison) compareContents(location string, writer, reader []part, goType reflect.Type) error {
 	writtenNames := propertyNames(writer)
-	for _, name := range propertyNames(slices.Concat(writer, reader)) {
+	fieldNames := slices.Sorted(maps.Keys(fieldTypes(goType, nil)))
+	for _, name := range slices.Concat(propertyNames(slices.Concat(writer, reader)), fieldNames) {
 		written := members(writer, name)
 		if len(written) == 0 && len(writtenNames) > 0 {
 			continue // The writer lists its members, and lacks this one.
 		}
 
-		if err := c.compare(location+"/"+name, written, members(reader, name)); err != nil {
+		if err := c.compare(location+"/"+name, written, members(reader, name), memberType(goType, name)); err != nil {
 			return err
 		}
 	}
 
-	for _, keyword := range []string{"items", "additionalProperties"} {
-		written := children(writer, keyword)
+	for _, contents := range []func([]part) []part{items, unnamedMembers} {
+		written, read := contents(writer), contents(reader)
 		if len(written) == 0 && len(writtenNames) > 0 {
 			continue
 		}
 
-		if err := c.compare(location+"/*", written, children(reader, keyword)); err != nil {
+		if err := c.compare(location+"/*", written, read, elementType(goType)); err != nil {
 			return err
 		}
 	}
@@ -171,32 +149,33 @@ func (c unitComparison) compare(location string, writer, reader []part) error {
 // the reader does not expect.
 func compareNumbers(location string, writer, reader []part) error {
 	unit := slices.IndexFunc(reader, part.hasUnit)
-	if !slices.ContainsFunc(reader, part.isNumber) || (unit < 0 && !slices.ContainsFunc(writer, part.hasUnit)) {
+	if unit < 0 && !slices.ContainsFunc(writer, part.hasUnit) {
 		return nil
 	}
 
 	isUnexpected := func(written part) bool {
-		hasSameTitle := func(read part) bool { return read.isNumber() && read.title() == written.title() }
-		return written.isNumber() && !slices.ContainsFunc(reader, hasSameTitle)
+		hasSameUnit := func(read part) bool { return read.isNumber() && read.unit() == written.unit() }
+		return written.isNumber() && !slices.ContainsFunc(reader, hasSameUnit)
 	}
 	i := slices.IndexFunc(writer, isUnexpected)
 	switch {
 	case i >= 0:
 		return fmt.Errorf("the writer's number at %.200s has the unit %.200q; if the application expects this unit, "+
-			"make it the title of that number in the application's schema", location, writer[i].title())
+			"declare that number in the application's schema, with its type and with the unit as its title",
+			location, writer[i].unit())
 	case !slices.ContainsFunc(writer, part.isNumber):
 		return fmt.Errorf("the number at %.200s has the unit %q, but the writer's schema declares no number there",
-			location, reader[unit].title())
+			location, reader[unit].unit())
 	default:
 		return nil
 	}
 }
 
 // withAlternatives returns the parts that exist, and all parts that they refer to or combine.
-func withAlternatives(pending []part) []part {
+func withAlternatives(parts []part) []part {
 	var found []part
 	isFound := map[string]bool{}
-	for len(pending) > 0 {
+	for pending := slices.Clone(parts); len(pending) > 0; {
 		next := pending[0]
 		pending = pending[1:]
 		if next.keywords == nil || isFound[next.String()] {
@@ -205,12 +184,14 @@ func withAlternatives(pending []part) []part {
 
 		isFound[next.String()] = true
 		found = append(found, next)
-		pending = append(pending, next.referenced())
-		for _, keyword := range []string{"oneOf", "anyOf", "allOf"} {
-			alternatives, _ := next.keywords[keyword].([]any)
-			for i, alternative := range alternatives {
-				pending = append(pending, next.child(fmt.Sprint(keyword, "/", i), alternative))
-			}
+		alternatives := append(next.bases(), next.get("then"), next.get("else"))
+		for _, keyword := range []string{"oneOf", "anyOf", "dependencies", "dependentSchemas"} {
+			alternatives = append(alternatives, next.get(keyword).children()...)
+		}
+
+		for _, alternative := range alternatives {
+			alternative.outerName = next.connectName()
+			pending = append(pending, alternative)
 		}
 	}
 
@@ -230,25 +211,48 @@ func propertyNames(parts []part) []string {
 func members(parts []part, name string) []part {
 	var found []part
 	for _, p := range parts {
-		member := p.get("properties").get(name)
-		if member.keywords == nil {
-			member = p.get("additionalProperties")
+		described := []part{p.get("properties").get(name)}
+		patterns := p.get("patternProperties")
+		for _, pattern := range slices.Sorted(maps.Keys(patterns.keywords)) {
+			// A pattern in a syntax that Go lacks might match.
+			if matches, err := regexp.MatchString(pattern, name); matches || err != nil {
+				described = append(described, patterns.get(pattern))
+			}
 		}
-		if member.keywords != nil {
-			found = append(found, member)
+
+		if described = withKeywords(described); len(described) == 0 {
+			described = []part{p.get("additionalProperties"), p.get("unevaluatedProperties")}
 		}
+
+		found = append(found, described...)
 	}
 
-	return found
+	return withKeywords(found)
 }
 
-func children(parts []part, keyword string) []part {
+// unnamedMembers returns the parts that describe the members of an object that are not listed by name.
+func unnamedMembers(parts []part) []part {
 	var found []part
 	for _, p := range parts {
-		if child := p.get(keyword); child.keywords != nil {
-			found = append(found, child)
+		found = append(found, p.get("additionalProperties"), p.get("unevaluatedProperties"))
+		found = append(found, p.get("patternProperties").children()...)
+	}
+
+	return withKeywords(found)
+}
+
+// items returns the parts that describe the items of an array, at any position.
+func items(parts []part) []part {
+	var found []part
+	for _, p := range parts {
+		for _, keyword := range []string{"items", "prefixItems", "additionalItems", "unevaluatedItems"} {
+			if described := p.get(keyword); described.keywords != nil {
+				found = append(found, described)
+			} else {
+				found = append(found, described.children()...)
+			}
 		}
 	}
 
-	return found
+	return withKeywords(found)
 }

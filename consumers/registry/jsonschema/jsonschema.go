@@ -20,7 +20,7 @@ import (
 
 // Format returns the format for values of type V with a JSON Schema. Without the keyword $schema, it is of draft 7. It
 // must not refer to other documents. The keyword "format" is validated in every draft. The application fails to start
-// if the schema is invalid, or if a field of V has no name in its json tag.
+// if the schema is invalid, if a field of V has no name in its json tag, or if V has a time.Duration.
 //
 // For an inbound topic, the schema is the reader's schema: the writer's schema must be a JSON Schema in the registry,
 // but each body is validated against this schema. List the members that the application needs as "required". The body
@@ -29,7 +29,9 @@ import (
 //
 // Only titles are read from the writer's schema. If both schemas have a title, and the titles differ, the record has
 // another type ([registry.ErrOtherType]). Kafka Connect writes the unit of a number as its title, such as
-// "io.debezium.time.MicroTimestamp". A number must have the same unit in both schemas, or none in both.
+// "io.debezium.time.MicroTimestamp". A number must have the same unit in both schemas, or none in both. That
+// includes the fields of V that this schema does not declare. If a part of the writer's schema that V reads has a
+// reference that cannot be resolved, the records become dead letters.
 //
 // A published value is encoded by encoding/json, and validated. Its strings must be valid UTF-8. It gets the ID of the
 // newest version of the subject that is the same JSON, apart from white space and the order of members.
@@ -42,6 +44,7 @@ type codec struct {
 	text     string
 	document any
 	compiled *jsonschema.Schema
+	goType   reflect.Type
 }
 
 func newCodec(text string, goType reflect.Type) (*codec, error) {
@@ -64,7 +67,7 @@ func newCodec(text string, goType reflect.Type) (*codec, error) {
 	}
 
 	compiled, err := compiler.Compile(location)
-	return &codec{text: text, document: document, compiled: compiled}, err
+	return &codec{text: text, document: document, compiled: compiled, goType: goType}, err
 }
 
 func (*codec) Type() sr.SchemaType { return sr.TypeJSON }
@@ -83,7 +86,7 @@ func (c *codec) Encode(value any) ([]byte, error) {
 
 func (c *codec) Decoder(writer serde.Schema) (serde.Decoder, error) {
 	// The bodies are validated against the own schema, so a writer's schema that is not JSON only lacks annotations.
-	if err := compareAnnotations(rootOf(writer), rootOf(serde.Schema{Text: c.text})); err != nil {
+	if err := compareAnnotations(rootOf(writer), rootOf(serde.Schema{Text: c.text}), c.goType); err != nil {
 		return nil, err
 	}
 
