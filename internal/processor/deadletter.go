@@ -53,7 +53,10 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 		return nil
 	}
 
-	isDone := !shouldDeadLetter(outcome)
+	// A rejection does not settle a dead letter that an operator has released, because the operator expects its effect.
+	isRejection := outcome.Kind == event.Rejected && !shouldDeadLetter(outcome)
+	isHeldAgain := s.scratch.released != 0 && cmd.Cause.Failures > 0 && isRejection
+	isDone := !shouldDeadLetter(outcome) && !isHeldAgain
 	if !isDone {
 		var err error
 		if isDone, err = s.wasAccepted(part, rec, cmd); err != nil {
@@ -89,6 +92,15 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 		letter.Replay = wire.Replayed.Release(wire.HoldMissing)
 	case outcome.Code == wire.CodeHeld:
 		letter.Hold = outcome.Hold
+	case isHeldAgain:
+		letter.Replay = wire.Replayed // The consent is used up.
+		letter.Hold = s.scratch.released
+		if letter.Hold == wire.HoldMissing {
+			letter.Hold = wire.HoldFailed
+		}
+
+		letter.Reason = "held: " + letter.Hold.String() + ": the command was released, but was rejected (" +
+			letter.Reason + "); `dead-letters apply` sends it again, and `dead-letters drop` discards it"
 	default:
 		letter.Automatic = outcome.Code != wire.CodeRejectedByOperator && outcome.Code != wire.CodeStreamDeleted
 

@@ -358,3 +358,39 @@ func TestACauseWithAServiceKeyIsUnverified(t *testing.T) {
 	assert.True(t, e.do(e.commands, forged, amount(1)).Unverified)
 	assert.Empty(t, e.deadLetters())
 }
+
+func TestARejectedCommandStaysHeldAfterItWasApplied(t *testing.T) {
+	for released, want := range map[wire.Hold]wire.Hold{
+		wire.HoldDifferent: wire.HoldDifferent,
+		wire.HoldMissing:   wire.HoldFailed,
+	} {
+		t.Run(released.String(), func(t *testing.T) {
+			e := newReplayEnv(t, nil)
+			e.deposit(10)
+			if released == wire.HoldDifferent {
+				requireNewEffect(t, e.react("debit", "withdraw", 5, 0))
+			}
+
+			resend := func(release wire.Hold) wire.Outcome {
+				letters := e.deadLetters()
+				require.Len(t, letters, 1)
+				c := e.caused("debit", "withdraw", letters[0].Replay.Release(release))
+				c.Cause = letters[0].Cause
+				return e.sendAs(reactorService, c, 50)
+			}
+			requireHeld(t, released, e.react("debit", "withdraw", 50, wire.Replayed))
+			require.Equal(t, event.Rejected, resend(released).Kind)
+
+			letters := e.deadLetters()
+			require.Len(t, letters, 1)
+			assert.Equal(t, want, letters[0].Hold)
+			assert.Contains(t, letters[0].Reason, "was rejected")
+			assert.False(t, letters[0].Automatic)
+
+			e.deposit(100)
+			requireHeld(t, want, resend(0))
+			requireNewEffect(t, resend(want))
+			assert.Empty(t, e.deadLetters())
+		})
+	}
+}

@@ -59,8 +59,8 @@ type Outcome struct {
 	// Signature is a hash of the command's signature. It is set if the command was not accepted, or is a repetition.
 	// The processor uses it to recognize copies of the command's record.
 	Signature []byte
-	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
-	// command will be sent again, so this outcome is not final.
+	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler, or failed
+	// after an operator had applied it. The command can be sent again, so this outcome is not final.
 	DeadLettered bool
 	// Unverified is true if the command names a reactor as its cause, but lacks the signature of the reactors.
 	Unverified bool
