@@ -48,6 +48,8 @@ type result struct {
 	hold wire.Hold
 	// isReleased is true if the command belongs to a replay, and has failed after its hold was released.
 	isReleased bool
+	// isRejected is true if the outcome of the command is a rejection.
+	isRejected bool
 }
 
 const (
@@ -99,6 +101,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn), tenant: command.Tenant}
+	decided.isRejected = outcome.Kind == event.Rejected
 	if !decided.verdict.isDone() {
 		decided.reason = fmt.Errorf("%s for %s: %s: %s",
 			command.Type, command.Address(), outcome.Code, outcome.Explanation())
@@ -112,7 +115,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	if outcome.Code == wire.CodeInternal { // Only the log has the cause.
 		decided.reason = fmt.Errorf("%w (for the cause, search the log for the command ID %s)",
 			decided.reason, command.ID)
-	} else if decided.verdict == dead && outcome.Kind == event.Rejected && outcome.Code != wire.CodeStreamDeleted {
+	} else if decided.verdict == dead && decided.isRejected && outcome.Code != wire.CodeStreamDeleted {
 		decided.reason = fmt.Errorf("%w (if this means that the record came too early, add %q to RetryOn)",
 			decided.reason, outcome.Code)
 	}

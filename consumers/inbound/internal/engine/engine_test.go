@@ -550,3 +550,22 @@ func TestCommandIDs(t *testing.T) {
 		}
 	}
 }
+
+func TestRejectedCorrectionIsHeldAgain(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", wire.CodeCommandIDReused)
+	f.write("a1")
+	f.start()
+	f.awaitStored(0, 1)
+
+	f.reject("a1", "frozen")
+	_, err := f.operator.Apply(t.Context(), consumeradmin.DeadLetterRequest{Hold: wire.HoldDifferent})
+	require.NoError(t, err)
+
+	stored, err := f.cfg.Store.Get(t.Context(), f.awaitStored(0, 1)[0].ID)
+	require.NoError(t, err)
+	require.Equal(t, wire.HoldDifferent, stored.Hold)
+	require.Equal(t, wire.Replayed, stored.Replay, "a plain retry must not have the consent")
+	require.Contains(t, stored.Reason, "the correction was rejected")
+}
