@@ -172,6 +172,8 @@ type deadLettersRetryCmd struct {
 	subcommand.OpsFlags
 	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
 	Stream   string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound topic, the number of a record. Defaults to all."`
+
+	Unverified bool `help:"Retry only the commands that lack the signature of a reactor, and treat them as genuine. Other retries leave them out."`
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
@@ -180,6 +182,7 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
+	request.Unverified = c.Unverified
 	return changeDeadLetters(c.OpsFlags, env, "retry", request, "will be retried")
 }
 

@@ -114,8 +114,8 @@ func isCorrection(accepted *store.Accepted) bool { return accepted.Hold == wire.
 
 // holdMessages explain the holds to operators.
 var holdMessages = map[wire.Hold]string{
-	wire.HoldDifferent: "a different command was sent to this stream before the replay",
-	wire.HoldFailed:    "the command was sent before the replay, and was not accepted",
+	wire.HoldDifferent: "a different command was sent to this stream before",
+	wire.HoldFailed:    "the command was sent before, and was not accepted",
 	wire.HoldRestored:  "a command with this ID was accepted before the restore, and cannot be compared",
 	wire.HoldUnknown: "the command may have had its effect, because its cause is older than the deduplication " +
 		"window or the last restore",

@@ -179,6 +179,10 @@ func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, 
 // Retry implements Consumer.
 func (t *Transactional) Retry(ctx context.Context, request DeadLetterRequest) (int, error) {
 	defer t.expire()
+	if request.Unverified {
+		return t.reactor.RetryUnverified(ctx)
+	}
+
 	return t.reactor.Retry(ctx, request.Aggregate, request.Stream)
 }
 

@@ -96,15 +96,17 @@ func sortDeadLetters(letters []DeadLetter) []DeadLetter {
 }
 
 // Retry marks the dead letters of a stream, or of all streams if aggregate and stream are empty. The owner of their
-// partition then retries them in order. Retry also resends the dead-lettered commands that are addressed to the stream.
-// It returns the number of these events and commands, not counting dropped events. If there are commands, it fails
-// while the reactor is paused.
+// partition then retries them in order. Retry also resends the dead-lettered commands that are addressed to the stream,
+// except for unverified ones. It returns the number of these events and commands, not counting dropped events. If there
+// are commands, it fails while the reactor is paused.
 func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
 	commands, err := r.commandsTo(ctx, aggregate, stream)
 	if err != nil {
 		return 0, err
 	}
 
+	hasUnverified := slices.ContainsFunc(commands, isUnverified)
+	commands = slices.DeleteFunc(commands, isUnverified)
 	if err := r.checkMaySend(ctx, commands); err != nil {
 		return 0, err
 	}
@@ -115,12 +117,37 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 	}
 
 	count += len(commands)
-	if commands, err = r.withoutDropped(ctx, commands); err != nil {
-		return count, err
+	if count == 0 && hasUnverified {
+		return 0, fmt.Errorf("%w: nothing was changed, because these commands may be forged; retry or drop them with "+
+			"`all --unverified`", event.ErrInvalid)
 	}
 
 	return count, r.resend(ctx, commands)
 }
+
+// RetryUnverified resends the unverified commands, and returns their number. The reactor signs them, so they count as
+// genuine from then on. It fails during a pause.
+func (r *Reactor) RetryUnverified(ctx context.Context) (int, error) {
+	const anyAggregate, anyStream = "", ""
+	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
+	if err != nil {
+		return 0, err
+	}
+
+	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return !c.Unverified })
+	if err := r.checkMaySend(ctx, commands); err != nil {
+		return 0, err
+	}
+
+	kept, err := r.withoutDropped(ctx, commands)
+	if err != nil {
+		return 0, err
+	}
+
+	return len(commands), r.resend(ctx, kept)
+}
+
+func isUnverified(c record.DeadLetter) bool { return c.Unverified }
 
 // checkMaySend returns an error if there are commands, and the reactor is paused. Unlike the retry of an event, the
 // retry of a command does not wait for the partition's owner.
@@ -137,12 +164,8 @@ func (r *Reactor) checkMaySend(ctx context.Context, commands []record.DeadLetter
 	return nil
 }
 
-// withoutDropped drops the unverified commands whose cause is a dropped event or command, and returns the others.
+// withoutDropped drops those of some unverified commands whose cause has been dropped, and returns the others.
 func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLetter) ([]record.DeadLetter, error) {
-	if !slices.ContainsFunc(commands, func(c record.DeadLetter) bool { return c.Unverified }) {
-		return commands, nil
-	}
-
 	drops := map[event.Position]droppedSet{}
 	addDrops := func(aggregate string, at topicPartition, index *deadLetterIndex) {
 		drops[event.Position{Aggregate: aggregate, Partition: at.partition}] = index.dropped
@@ -157,7 +180,7 @@ func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLett
 		set := drops[event.Position{Aggregate: source.Aggregate, Partition: source.Partition}]
 		isDropped := set.contains(droppedEvent(source.Offset)) ||
 			set.contains(droppedCommand(c.CommandID, c.Stream.In(c.Aggregate)))
-		if c.Unverified && isDropped {
+		if isDropped {
 			dropped = append(dropped, c)
 		} else {
 			kept = append(kept, c)

@@ -213,6 +213,10 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error
 		var commands, tombstones []*kgo.Record
 		for _, letter := range chunk {
 			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event])
+			if err != nil && letter.Unverified {
+				err = fmt.Errorf("it may be forged or a copy from before a restore, so the event that it names may be "+
+					"unrelated: %w", err)
+			}
 			if err != nil {
 				failures = append(failures,
 					fmt.Errorf("%s to %s: %w", letter.Command, letter.Stream.In(letter.Aggregate), err))
@@ -242,9 +246,13 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error
 	}
 
 	const maxReported = 5
+	sent := len(letters) - len(failures)
+	if more := len(failures) - maxReported; more > 0 {
+		failures = append(failures[:maxReported], fmt.Errorf("and %d more, which `dead-letters list` shows", more))
+	}
+
 	return fmt.Errorf("%w: %d of %d dead-lettered commands were sent again; the others cannot be sent:\n%w",
-		event.ErrInvalid, len(letters)-len(failures), len(letters),
-		errors.Join(failures[:min(len(failures), maxReported)]...))
+		event.ErrInvalid, sent, len(letters), errors.Join(failures...))
 }
 
 // readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.

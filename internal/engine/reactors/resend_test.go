@@ -287,10 +287,56 @@ func TestAForgedCauseDoesNotStopARetry(t *testing.T) {
 		commit(t, log, forged.Record(topology.TopicsOf("", "customer").DeadLetters))
 	}
 
-	err := retryWith(t, cfg, cfg.React)
-	require.ErrorContains(t, err, "1 of 4 dead-lettered commands were sent again")
-	require.ErrorContains(t, err, "the log has no event at order/77@0; drop the command")
+	require.NoError(t, retryWith(t, cfg, cfg.React))
 	require.Len(t, commands(t, log), 2)
+
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	_, err = r.RetryUnverified(t.Context())
+	require.ErrorContains(t, err, "0 of 3 dead-lettered commands were sent again")
+	require.ErrorContains(t, err, "the log has no event at order/77@0; drop the command")
+}
+
+// addUnverified adds unverified dead letters that name the cause of the reactor's first command, one for each stream.
+func addUnverified(t *testing.T, log *logtest.Log, streams ...event.StreamKey) {
+	t.Helper()
+	sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
+	require.NoError(t, err)
+	for _, stream := range streams {
+		letter := record.DeadLetter{
+			Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: stream, Unverified: true,
+		}
+		commit(t, log, letter.Record(topology.TopicsOf("", "customer").DeadLetters))
+	}
+}
+
+func TestAPlainRetryLeavesUnverifiedCommands(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	addUnverified(t, log, "ada")
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+
+	require.ErrorContains(t, retryWith(t, cfg, cfg.React), "--unverified")
+	require.Len(t, commands(t, log), 1)
+	require.True(t, listDeadLetters(t, r)[0].Unverified)
+
+	_, err = r.RetryUnverified(t.Context())
+	require.NoError(t, err)
+	require.Len(t, commands(t, log), 2)
+	require.Empty(t, listDeadLetters(t, r))
+}
+
+func TestTheErrorOfARetryOfUnverifiedCommands(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	addUnverified(t, log, "a", "b", "c", "d", "e", "f", "g")
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+
+	_, err = r.RetryUnverified(t.Context())
+	require.ErrorContains(t, err, "may be unrelated")
+	require.ErrorContains(t, err, "and 2 more")
 }
 
 func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
