@@ -236,7 +236,7 @@ type consumerSeekCmd struct {
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
 	SendMissing    bool  `help:"Let the repeated events or records send the commands that they have never sent. Without this flag, these commands are held as dead letters."`
-	MaxDeadLetters int64 `placeholder:"N" help:"Allow this many repeated events or records that are older than the deduplication window or the last restore. Their commands can become dead letters."`
+	MaxDeadLetters int64 `placeholder:"N" help:"Allow this many repeated events or records that are older than the deduplication window or the last restore. Each of their commands can become a dead letter, so there can be more than N dead letters."`
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -249,8 +250,8 @@ func deadLetterRequest(env *subcommand.Env, consumer, selector string) (consumer
 	return consumeradmin.DeadLetterRequest{Consumer: consumer, Aggregate: aggregate.Log(), Stream: address.Key()}, nil
 }
 
-// changeDeadLetters sends the request for an action to the operations port. It prints the number of affected events or
-// records, followed by effect, such as "dropped".
+// changeDeadLetters sends the request for an action to the operations port. It prints the number of affected dead
+// letters, followed by effect, such as "dropped".
 func changeDeadLetters(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
@@ -269,8 +270,10 @@ func changeDeadLetters(
 	}
 
 	noun := "event"
-	if request.Record != 0 || isInbound(env, request.Consumer) {
+	if request.Record != 0 || hasKind(env, request.Consumer, contract.Inbound) {
 		noun = "record"
+	} else if hasKind(env, request.Consumer, contract.Reactor) { // It has both events and commands.
+		noun = "dead letter"
 	}
 
 	return flags.Print(env, result, func(w io.Writer) { fmt.Fprintln(w, countOf(result.Events, noun), effect) })

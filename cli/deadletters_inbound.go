@@ -16,12 +16,12 @@ import (
 // form of the selector counts, too, because only the server knows the inbounds that were removed from the program.
 func selectsRecord(env *subcommand.Env, consumer, selector string) bool {
 	_, err := recordRequest(consumer, selector)
-	return err == nil || isInbound(env, consumer)
+	return err == nil || hasKind(env, consumer, contract.Inbound)
 }
 
-func isInbound(env *subcommand.Env, consumer string) bool {
+func hasKind(env *subcommand.Env, consumer string, kind contract.Kind) bool {
 	return slices.ContainsFunc(env.Program.Descriptions(), func(d contract.Description) bool {
-		return d.Kind == contract.Inbound && d.Name == consumer
+		return d.Kind == kind && d.Name == consumer
 	})
 }
 

@@ -113,13 +113,15 @@ func (a *Admin) explain(plan *seek.Plan, request seek.Request) {
 		plan.Note(held + "Commands that were never sent are held, too, unless you add --send-missing.")
 	}
 
-	if plan.Old > 0 {
+	if plan.Old > 0 && request.Execute {
+		plan.Note("Warning: %s.", describeOld(*plan, request))
+	} else if plan.Old > 0 {
 		plan.Note("Warning: %s. Confirm that with --max-dead-letters %d.", describeOld(*plan, request), plan.Old)
 	}
 }
 
 func describeOld(plan seek.Plan, request seek.Request) string {
 	return fmt.Sprintf("up to %d of the repeated events or records are from before %s, the beginning of the "+
-		"deduplication window or the last restore, so any commands that they cause can be held as dead letters",
+		"deduplication window or the last restore, so each of them can cause a dead letter for each of its commands",
 		plan.Old, request.KnownSince.UTC().Format(time.RFC3339))
 }
