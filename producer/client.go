@@ -139,6 +139,8 @@ func WithMetadata(m event.Metadata) CommandOption {
 // If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md). Do then returns an error that is no
 // rejection, and so do all further calls for the event. The event becomes a dead letter, whatever the handler returns.
+// The event fails in the same way if a command is refused although its ID may have been accepted before. That includes
+// every rejection by cqrsflow.Prepare.
 //
 // If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
 // becomes a dead letter. Unless the subscriber has RetryFor, that includes all rejections by aggregates and policies.
@@ -342,6 +344,11 @@ func (c *Client[S]) send(
 		rejection = rejectionOf(outcome)
 	}
 	if caused != nil && rejection != nil {
+		if err := withheldError(&cmd, &outcome, caused.CanWait); err != nil {
+			caused.Hold(&cmd, 0, wrap(err))
+			return result, last, wrap(err)
+		}
+
 		if err := caused.Rejections.Record(ctx, &cmd, outcome.Kind, rejection); err != nil {
 			return result, last, wrap(err)
 		}
@@ -415,6 +422,31 @@ func isFinal(err error, canWait bool) bool {
 		// The state may change. But until then, an event that cannot wait would stop its whole partition.
 		return !canWait
 	}
+}
+
+// withheldError returns the error that a subscriber gets instead of a rejection if an earlier command with the same ID
+// may have been accepted. Otherwise, it returns nil. canWait is cause.Cause.CanWait.
+func withheldError(cmd *wire.Command, outcome *wire.Outcome, canWait bool) error {
+	// The processor tells by the hold what it knows about the ID. There is no hold if cqrsflow.Prepare has rejected the
+	// command, or if the sender is not verified. Then only a decision on the stream shows that the ID is new.
+	isDecided := outcome.Kind == event.Rejected || outcome.Kind == event.Conflict
+	if outcome.Hold == wire.HoldFailed || (outcome.Hold == 0 && isDecided) {
+		return nil
+	}
+
+	reason := "the command was refused, but an earlier command with its ID may have been accepted"
+	isCorrection := cmd.Replay.Releases(wire.HoldDifferent) || cmd.Replay.Releases(wire.HoldRestored)
+	if isCorrection && outcome.Hold.MayHaveHadEffect() {
+		reason = "the correction was rejected, and the original command stands"
+	}
+
+	rejection := rejectionOf(*outcome)
+	err := fmt.Errorf("%s: %s", reason, rejection.Error())
+	if cmd.Replay != 0 || isFinal(rejection, canWait) {
+		return consumers.DeadLetter(err)
+	}
+
+	return err
 }
 
 // errDifferentAwait is the error for a subscriber that awaits the events of a command that it cannot repeat.

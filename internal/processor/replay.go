@@ -176,7 +176,7 @@ func (s *step) holdAfterFailure(part *partition, cmd *wire.Command) (wire.Hold, 
 	switch {
 	case correction != nil:
 		return wire.HoldCorrected, nil
-	case earlier != nil && (isUnchecked || earlier.Hold.MayHaveHadEffect()):
+	case earlier != nil && (earlier.Hold.MayHaveHadEffect() || (isUnchecked && accepted == nil)):
 		return earlier.Hold, nil
 	case accepted != nil, s.scratch.released.MayHaveHadEffect():
 		// This entry can outlast that of the accepted command, and must not claim that there has been no effect.

@@ -358,3 +358,19 @@ func TestACauseWithAServiceKeyIsUnverified(t *testing.T) {
 	assert.True(t, e.do(e.commands, forged, amount(1)).Unverified)
 	assert.Empty(t, e.deadLetters())
 }
+
+// A subscriber's handler gets a rejection only with wire.HoldFailed.
+func TestAFailureTellsWhetherTheIDWasAcceptedBefore(t *testing.T) {
+	e := newReplayEnv(t, nil)
+	sendMalformed := func(mark wire.Replay) wire.Hold {
+		body := []byte("{")
+		got := e.do(e.commands, signed(t, e.keys, reactorService, time.Now(), e.caused("c", "deposit", mark), body), body)
+		require.Equal(t, event.Invalid, got.Kind)
+		return got.Hold
+	}
+	assert.Equal(t, wire.HoldFailed, sendMalformed(0))
+	requireNewEffect(t, e.react("c", "deposit", 1, 0))
+
+	assert.Equal(t, wire.HoldUnknown, sendMalformed(wire.NewReplay(true)))
+	assert.Equal(t, wire.HoldUnknown, sendMalformed(0))
+}

@@ -65,8 +65,10 @@ func (c *Cause) Link(command *wire.Command) {
 	command.Reactions = c.Event.Reactions + 1
 }
 
-// HeldCommand is a command that the processor has held. The zero value means that there is none.
+// HeldCommand is a command that the processor has held, or whose rejection the handler must not get. The zero value
+// means that there is none.
 type HeldCommand struct {
+	// Hold is 0 for a rejection, which an operator cannot release.
 	Hold wire.Hold
 	// Name identifies the command and the reason for its hold.
 	Name string
@@ -88,7 +90,7 @@ func (c *Cause) Mark(command *wire.Command) {
 	}
 }
 
-// Hold records that the processor has held a command, with the error that the handler gets.
+// Hold records a HeldCommand, with the error that the handler gets.
 func (c *Cause) Hold(command *wire.Command, hold wire.Hold, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -93,6 +93,11 @@ func (s *Subscriber) call(
 			usercode.Stack(err))
 	}
 
+	// The handler may have ignored the error of a held command. The callers must still learn that a handler hangs.
+	if held := caused.Held(); held.Err != nil && !errors.As(err, new(*usercode.HangError)) {
+		err = held.Err
+	}
+
 	isStuck, err := caused.Rejections.End(ctx, err)
 	if errors.Is(err, personal.ErrErased) { // the handler has read a state that a retry cannot bring back
 		return errErased

@@ -35,6 +35,8 @@ type bank struct {
 	publish.Transport
 	// pay sends a command to a stream.
 	pay func(context.Context, event.StreamID, ...producer.CommandOption) error
+	// answer decides all commands to the stream "target", if it is set.
+	answer func(wire.Command) wire.Outcome
 
 	mu          sync.Mutex
 	hasRejected bool
@@ -60,6 +62,9 @@ func (*bank) Partitions(string) int32 { return 1 }
 func (b *bank) Do(_ context.Context, command wire.Command, _, _ string, _ []byte) (wire.Outcome, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if command.Stream == "target" && b.answer != nil {
+		return b.answer(command), nil
+	}
 	if command.Stream == "target" && !b.hasRejected {
 		b.hasRejected = true
 		return wire.Outcome{Kind: event.Rejected, Code: "frozen"}, nil

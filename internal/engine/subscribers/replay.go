@@ -27,7 +27,7 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 	caused := &cause.Cause{Replay: mark | verdict.Released, Applied: verdict.Applied}
 	callErr := s.call(ctx, queue, e, caused)
 	held := caused.Held()
-	if held.Err != nil { // The handler may have ignored the error, or taken it for a rejection.
+	if held.Hold != 0 {
 		callErr = held.Err
 	}
 
