@@ -25,6 +25,9 @@ var quoted = regexp.MustCompile(`(?s)(\w+ )?("(?:[^"\\]|\\.)*"?|\B'.*?'\B|` + "`
 // namesSchema contains the words after which quotes contain a name from the program, and not a value.
 var namesSchema = map[string]bool{"column ": true, "constraint ": true, "relation ": true, "table ": true}
 
+// operatorCommands contains the quoted commands of cqrsflow that the reasons of dead letters recommend.
+var operatorCommands = map[string]bool{"`dead-letters apply`": true, "`dead-letters drop`": true, "`stream show`": true}
+
 // Text returns a message with "…" in place of each quoted value.
 func Text(message string) string {
 	for _, rule := range rules {
@@ -32,8 +35,9 @@ func Text(message string) string {
 	}
 
 	return quoted.ReplaceAllStringFunc(message, func(match string) string {
-		word := quoted.FindStringSubmatch(match)[1]
-		if namesSchema[word] {
+		groups := quoted.FindStringSubmatch(match)
+		word, value := groups[1], groups[2]
+		if namesSchema[word] || operatorCommands[value] {
 			return match
 		}
 
