@@ -22,8 +22,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -201,6 +203,56 @@ func TestSubscriberReadsTheStateBeforeAnErasure(t *testing.T) {
 	letters := awaitDeadLetters(t, s.App, "refunds")
 	assert.EqualValues(t, "old", letters[0].Stream)
 	assert.Equal(t, "Ada", <-names)
+}
+
+func TestASubscribersCommandForAnErasedEventCannotBeApplied(t *testing.T) {
+	t.Parallel()
+	guests := new(effects).guests()
+	results := make(chan error, 10)
+	register := func(ctx context.Context, _ *event.Recorded, booked *hotelv1.Booked) error {
+		client, err := cqrsflow.Client(cqrsflow.FromContext(ctx), guests)
+		if err == nil {
+			_, err = client.Do(ctx, "payee", &hotelv1.Register{Name: booked.Contact.GetName()})
+		}
+
+		results <- err
+		return err
+	}
+
+	s := newErasureSystem(t)
+	ctx := t.Context()
+	s.restart(t, nil, cqrsflow.Aggregate(hotel.Bookings), cqrsflow.Aggregate(guests),
+		subscriber.Part(subscriber.Spec{
+			Name: "payments", BeginAt: consumers.Start, AcceptErased: true,
+			On: []subscriber.Handler{subscriber.On(register)},
+		}))
+	mustSend(ctx, t, s.App, hotel.Bookings, "b-1", bookingOf("ada", "Ada"))
+	require.NoError(t, <-results)
+	mustErase(ctx, t, s.App, "ada", personaldata.StatusComplete)
+
+	admin := processOf(t, s.App).Consumers()
+	_, err := admin.Pause(ctx, consumeradmin.PauseRequest{Consumer: "payments"})
+	require.NoError(t, err)
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		_, err := admin.Seek(ctx, pipelineapi.SeekRequest{Consumer: "payments", To: "start", Yes: true, MaxDeadLetters: 9})
+		assert.NoError(t, err)
+	}, erasureTimeout, erasureTick)
+	_, err = admin.Resume(ctx, consumeradmin.ConsumerRequest{Consumer: "payments"})
+	require.NoError(t, err)
+	require.ErrorContains(t, <-results, "held: different")
+
+	var letters []consumeradmin.DeadLetter
+	require.Eventually(t, func() bool {
+		letters, _ = admin.DeadLetters(ctx, "payments") // an error leaves the list empty
+		return len(letters) > 0
+	}, erasureTimeout, erasureTick)
+	assert.Contains(t, letters[0].Reason, "have been erased")
+
+	stored := admin.Stored()
+	payments := stored[slices.IndexFunc(stored, func(s *consumeradmin.Stored) bool { return s.Name() == "payments" })]
+	_, err = payments.Apply(ctx, consumeradmin.DeadLetterRequest{All: true, Hold: wire.HoldDifferent})
+	require.NoError(t, err)
+	require.ErrorContains(t, <-results, "held: different")
 }
 
 func TestErasureDoesNotChangeEffects(t *testing.T) {

@@ -70,7 +70,8 @@ func (b *bank) Do(_ context.Context, command wire.Command, _, _ string, _ []byte
 		return wire.Outcome{Kind: event.Rejected, Code: "frozen"}, nil
 	}
 	if command.Replay != 0 {
-		return wire.Outcome{Kind: event.Conflict, Code: wire.CodeHeld, Hold: wire.HoldFailed}, nil
+		const advice = "`dead-letters apply` sends it"
+		return wire.Outcome{Kind: event.Conflict, Code: wire.CodeHeld, Hold: wire.HoldFailed, Message: advice}, nil
 	}
 
 	if !slices.Contains(b.accepted, command.Stream) {
@@ -310,6 +311,7 @@ func TestALateCallForAFinishedEventGetsNoRejection(t *testing.T) {
 func TestASeekLeavesARejectedCommandToTheOperator(t *testing.T) {
 	t.Parallel()
 	f, b := newFixture(t), newBank(t)
+	f.isPersonal = true
 	w := f.leaveRefunded(b)
 
 	f.seek(seek.Target{Name: seek.Start})
@@ -317,6 +319,8 @@ func TestASeekLeavesARejectedCommandToTheOperator(t *testing.T) {
 	letter := f.awaitDeadLetter()
 	assert.Equal(t, wire.HoldFailed, letter.Hold)
 	assert.Contains(t, letter.Reason, "order/target")
+	assert.Contains(t, letter.Reason, "`dead-letters apply` sends it")
+	assert.Contains(t, letter.Reason, "may already have acted on a rejection")
 }
 
 func TestABackupMarksAnEventWithARejectionAsAReplay(t *testing.T) {

@@ -24,11 +24,17 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 		return nil
 	}
 
-	caused := &cause.Cause{Replay: mark | verdict.Released, Applied: verdict.Applied}
+	// Without the erased fields, an unchanged command looks like a correction. So no hold is released for such an event.
+	caused := &cause.Cause{Replay: mark}
+	if !e.Erased {
+		caused.Replay |= verdict.Released
+		caused.Applied = verdict.Applied
+	}
+
 	callErr := s.call(ctx, queue, e, caused)
 	held := caused.Held()
 	if held.Hold != 0 {
-		callErr = held.Err
+		callErr = explain(held, e)
 	}
 
 	switch {
@@ -43,6 +49,20 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 	}
 
 	return callErr
+}
+
+// explain returns the error of a held command, with what an operator must know before applying the command.
+func explain(held cause.HeldCommand, e *event.Recorded) error {
+	switch {
+	case e.Erased:
+		return fmt.Errorf("%w; but personal fields of the event have been erased, so `dead-letters apply` sends "+
+			"nothing: drop the dead letter, and send the command yourself if its effect is missing", held.Err)
+	case held.Hold == wire.HoldFailed, held.Hold == wire.HoldUnknown:
+		return fmt.Errorf("%w; the handler may already have acted on a rejection of this command, for example with "+
+			"a refund, which `dead-letters apply` does not undo", held.Err)
+	default:
+		return held.Err
+	}
 }
 
 // dismiss drops a held event in the same way as pgstore.Store.DropHeld, which has requested that in advance.
