@@ -233,8 +233,9 @@ func TestASubscribersCommandForAnErasedEventCannotBeApplied(t *testing.T) {
 	admin := processOf(t, s.App).Consumers()
 	_, err := admin.Pause(ctx, consumeradmin.PauseRequest{Consumer: "payments"})
 	require.NoError(t, err)
+	toStart := pipelineapi.SeekRequest{Consumer: "payments", To: "start", Yes: true, MaxDeadLetters: 9}
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		_, err := admin.Seek(ctx, pipelineapi.SeekRequest{Consumer: "payments", To: "start", Yes: true, MaxDeadLetters: 9})
+		_, err := admin.Seek(ctx, toStart)
 		assert.NoError(t, err)
 	}, erasureTimeout, erasureTick)
 	_, err = admin.Resume(ctx, consumeradmin.ConsumerRequest{Consumer: "payments"})

@@ -364,7 +364,8 @@ func TestAFailureTellsWhetherTheIDWasAcceptedBefore(t *testing.T) {
 	e := newReplayEnv(t, nil)
 	sendMalformed := func(mark wire.Replay) wire.Hold {
 		body := []byte("{")
-		got := e.do(e.commands, signed(t, e.keys, reactorService, time.Now(), e.caused("c", "deposit", mark), body), body)
+		c := signed(t, e.keys, reactorService, time.Now(), e.caused("c", "deposit", mark), body)
+		got := e.do(e.commands, c, body)
 		require.Equal(t, event.Invalid, got.Kind)
 		return got.Hold
 	}
