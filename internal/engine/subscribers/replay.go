@@ -24,7 +24,7 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 		return nil
 	}
 
-	// Without the erased fields, an unchanged command looks like a correction. So no hold is released for such an event.
+	// Without the erased fields, an unchanged command looks like a correction. So such an event releases no hold.
 	caused := &cause.Cause{Replay: mark}
 	if !e.Erased {
 		caused.Replay |= verdict.Released
