@@ -78,8 +78,8 @@ type Outcome struct {
 	// RecordedTime is when the command was decided.
 	RecordedTime time.Time
 
-	record
+	record //nolint:unused // package hidden uses its methods
 }
 
 // record contains the *wire.Outcome.
-type record = hidden.Value[any]
+type record = hidden.Value[any] //nolint:unused // as above

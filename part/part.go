@@ -6,7 +6,7 @@ import "github.com/cqrsflow/cqrsflow/internal/base/hidden"
 
 // Part is something that an application adds to cqrsflow, such as an aggregate type, a consumer or a feature.
 // Applications call it [github.com/cqrsflow/cqrsflow.Part]. The zero value is invalid.
-type Part struct{ content }
+type Part struct{ content } //nolint:unused // package hidden uses its methods
 
 // content is the Spec of a consumer, or a value of package app.
-type content = hidden.Value[any]
+type content = hidden.Value[any] //nolint:unused // as above

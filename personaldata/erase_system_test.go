@@ -107,7 +107,7 @@ func shortly(t *testing.T) context.Context {
 // pendingOf returns the kind, the consumer and the stream of each pending step.
 func pendingOf(receipt personaldata.Receipt) (steps []string) {
 	for _, p := range receipt.Pending {
-		steps = append(steps, strings.Join(strings.Fields(string(p.Kind)+" "+p.Consumer+" "+p.Stream), " "))
+		steps = append(steps, strings.Join(strings.Fields(p.Kind+" "+p.Consumer+" "+p.Stream), " "))
 	}
 
 	return steps

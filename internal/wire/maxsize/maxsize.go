@@ -2,15 +2,18 @@
 package maxsize
 
 const (
-	// StreamID and Tenant are the maximum lengths of these IDs.
+	// StreamID is the maximum length of a stream's ID.
 	StreamID = 128
-	Tenant   = 64
+	// Tenant is the maximum length of a tenant's ID.
+	Tenant = 64
 	// StreamKey allows for a tenant, an aggregate name of up to 41 bytes, and a stream ID, separated by slashes.
 	StreamKey = Tenant + 1 + 41 + 1 + StreamID
 
 	// MetadataPairs is the maximum number of pairs in event.Metadata. The limits are small, because each event of a
 	// command stores a copy.
 	MetadataPairs = 8
-	MetadataKey   = 32
+	// MetadataKey is the maximum length of a key in event.Metadata.
+	MetadataKey = 32
+	// MetadataValue is the maximum length of a value in event.Metadata.
 	MetadataValue = 128
 )

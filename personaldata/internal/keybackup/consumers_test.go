@@ -128,7 +128,7 @@ func (s *system) awaitPending(want string) (steps []string) {
 		steps = nil
 		receipt, _ := personaldata.Erase(ctx, s.app, "quirinal") // a slow machine can miss the deadline
 		for _, pending := range receipt.Pending {
-			steps = append(steps, string(pending.Kind)+" "+pending.Consumer)
+			steps = append(steps, pending.Kind+" "+pending.Consumer)
 		}
 
 		return slices.Contains(steps, want)
