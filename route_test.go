@@ -116,8 +116,10 @@ func TestInvalidRoutesAndWorkers(t *testing.T) {
 			"a service of cqrsflow",
 		},
 		"As the application": {route("GET /a", cqrsflow.Public(), cqrsflow.AsService("app")), "a service of cqrsflow"},
-		"As with a prefix": {route("GET /a", cqrsflow.Public(), cqrsflow.AsService("service:x")),
-			"name of a service"},
+		"As with a prefix": {
+			route("GET /a", cqrsflow.Public(), cqrsflow.AsService("service:x")),
+			"name of a service",
+		},
 		"worker without code": {cqrsflow.Worker("rates", nil), "has no function"},
 		"worker's name":       {cqrsflow.Worker("My worker", idle), `the name "My worker"`},
 		"worker twice":        {cqrsflow.Worker("tariffs", idle), "two workers"},

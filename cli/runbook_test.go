@@ -62,8 +62,10 @@ var documentedProgram = sync.OnceValue(func() *app.Program {
 		outbound.Part(outbound.Spec{
 			Name: "paid", Topic: "paid", BeginAt: consumers.End, On: []outbound.Handler{tombstone},
 		}),
-		inbound.Part(inbound.Spec{Name: "payments", Topic: "payments", BeginAt: consumers.End,
-			On: inbound.Raw(handle)}),
+		inbound.Part(inbound.Spec{
+			Name: "payments", Topic: "payments", BeginAt: consumers.End,
+			On: inbound.Raw(handle),
+		}),
 		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
 	)...)
 	if err != nil {

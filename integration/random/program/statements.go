@@ -24,7 +24,8 @@ func statements() projection.Spec {
 			VALUES ($1, $2, $3, $4, $5, $6, $7)`,
 			e.Stream, e.Version, ref, amount, person.GetId(), person.GetName(), release())
 	}
-	return projection.Spec{Name: "statements", SchemaVersion: release(), Migrations: migrations,
+	return projection.Spec{
+		Name: "statements", SchemaVersion: release(), Migrations: migrations,
 		On: []projection.Handler{
 			projection.On(func(q *pgx.Batch, e *event.Recorded, body *bankv1.Debited) {
 				insert(q, e, body.Ref, -body.Amount, nil)
@@ -36,7 +37,8 @@ func statements() projection.Spec {
 				q.Queue(`UPDATE statements SET name = '' WHERE account = $1 AND ($2 OR person = $3)`,
 					e.Stream, body.AllSubjects, body.Subject)
 			}),
-		}}
+		},
+	}
 }
 
 // statement returns all entries of the caller's tenant.

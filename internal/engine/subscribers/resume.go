@@ -191,8 +191,10 @@ func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32
 	b := cmp.Or(r.backlogs[event.Position{Aggregate: name, Partition: number}], &backlog{})
 
 	batch := b.batch
-	batch.Partition = runner.Partition{Aggregate: name, Source: runner.Events, Topic: topic, Number: number,
-		TopicID: id}
+	batch.Partition = runner.Partition{
+		Aggregate: name, Source: runner.Events, Topic: topic, Number: number,
+		TopicID: id,
+	}
 	batch.To.TopicID = id
 	batch.To.CommandOffset = -1
 	if b.lastRun == nil {

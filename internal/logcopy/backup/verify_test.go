@@ -154,8 +154,10 @@ func TestForgedBackupsAreRejected(t *testing.T) {
 			m.BeforeCut["mail"] = contract.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
 		}), "mail has an offset in school/77"},
 		{"two offsets in one partition", first(func(m *manifest) {
-			m.AfterCut["pay"] = contract.Pending{Offsets: []event.Position{m.Partitions[0].at(9),
-				m.Partitions[0].at(0)}}
+			m.AfterCut["pay"] = contract.Pending{Offsets: []event.Position{
+				m.Partitions[0].at(9),
+				m.Partitions[0].at(0),
+			}}
 		}), "pay has two offsets in school/0"},
 		{"huge window", func(f *forgery) {
 			f.replace(1, 0, compress(f.t, strings.Repeat(" ", 1<<20), zstd.WithWindowSize(2*maxWindow)))

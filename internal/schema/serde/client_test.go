@@ -343,8 +343,10 @@ func TestFraming(t *testing.T) {
 	t.Run("an incompatible schema is explained", func(t *testing.T) {
 		server := newRegistry(t)
 		onWrite(server, func(w http.ResponseWriter) { w.WriteHeader(http.StatusConflict) })
-		_, err := newClient(t, Config{Section: "foreign_registry", URL: server.URL(),
-			Register: true}).Framing(t.Context(), codec, "s")
+		_, err := newClient(t, Config{
+			Section: "foreign_registry", URL: server.URL(),
+			Register: true,
+		}).Framing(t.Context(), codec, "s")
 		require.ErrorContains(t, err, "not compatible with the subject s")
 	})
 }

@@ -46,8 +46,10 @@ func TestAServiceKeyProvesItsConfiguredPrincipal(t *testing.T) {
 
 	got, err := services.Verify(orderTopic, &command, jsonType, []byte("{}"), time.Now())
 	require.NoError(t, err)
-	require.Equal(t, principal.Principal{Kind: principal.Service, ID: "billing", Roles: []string{"auditor", "clerk"},
-		Tenant: "acme"}, got)
+	require.Equal(t, principal.Principal{
+		Kind: principal.Service, ID: "billing", Roles: []string{"auditor", "clerk"},
+		Tenant: "acme",
+	}, got)
 }
 
 // The expected header is the example in docs/format/principal.md, and was computed with Python.
