@@ -52,8 +52,8 @@ type Plan struct {
 type Metric struct {
 	Name string `json:"name"`
 	Kind string `json:"kind"`
-	// Lower is true if lower values are better.
-	Lower bool `json:"lower,omitempty"`
+	// LowerIsBetter is true if lower values are better.
+	LowerIsBetter bool `json:"lower,omitempty"`
 	// Event is the type of the events to measure, or empty if clients post the values. Field is the numeric field of
 	// these events. If Field is empty, the events are counted.
 	Event string `json:"event,omitempty"`

@@ -213,7 +213,7 @@ func (c *Comparison) direction() (better, worse bool) {
 
 	higher := c.Difference.Low > 0
 	lower := c.Difference.High < 0
-	if c.Metric.Lower {
+	if c.Metric.LowerIsBetter {
 		return lower, higher
 	}
 

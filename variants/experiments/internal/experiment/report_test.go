@@ -18,7 +18,7 @@ func running() State {
 		Plan: Plan{
 			Hypothesis: "it pays", Aggregate: "order", Unit: Customer, Control: "v1", Candidate: "v2",
 			Primary:    Metric{Name: "revenue", Kind: Mean, Event: "order.v1.OrderPaid", Field: "total.amount"},
-			Guardrails: []Metric{{Name: "complaints", Kind: Conversion, Lower: true}},
+			Guardrails: []Metric{{Name: "complaints", Kind: Conversion, LowerIsBetter: true}},
 		},
 	}
 }
