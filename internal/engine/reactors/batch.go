@@ -151,7 +151,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 		}()
 	}
 
-	replay := assigned.deadLetters.seek.Replay(recorded.Offset)
+	replay := assigned.deadLetters.replayFrom(recorded.Offset).Replay(recorded.Offset)
 	if replay != 0 && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset)) {
 		// An erasure does not stay dropped, because only its handling can complete its receipt.
 		if recorded.Type != personal.ForgottenType {

@@ -32,6 +32,7 @@ func (r *Reactor) readPending(
 	verify func(context.Context, event.Position, []record.DeadLetter) ([]record.DeadLetter, error),
 ) (pending contract.Pending, err error) {
 	partitions := decided.Partitions()
+	next := map[event.Position]int64{} // by partition
 	keepWaiting := func(context.Context) error { return nil }
 	for _, position := range partitions {
 		if r.wants[position.Aggregate] == nil {
@@ -44,6 +45,7 @@ func (r *Reactor) readPending(
 			return pending, fmt.Errorf("%s: %w", r, err)
 		}
 
+		next[position] = max(committed.At, 0)
 		position.Offset = committed.At
 		if committed.At >= 0 {
 			pending.Offsets = append(pending.Offsets, position)
@@ -55,7 +57,7 @@ func (r *Reactor) readPending(
 		at := func(offset int64) event.Position {
 			return event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: offset}
 		}
-		pending.AddReplay(aggregate, partition.partition, index.seek)
+		pending.AddReplay(aggregate, partition.partition, index.replayFrom(next[at(0)]))
 		for _, offset := range index.dropped.eventOffsets() {
 			pending.Dropped = append(pending.Dropped, at(offset))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -361,6 +363,33 @@ func TestSeekToATime(t *testing.T) {
 	if n := len(commands(t, log)); n != 1 {
 		t.Errorf("got %d commands, want 1, because earlier events must be skipped", n)
 	}
+}
+
+func TestOverlappingSeeksLeaveNoRepeatedEventUnmarked(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+
+	// One seek has written the last record, but another one has committed the last offset.
+	seekTo(t, cfg, seek.Target{Name: seek.End})
+	admin := kadm.NewClient(log.Admin)
+	group := reactors.Effects{Config: cfg}.Describe().Group(cfg.Prefix)
+	committed, err := admin.FetchOffsets(t.Context(), group)
+	require.NoError(t, err)
+	var starts kadm.Offsets
+	committed.Each(func(o kadm.OffsetResponse) { starts.AddOffset(o.Topic, o.Partition, 0, -1) })
+	require.NoError(t, admin.CommitAllOffsets(t.Context(), group, starts))
+
+	containsEvent := func(r contract.ReplayRange) bool { return r.Contains(event.Position{Aggregate: "order"}) }
+	assert.True(t, slices.ContainsFunc(pendingAtStart(t, log, cfg).Replays, containsEvent), "the mark in a backup")
+
+	r, stop := start(t, cfg)
+	logtest.Until(t, "the event is reacted to again", func() bool { return r.Status().Commands >= 1 })
+	stop()
+	sent := commands(t, log)
+	require.Len(t, sent, 2)
+	repeated, _, err := record.ParseCommand(sent[1], "customer", false, nil)
+	require.NoError(t, err)
+	assert.NotZero(t, repeated.Replay, "the mark of the command")
 }
 
 func TestTwoMembersSendEachCommandOnce(t *testing.T) {

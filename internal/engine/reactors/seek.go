@@ -43,6 +43,15 @@ func (d *deadLetterIndex) applySeek(rec *kgo.Record) error {
 	return nil
 }
 
+// replayFrom returns the last seek, extended back to an offset at which the reactor reads. A seek writes its record and
+// the group's offset in two steps. If it fails in between or overlaps another seek, the two do not match, but an event
+// that has been read before must be marked in any case.
+func (d *deadLetterIndex) replayFrom(offset int64) topology.Seek {
+	last := d.seek
+	last.First = min(last.First, offset)
+	return last
+}
+
 // seeker is a partition during a seek.
 type seeker struct {
 	position seek.Position
@@ -161,9 +170,7 @@ func (s seeker) seekRecord(request seek.Request, to int64) *kgo.Record {
 		unread = 0
 	}
 
-	// The record is written before the offset is moved. If that fails, the rest of an earlier replay must stay marked.
-	last := s.index.seek
-	next := last.Next(to, unread, s.position.End, []int64{s.position.Earliest})
+	next := s.index.seek.Next(to, unread, s.position.End, nil) // dead letters have their own marks
 	next.SendsMissing = request.SendMissing
 
 	value, _ := json.Marshal(seekValue{Format: format, Seek: next}) // numbers and booleans cannot fail
