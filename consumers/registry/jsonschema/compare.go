@@ -220,7 +220,8 @@ func members(parts []part, name string) []part {
 			}
 		}
 
-		if described = withKeywords(described); len(described) == 0 {
+		described = withKeywords(described)
+		if len(described) == 0 {
 			described = []part{p.get("additionalProperties"), p.get("unevaluatedProperties")}
 		}
 

@@ -115,7 +115,9 @@ func (p part) addTargets() {
 	if document != "" {
 		addresses = append(addresses, p.base)
 	}
-	if anchor = cmp.Or(p.text("$anchor"), p.text("$dynamicAnchor"), anchor); anchor != "" {
+
+	anchor = cmp.Or(p.text("$anchor"), p.text("$dynamicAnchor"), anchor)
+	if anchor != "" {
 		addresses = append(addresses, p.base+"#"+anchor)
 	}
 
