@@ -43,6 +43,12 @@ func supportedDirs(t *testing.T) (dirs []string) {
 // maxNames limits the top-level names of the supported API.
 const maxNames = 300
 
+func TestNumberOfSupportedPackages(t *testing.T) {
+	const maxPackages = 35 // without topology
+	dirs := supportedDirs(t)
+	assert.LessOrEqual(t, len(dirs), maxPackages, "the packages are %v", dirs)
+}
+
 // An application has a use for every exported name: a guide or an example shows it, or shows a name that needs it.
 func TestSupportedNames(t *testing.T) {
 	shown := guidesAndExamples(t)
