@@ -305,7 +305,7 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			command := wire.Command{ID: publish.NewCommandID(), Type: codec.Name(cheap)}
-			command.SendTo(event.Address{Boundary: "depot", Aggregate: "parcel", Stream: "cheap"})
+			command.SendTo(event.Address{Boundary: "depot", Aggregate: "parcel", Stream: "cheap"}, false)
 			for _, option := range tc.options {
 				option(&command)
 			}

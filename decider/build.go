@@ -25,7 +25,7 @@ type definition struct {
 	state    proto.Message
 	commands []handler // in the order of the options
 	events   map[protoreflect.FullName]eventHandler
-	unique   map[string]aggregates.Unique
+	unique   map[string]uniqueConstraint
 	variants []variant
 	// relations contains the relations by name. assignments contains the Assigns options by command and relation.
 	relations   map[string]aggregates.Relation
@@ -42,6 +42,8 @@ type definition struct {
 type handler struct {
 	aggregates.Command
 	message proto.Message
+	// creates is set by the option Creates.
+	creates bool
 	// Exactly one of decide and transact is set.
 	decide   func(c CommandInfo, state, command any) (Events, error)
 	transact func(tx *aggregates.Tx, command any) error
@@ -77,7 +79,7 @@ func newDefinition(name string, state proto.Message) *definition {
 		events:      map[protoreflect.FullName]eventHandler{},
 		relations:   map[string]aggregates.Relation{},
 		assignments: map[string]map[string]assignment{},
-		unique:      map[string]aggregates.Unique{},
+		unique:      map[string]uniqueConstraint{},
 	}
 }
 
@@ -181,6 +183,7 @@ func build(name string, state proto.Message, layers [][]Option) (*aggregates.Typ
 	d.check()
 	d.addErasure()
 	d.addDeletion()
+	d.checkRecords()
 	d.typ.Funcs.Variants = d.buildVariants()
 	if d.mistakes != nil {
 		return nil, errors.Join(d.mistakes...)
@@ -214,7 +217,7 @@ func (d *definition) setMessages() {
 	}
 
 	for _, field := range slices.Sorted(maps.Keys(d.unique)) {
-		typ.Unique = append(typ.Unique, d.unique[field])
+		typ.Unique = append(typ.Unique, d.unique[field].Unique)
 	}
 
 	typ.Codec = aggregates.Protobuf{
@@ -327,10 +330,9 @@ func (d *definition) checkExample(h handler) {
 func (d *definition) checkBoundary() {
 	if d.typ.Boundary != "" {
 		d.checkName("the name of its boundary", d.typ.Boundary)
-	} else if len(d.unique) > 0 {
-		d.addMistake("Unique needs all streams of a tenant on one partition: add decider.Boundary")
 	}
 
+	d.checkUniqueScopes()
 	for _, h := range d.commands {
 		switch {
 		case h.Step && h.Transaction:
@@ -388,10 +390,13 @@ func (d *definition) variantHandlers(v variant) []handler {
 	}
 
 	for _, h := range overrides.commands {
-		i := d.commandIndex(h.Type)
-		if i < 0 {
+		switch i := d.commandIndex(h.Type); {
+		case i < 0:
 			d.addMistake("the variant %q handles %s, which is not one of its commands", v.name, h.Type)
-		} else if d.commands[i].Transaction != h.Transaction {
+		case h.Records || d.commands[i].Records:
+			d.addMistake("the variant %q cannot replace or add decider.Records for %s: replace the transaction",
+				v.name, h.Type)
+		case d.commands[i].Transaction != h.Transaction:
 			d.addMistake("%s must be a Transaction in all variants or in none, also in %q", h.Type, v.name)
 		}
 	}

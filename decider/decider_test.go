@@ -127,12 +127,14 @@ func TestNames(t *testing.T) {
 		nothing[*orderv1.AddLine](decider.Internal),
 		nothing[*orderv1.PayOrder](decider.Named("settle"), decider.Example("{}")),
 		nothing[*wrapperspb.UInt32Value]()))
-	const want = "[{order.v1.PlaceOrder place true false false false  } " +
-		"{order.v1.AddLine add-line false false false false  } " +
-		"{order.v1.PayOrder settle true false false false {} } " +
-		"{google.protobuf.UInt32Value u-int32-value true false false false  }]"
-	if got := fmt.Sprint(typ.Commands); got != want {
-		t.Errorf("got %s, want %s", got, want)
+	want := []aggregates.Command{
+		{Type: "order.v1.PlaceOrder", Name: "place", Public: true},
+		{Type: "order.v1.AddLine", Name: "add-line"},
+		{Type: "order.v1.PayOrder", Name: "settle", Public: true, Example: "{}"},
+		{Type: "google.protobuf.UInt32Value", Name: "u-int32-value", Public: true},
+	}
+	if !slices.Equal(typ.Commands, want) {
+		t.Errorf("got %+v, want %+v", typ.Commands, want)
 	}
 
 	for name, want := range map[string]string{

@@ -54,8 +54,8 @@ func Handle[S, C proto.Message](
 	})
 }
 
-// CommandOption configures one command. Pass it to [Handle] or [Transaction]. The options are [Internal], [Step],
-// [Named] and [Example].
+// CommandOption configures one command. Pass it to [Handle], [Transaction] or [Records]. The options are [Internal],
+// [Step], [Creates], [Named] and [Example].
 type CommandOption interface {
 	applyToCommand(*handler)
 }

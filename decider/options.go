@@ -47,6 +47,16 @@ func NoCreationEvent() Option {
 	return optionFunc(func(d *definition) { d.typ.NoCreationEvent = true })
 }
 
+// AwaitAnyCause lets the sender of a command await the later events of the streams of this type that the command has
+// changed, whatever causes these events. Without it, only the events that reactors and subscribers derive from the
+// command end the wait of Cqrs-Await or producer.Client.Await, and those of a webhook or a deadline do not.
+//
+// Use it only if a stream stands for one business process, such as a booking. In a stream that several processes share,
+// such as an account, a caller would take the result of another command for the result of its own.
+func AwaitAnyCause() Option {
+	return optionFunc(func(d *definition) { d.typ.AwaitAnyCause = true })
+}
+
 // View sets the message that clients receive instead of the state, also known as a data transfer object (DTO). The view
 // appears in lists, search results, responses and the console. Use it, for example, to omit purchase prices that
 // customers must not see.

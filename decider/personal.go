@@ -48,6 +48,10 @@ func (d *definition) addErasure() {
 			return
 		}
 
+		if d.typ.Keyed {
+			d.requireNamedSubjects(message)
+		}
+
 		d.typ.Personal = d.typ.Personal || personal.MarksOf(message) != nil
 	}
 

@@ -13,12 +13,16 @@ import (
 //
 // A boundary limits throughput. Its aggregate types share one set of topics, and all streams of a tenant are on one
 // partition. Each tenant therefore has a single writer. An application without tenants has a single writer for the
-// whole boundary. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/benchmarks/README.md for measured rates.
+// whole boundary. If the rules allow it, use [KeyedBoundary] instead. See
+// https://github.com/cqrsflow/cqrsflow/blob/main/docs/benchmarks/README.md for measured rates.
 //
 // You can add new aggregate types to a boundary at any time. Moving a type that already has topics into or out of a
 // boundary requires a migration.
 func Boundary(name string) Option {
-	return optionFunc(func(d *definition) { d.typ.Boundary = name })
+	return optionFunc(func(d *definition) {
+		d.typ.Boundary = name
+		d.typ.Keyed = false
+	})
 }
 
 // Shared declares that the aggregate's streams belong to no tenant, in an application that uses cqrsflow.Tenants. An
@@ -33,7 +37,7 @@ func Shared() Option {
 // Transaction adds the handler for commands of type C that involve several streams. The handler f can use any stream in
 // the aggregate's [Boundary], through [Aggregate.Read] and [Aggregate.Do]. If f returns nil, the events of all steps
 // are appended atomically. Otherwise no events are appended. Transactions are serializable, because the boundary runs
-// one command of a tenant at a time.
+// one command of a tenant, or of a partition key, at a time.
 //
 // For clients, a transaction is an ordinary command with one endpoint, one outcome and one idempotency key. The stream
 // that the command is sent to, tx.Stream, is called the target. The target does not have to exist or to change. Only
@@ -93,15 +97,16 @@ type Tx struct {
 // the state.
 //
 // Read also returns the empty state and version 0 if the stream cannot be used, for example because its ID is invalid
-// or its type is outside the boundary. The transaction is then rejected for that reason, regardless of what its handler
-// returns.
+// or has another partition key, or because its type is outside the boundary. The transaction is then rejected for that
+// reason, regardless of what its handler returns.
 func (a *Aggregate[S]) Read(tx *Tx, id event.StreamID) (S, event.Version) {
 	stream, _ := tx.engine.Read(a.name, id) // tx.engine records the error and fails the transaction
 	return a.stateOf(stream)
 }
 
 // Do runs one step of a transaction. It decides a command on a stream, using the handler that the application has
-// registered, and returns the new state. Later steps see the effect. The caller must not modify the state.
+// registered, and returns the new state. Later steps see the effect. The caller must not modify the state. The command
+// can also be an event that the aggregate has declared with [Records].
 //
 // If the handler rejects the command, the step has no effect, and Do returns the unchanged state and the
 // [*event.Rejection]. Return that error to reject the whole transaction, or continue with a different step.
@@ -125,7 +130,7 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 // Unique adds a unique constraint: within a tenant, no two streams of this type may have the same value in a field of
 // their state. A command or transaction that would create a duplicate appends no events. It is rejected with the code
 // "not_unique" and the field's name. The aggregate needs a [Boundary], but the boundary does not need any other
-// aggregate.
+// aggregate. In a [KeyedBoundary], use [UniquePerKey].
 //
 // The field must be a string or an integer. Use its name in the schema or in JSON, with dots for nested fields: "email"
 // or "contact.email". In a repeated field, the constraint applies to each element. The empty string and 0 are exempt,
@@ -137,6 +142,11 @@ func (a *Aggregate[S]) stateOf(stream *aggregates.TxStream) (state S, version ev
 // local store takes longer, because the state of each restored stream must be computed from its events. See
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/reference/limits.md for the cost.
 func Unique(field string, options ...UniqueOption) Option {
+	return uniqueOption(uniqueConstraint{}, field, options)
+}
+
+// uniqueOption returns the option that adds a constraint of the given kind for a field.
+func uniqueOption(kind uniqueConstraint, field string, options []UniqueOption) Option {
 	return optionFunc(func(d *definition) {
 		u, err := aggregates.NewUnique(d.state.ProtoReflect().Descriptor(), field)
 		if err != nil {
@@ -144,12 +154,13 @@ func Unique(field string, options ...UniqueOption) Option {
 			return
 		}
 
-		constraint := uniqueConstraint{u}
+		constraint := kind
+		constraint.Unique = u
 		for _, option := range options {
 			option.applyToUnique(&constraint)
 		}
 
-		d.unique[constraint.Field] = constraint.Unique
+		d.unique[constraint.Field] = constraint
 	})
 }
 
@@ -158,7 +169,11 @@ type UniqueOption interface {
 	applyToUnique(*uniqueConstraint)
 }
 
-type uniqueConstraint struct{ aggregates.Unique }
+type uniqueConstraint struct {
+	aggregates.Unique
+	// isPerKey is set by UniquePerKey.
+	isPerKey bool
+}
 
 type uniqueOptionFunc func(*uniqueConstraint)
 

@@ -23,8 +23,7 @@ func CheckTenant(s string) error {
 	return nil
 }
 
-// Address identifies a stream within the whole system. It determines the topics and the partition of the stream's
-// records.
+// Address identifies a stream within the whole system.
 type Address struct {
 	// Tenant is empty in an application without tenants, and for aggregate types that all tenants share.
 	Tenant string
@@ -35,7 +34,7 @@ type Address struct {
 	Stream    StreamID
 }
 
-// noTenantKey is the record key in a boundary without tenants. All streams of such a boundary are on one partition.
+// noTenantKey takes the place of the tenant in the stream keys of a boundary without tenants.
 const noTenantKey = "*"
 
 // String returns "student/s-1" or, with a tenant, "acme/student/s-1".
@@ -51,32 +50,20 @@ func (a Address) String() string {
 // otherwise the aggregate type.
 func (a Address) Log() string { return cmp.Or(a.Boundary, a.Aggregate) }
 
-// RecordKey returns the Kafka key of the stream's records, which determines their partition.
-//
-// In a boundary, the key is the tenant or "*", so that one processor owns all streams that a transaction can
-// use. Outside a boundary, the key is "<stream>" or "<tenant>/<stream>".
-func (a Address) RecordKey() string {
-	switch {
-	case a.Boundary != "":
-		return cmp.Or(a.Tenant, noTenantKey)
-	case a.Tenant != "":
-		return a.Tenant + "/" + string(a.Stream)
-	}
-
-	return string(a.Stream)
-}
-
 // StreamKey identifies a stream among all streams that share its topics. Outside a boundary it is the record key, such
-// as "o-1" or "acme/o-1". In a boundary it is the header ce_subject, such as "acme/student/s-1" or "*/student/s-1".
+// as "o-1" or "acme/o-1". In a boundary it also has the type, such as "acme/student/s-1" or "*/student/s-1".
 type StreamKey string
 
 // Key returns the stream's key. It allocates only with a tenant or a boundary.
 func (a Address) Key() StreamKey {
-	if a.Boundary == "" {
-		return StreamKey(a.RecordKey())
+	switch {
+	case a.Boundary != "":
+		return StreamKey(cmp.Or(a.Tenant, noTenantKey) + "/" + a.Aggregate + "/" + string(a.Stream))
+	case a.Tenant != "":
+		return StreamKey(a.Tenant + "/" + string(a.Stream))
 	}
 
-	return StreamKey(a.RecordKey() + "/" + a.Aggregate + "/" + string(a.Stream))
+	return StreamKey(a.Stream)
 }
 
 // In converts the key to an address. The argument is the name of the stream's boundary or aggregate type (see

@@ -2,6 +2,7 @@ package event
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
@@ -12,6 +13,13 @@ import (
 // An ID consists of 1 to 128 bytes of [A-Za-z0-9._:-]. It must not consist only of dots, because "." and ".." have a
 // special meaning in URL paths.
 type StreamID string
+
+// PartitionKey returns the part of the ID before its first colon, or the whole ID if it has no colon. The key of both
+// "c17:order-9" and "c17" is "c17". The key has a meaning only in a decider.KeyedBoundary.
+func (id StreamID) PartitionKey() StreamID {
+	key, _, _ := strings.Cut(string(id), ":")
+	return StreamID(key)
+}
 
 // CheckStreamID returns an error that wraps ErrInvalid if s, a string or a record's key, is not a valid stream ID.
 func CheckStreamID[T ~string | ~[]byte](s T) error {

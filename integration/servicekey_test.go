@@ -78,17 +78,21 @@ func TestServiceKeyPublishers(t *testing.T) {
 		_, err = kadm.NewClient(client).CreateTopic(ctx, 1, 1, nil, topic)
 		require.NoError(t, err)
 
-		command := []string{system.Brokers, topic, "*/wallet/w-1", "wallet.v1.TopUp", "1", "{}"}
-		run(t, program, slices.Concat(args, command)...)
-		records := client.PollRecords(ctx, 1).Records()
-		require.Len(t, records, 1)
-
-		parsed, contentType, err := record.ParseCommand(records[0], name, true, new(record.Names))
-		require.NoError(t, err)
 		services, err := signature.ParseServices(serviceKey+";service=billing", nil)
 		require.NoError(t, err)
-		_, err = services.Verify(topic, &parsed, contentType, records[0].Value, time.Now())
-		require.NoError(t, err)
+
+		command := []string{system.Brokers, topic, "*/wallet/k1:w:1", "wallet.v1.TopUp", "1", "{}"}
+		for wantKey, flags := range map[string][]string{"*": nil, "*/k1": {"--keyed"}} {
+			run(t, program, slices.Concat(args, command, flags)...)
+			records := client.PollRecords(ctx, 1).Records()
+			require.Len(t, records, 1)
+			require.Equal(t, wantKey, string(records[0].Key))
+
+			parsed, contentType, err := record.ParseCommand(records[0], name, true, new(record.Names))
+			require.NoError(t, err)
+			_, err = services.Verify(topic, &parsed, contentType, records[0].Value, time.Now())
+			require.NoError(t, err)
+		}
 	}
 
 	t.Run("Python", func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -99,7 +100,8 @@ func (a *attempt) addUnerasedStreams(ctx context.Context, erased erasedEvents) e
 			endsByLog[log] = listed[topic]
 		}
 
-		number := topology.PartitionOf(address.RecordKey(), int32(len(endsByLog[log])))
+		key := aggregates.LogOf(a.Program.Logs, log).RecordKey(address)
+		number := topology.PartitionOf(key, int32(len(endsByLog[log])))
 		erased.ends[logPartition{log: log, number: number}] = endsByLog[log][number].Offset
 		erased.unerased[logStream{log: log, key: address.Key()}] = true
 	}

@@ -369,7 +369,7 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 			forget.finish(outcome, err)
 		}
 		command := wire.Command{Type: personal.ForgetType}
-		command.SendTo(typ.At(a.target.Tenant, stream.ID))
+		command.SendTo(typ.At(a.target.Tenant, stream.ID), typ.Keyed)
 		outcomes.Add(1)
 		if err := sender.Enqueue(waitCtx, command, typ.Name, codec.ContentTypeProtobuf, body, done); err != nil {
 			done(wire.Outcome{}, err)

@@ -172,6 +172,9 @@ func (c *Client[S]) Do(
 // If the command is a repetition, the awaited event may already have happened. A client from cqrsflow.Client or
 // cqrsflowtest.Client finds such an event. A client that uses a [Publisher] notices only later events, and
 // [PublisherConfig.Aggregates] must contain the aggregate types of the awaited events.
+//
+// The event of a webhook or a deadline ends the wait only with [decider.AwaitAnyCause]. Its outcome lists the event,
+// but may lack its body and the state. A client that uses a [Publisher] knows that option only for its own type.
 func (c *Client[S]) Await(
 	ctx context.Context,
 	stream event.StreamID,
@@ -317,7 +320,7 @@ func (c *Client[S]) send(
 		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data)
 	} else {
 		outcome, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data,
-			publish.Until{Events: events})
+			publish.Until{Events: events, Types: []*aggregates.Type{c.typ}})
 	}
 
 	if outcome.Kind == 0 { // no outcome was received
@@ -380,6 +383,7 @@ func (c *Client[S]) newCommand(ctx context.Context, stream event.StreamID, body 
 		ID:          publish.NewCommandID(),
 		Type:        codec.Name(body),
 		Boundary:    c.typ.Boundary,
+		Keyed:       c.typ.Keyed,
 		Aggregate:   c.typ.Name,
 		Stream:      stream,
 		Metadata:    event.MetadataFromContext(ctx),
@@ -418,7 +422,7 @@ func isFinal(err error, canWait bool) bool {
 	switch rejection.Code {
 	case wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed,
 		wire.CodeCommandIDReused, wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary,
-		wire.CodeStepOnly, wire.CodeTenantRequired, wire.CodeRejectedByOperator:
+		wire.CodeOutsideKey, wire.CodeStepOnly, wire.CodeTenantRequired, wire.CodeRejectedByOperator:
 		return true
 	case wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand,
 		wire.CodeNotPrepared, wire.CodeStreamUndecodable:

@@ -19,12 +19,14 @@ type Layout struct {
 	Members []string `json:"members,omitempty"`
 	// Tenants is true if the streams belong to tenants.
 	Tenants bool `json:"tenants,omitempty"`
+	// Keyed is true if the boundary has a partition key.
+	Keyed bool `json:"keyed,omitempty"`
 }
 
 // includes reports whether the recorded layout l already contains everything in the wanted layout, so that no new
 // record is needed.
 func (l Layout) includes(wanted Layout) bool {
-	if l.Tenants != wanted.Tenants || l.isBoundary() != wanted.isBoundary() {
+	if l.Tenants != wanted.Tenants || l.Keyed != wanted.Keyed || l.isBoundary() != wanted.isBoundary() {
 		return false
 	}
 
@@ -90,6 +92,12 @@ func (o *observed) layoutConflicts(name string) map[string]string {
 	case existing.isBoundary() != want.isBoundary():
 		conflicts[name] = fmt.Sprintf("the topics of %s are those of %s, but this program has %s there",
 			name, strings.Join(existing.types(name), ", "), strings.Join(want.types(name), ", "))
+	case existing.Keyed && !want.Keyed:
+		conflicts[name] = fmt.Sprintf("the boundary %s has a partition key, but not in this program "+
+			"(decider.KeyedBoundary)", name)
+	case !existing.Keyed && want.Keyed:
+		conflicts[name] = fmt.Sprintf("the boundary %s has no partition key, but has one in this program "+
+			"(decider.KeyedBoundary is only for new boundaries, and even a migration cannot add it)", name)
 	}
 
 	for other, record := range o.recorded {

@@ -19,6 +19,8 @@ func TestChangedLayoutIsRejected(t *testing.T) {
 		return New(client, cfg, slices.Sorted(maps.Keys(layouts)))
 	}
 	school := func(members ...string) Layout { return Layout{Members: members} }
+	keyed := func(members ...string) Layout { return Layout{Members: members, Keyed: true} }
+	apply(t, program(map[string]Layout{"sales": keyed("booking")}))
 	apply(t, program(map[string]Layout{"order": {}, "note": {Tenants: true}, "school": school("student")}))
 	apply(t, program(map[string]Layout{"school": school("course", "student")})) // a new type may be added
 	apply(t, program(map[string]Layout{"shcool": school("invoice")}))
@@ -33,6 +35,8 @@ func TestChangedLayoutIsRejected(t *testing.T) {
 	for want, layouts := range map[string]map[string]Layout{
 		"the streams in the topics of order have no tenants":   {"order": {Tenants: true}},
 		"the streams in the topics of note belong to tenants":  {"note": {}},
+		"the boundary school has no partition key":             {"school": keyed("student")},
+		"the boundary sales has a partition key":               {"sales": school("booking")},
 		"the streams of order are in the topics of order":      {"school": school("course", "order", "student")},
 		"the streams of course are in the topics of school":    {"course": {}},
 		"the streams of student are in the topics of school":   {"college": school("student")},

@@ -31,7 +31,7 @@ func (c Config) PartitionsOf(log string) int32 {
 }
 
 // hasOneKey reports whether all records of the log have the same key, and therefore the same partition.
-func (l Layout) hasOneKey() bool { return l.isBoundary() && !l.Tenants }
+func (l Layout) hasOneKey() bool { return l.isBoundary() && !l.Tenants && !l.Keyed }
 
 // CheckLogPartitions returns an error that wraps event.ErrConfig if LogPartitions has an entry that would have no
 // effect on the given logs. Call it before topics are created, because only a migration corrects the mistake later.
@@ -49,7 +49,7 @@ func (c Config) CheckLogPartitions(logs []string) error {
 // logPartitionsProblem explains why an entry of LogPartitions would have no effect, or returns "".
 func (c Config) logPartitionsProblem(name string, logs []string) string {
 	if c.Layouts[name].hasOneKey() && c.LogPartitions[name] > 1 {
-		return "a boundary without tenants uses only one partition: remove the entry"
+		return "a boundary without tenants uses only one partition: remove the entry, or use decider.KeyedBoundary"
 	}
 
 	if slices.Contains(logs, name) {

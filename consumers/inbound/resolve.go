@@ -151,6 +151,6 @@ func (t targets) encode(c Command[proto.Message]) (engine.Command, error) {
 	}
 
 	command := wire.Command{Type: name, Time: c.Time, Metadata: c.Metadata}
-	command.SendTo(address)
+	command.SendTo(address, aggregate.Keyed)
 	return engine.Command{Command: command, Body: body, RecordID: c.ID}, nil
 }

@@ -61,6 +61,12 @@ func NewStreams(t TB, all ...Aggregate) *Streams {
 	for _, a := range all {
 		typ := erasedType(t, a)
 		checkUpcasters(t, typ)
+		for _, other := range s.types {
+			if other.Log() == typ.Log() && other.Keyed != typ.Keyed {
+				t.Fatalf("%v", aggregates.MixedBoundaryError(other, typ))
+			}
+		}
+
 		s.types = append(s.types, typ)
 	}
 
@@ -342,7 +348,8 @@ func (s *Streams) checkUnique(changed []*aggregates.TxStream) error {
 func (s *Streams) isClaimedByOther(stream *aggregates.TxStream, claim aggregates.Claim) bool {
 	for address, other := range s.states {
 		isOtherOfSameType := address.Aggregate == stream.Type.Name && address.Stream != stream.ID
-		if isOtherOfSameType && stream.Type.Claims(other.State)[claim] {
+		hasSameKey := stream.Type.PartitionKey(address.Stream) == stream.Type.PartitionKey(stream.ID)
+		if isOtherOfSameType && hasSameKey && stream.Type.Claims(other.State)[claim] {
 			return true
 		}
 	}

@@ -13,12 +13,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // In this file, a log is the set of topics that store a group of streams. A log belongs either to one aggregate type,
 // or to all types of a consistency boundary. Engines that work on topics, such as the command processor, receive a
 // boundary as one Type whose Members field lists the aggregate types. The engines can treat the boundary like a single
-// aggregate type, because a boundary has one order of events and one writer for each tenant.
+// aggregate type, because all events of a command are on one partition in both cases.
 
 // Logs returns a Type for each log, in the order of the aggregate types. An aggregate type without a boundary
 // represents its own log. The types of a boundary become the Members of a new Type. Errors wrap event.ErrConfig.
@@ -37,12 +38,15 @@ func Logs(types []*Type) (logs []*Type, err error) {
 				Name:     typ.Boundary,
 				Plural:   typ.Boundary,
 				Tenanted: typ.Tenanted,
+				Keyed:    typ.Keyed,
 				Members:  []*Type{typ},
 			})
 		case logs[logIndex].Tenanted != typ.Tenanted:
 			return nil, fmt.Errorf("%w: the boundary %q has %s and %s, but only one of them is decider.Shared: "+
 				"nothing is atomic across tenants, so move one out",
 				event.ErrConfig, typ.Boundary, logs[logIndex].Members[0].Name, typ.Name)
+		case logs[logIndex].Keyed != typ.Keyed:
+			return nil, MixedBoundaryError(logs[logIndex].Members[0], typ)
 		default:
 			logs[logIndex].Members = append(logs[logIndex].Members, typ)
 		}
@@ -63,6 +67,24 @@ func Logs(types []*Type) (logs []*Type, err error) {
 	}
 
 	return logs, nil
+}
+
+// MixedBoundaryError returns the error for two types of a boundary of which only one has a partition key.
+func MixedBoundaryError(a, b *Type) error {
+	return fmt.Errorf("%w: the boundary %q has %s and %s, but only one of them has decider.KeyedBoundary: "+
+		"give all types of a boundary the same option", event.ErrConfig, a.Boundary, a.Name, b.Name)
+}
+
+// KeyedLogs returns the names of the keyed boundaries among logs.
+func KeyedLogs(logs []*Type) map[string]bool {
+	keyed := map[string]bool{}
+	for _, log := range logs {
+		if log.Keyed {
+			keyed[log.Name] = true
+		}
+	}
+
+	return keyed
 }
 
 // mergeMembers computes the fields of a boundary from its members. The boundary's Version is a checksum of the members'
@@ -150,6 +172,18 @@ func (t *Type) At(tenant string, id event.StreamID) event.Address {
 	}
 
 	return event.Address{Tenant: tenant, Boundary: t.Boundary, Aggregate: t.Name, Stream: id}
+}
+
+// RecordKey returns the Kafka key of a stream of this type or log.
+func (t *Type) RecordKey(stream event.Address) string { return wire.RecordKey(stream, t.Keyed) }
+
+// PartitionKey returns the partition key of a stream of this type or log. It is empty outside of a keyed boundary.
+func (t *Type) PartitionKey(id event.StreamID) event.StreamID {
+	if !t.Keyed {
+		return ""
+	}
+
+	return id.PartitionKey()
 }
 
 // Tenant returns the tenant that the caller in ctx acts for, or "" if the type has no tenants. All code that acts for a

@@ -136,6 +136,11 @@ func (tx *Tx) Read(aggregate string, id event.StreamID) (*TxStream, error) {
 		return nil, tx.Fail(event.Reject(wire.CodeInvalid,
 			"%.140q is not valid as the ID of a %s: it needs 1 to %d characters of A-Z a-z 0-9 . _ : -",
 			id, aggregate, maxsize.StreamID))
+	case typ.PartitionKey(id) != typ.PartitionKey(tx.Command.Stream):
+		return nil, tx.Fail(event.Reject(wire.CodeOutsideKey,
+			"the transaction of %s/%s cannot use %s/%s: all of its streams need the partition key %s, which is the "+
+				"part of an ID before the first colon",
+			tx.Command.Aggregate, tx.Command.Stream, aggregate, id, tx.Command.Stream.PartitionKey()))
 	case len(tx.Streams) == MaxTxStreams:
 		return nil, tx.Fail(event.Reject(wire.CodeTransactionTooLarge, "the transaction would use more than %d streams",
 			MaxTxStreams))
@@ -170,7 +175,8 @@ func (tx *Tx) Do(aggregate string, id event.StreamID, body proto.Message) (*TxSt
 	step.Version = stream.Version
 	step.ExpectedVersion = nil
 	if command, ok := stream.Type.CommandOf(step.Type); !ok || command.Transaction {
-		return nil, tx.Fail(fmt.Errorf("%w: the step %s must be a command that %s has added with decider.Handle",
+		return nil, tx.Fail(fmt.Errorf(
+			"%w: the step %s must be a command that %s has added with decider.Handle or decider.Records",
 			event.ErrUnknownType, step.Type, aggregate))
 	}
 

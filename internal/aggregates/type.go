@@ -39,13 +39,15 @@ type Type struct {
 	Messages map[string]protoreflect.MessageType
 	// Relations are the relations between a stream and users, sorted by name.
 	Relations []Relation
-	// NoCreationEvent and Deletable are set by the options with the same names in package decider.
-	NoCreationEvent, Deletable bool
+	// NoCreationEvent, Deletable and AwaitAnyCause are set by the options with the same names in package decider.
+	NoCreationEvent, Deletable, AwaitAnyCause bool
 	// Boundary, Shared and Unique are also set by options of package decider. The application sets Tenanted if it has
 	// tenants and the type is not Shared.
 	Boundary         string
 	Shared, Tenanted bool
 	Unique           []Unique
+	// Keyed is true if the boundary has a partition key. Unique then applies within each key.
+	Keyed bool
 	// Personal is true if the state or an event has personal fields. For a boundary, it is true if that applies to one
 	// of its members.
 	Personal bool
@@ -65,6 +67,8 @@ type Command struct {
 	Public bool
 	// Transaction is true if Variant.Transact decides the command. Step is true if only transactions may use it.
 	Transaction, Step bool
+	// Records is true for a step of decider.Records, whose message is an event.
+	Records bool
 	// Assigns is true if the command puts users into relations (see decider.Assigns).
 	Assigns bool
 	// Example is a body in JSON, for the API's documentation. If empty, one is generated from the schema.
@@ -163,6 +167,12 @@ func (t *Type) Command(name string) (Command, bool) {
 	}
 
 	return Command{}, false
+}
+
+// OwnCommands returns the commands that have messages of their own. It omits the steps of decider.Records, whose
+// messages are events: several aggregate types can share them, and they change by the rules for events.
+func (t *Type) OwnCommands() []Command {
+	return slices.DeleteFunc(slices.Clone(t.Commands), func(c Command) bool { return c.Records })
 }
 
 // CommandOf returns the command with the given wire name.

@@ -15,7 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Unique is a unique constraint: a field of a state in which no two streams of a tenant may have the same value.
+// Unique is a unique constraint: a field of a state in which no two streams of a tenant may have the same value. In
+// a keyed boundary, it applies only among the streams with the same partition key.
 type Unique struct {
 	// Field is the field's path in JSON, such as "contact.email".
 	Field string

@@ -79,6 +79,7 @@ func (a *App) Await(
 		until.History = history.Followed
 	}
 
+	until.Types = a.process.Program.Types
 	until.Visible = func(ctx context.Context, outcome wire.Outcome) bool {
 		return outcome.Kind != event.Accepted || a.maySee(ctx, outcome, actionRead)
 	}
@@ -196,7 +197,7 @@ func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggrega
 		return Signing{}, err
 	}
 
-	command.SendTo(aggregateType.At(tenant, command.Stream))
+	command.SendTo(aggregateType.At(tenant, command.Stream), aggregateType.Keyed)
 	command.SourceTime = personal.SourceTime(ctx)
 	continueTrace(ctx, command)
 	if err := a.awaitStart(ctx); err != nil {

@@ -36,6 +36,8 @@ type RestoredLog struct {
 	Partitions map[string]int32
 	// Address returns the new address of a stream. It fails if the application has no such stream.
 	Address func(former event.Address) (event.Address, error)
+	// PartitionOf returns the partition of a stream, which is given by its new address.
+	PartitionOf func(stream event.Address) int32
 	// Ends and TopicIDs describe the topics, by name. They are set only for Resumption.Finish.
 	Ends     kadm.Offsets
 	TopicIDs map[string][16]byte

@@ -12,14 +12,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// All streams of a tenant's consistency boundary are on one partition. So a transaction over several of them needs
+// All streams that a transaction may use have one record key, and are on one partition. So the transaction needs
 // neither locks nor a two-phase commit: the partition's single writer decides the transaction like any other command,
 // except that its events belong to several streams (docs/adr/0040).
 
 // target returns the aggregate type that a command is for. If the command cannot be decided on this partition, the type
 // is nil, and the other two results are the code and the message for the outcome.
 func (p *partition) target(cmd *wire.Command) (typ *aggregates.Type, code, message string) {
-	key := cmd.Address().RecordKey()
+	key := cmd.RecordKey()
 	typ = p.typ.Member(cmd.Aggregate)
 	switch {
 	case typ == nil:
@@ -29,7 +29,13 @@ func (p *partition) target(cmd *wire.Command) (typ *aggregates.Type, code, messa
 		return nil, wire.CodeTenantRequired, typ.Plural + " belong to tenants, but the command names none"
 	case !typ.Tenanted && cmd.Tenant != "":
 		return nil, wire.CodeMalformed, fmt.Sprintf("the key %s names a tenant, but %s have none; it must be %s",
-			key, typ.Plural, typ.At("", cmd.Stream).RecordKey())
+			key, typ.Plural, typ.RecordKey(typ.At("", cmd.Stream)))
+	case cmd.Keyed && !typ.Keyed:
+		return nil, wire.CodeMalformed, fmt.Sprintf("the key is %s, but the boundary %s has no partition key; it must "+
+			"be %s", key, p.typ.Name, typ.RecordKey(cmd.Address()))
+	case !cmd.Keyed && typ.Keyed:
+		return nil, wire.CodeMalformed, fmt.Sprintf("the key is %s, but the boundary %s has a partition key; it must "+
+			"be %s", key, p.typ.Name, typ.RecordKey(cmd.Address()))
 	}
 
 	if want := topology.PartitionOf(key, p.count); want != p.number {

@@ -142,6 +142,7 @@ func commandFor(address, id string, body proto.Message) (wire.Command, []byte) {
 func (c *classEnv) expect(code, address, id string, body proto.Message) wire.Outcome {
 	c.t.Helper()
 	cmd, data := commandFor(address, id, body)
+	cmd.Keyed = c.typ.Keyed
 	o, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data)
 	if err != nil || o.Code != code || (code == "") != (o.Kind == event.Accepted) {
 		c.t.Fatalf("%s %.200v: want %q, got %s %s: %s, %v", address, body, code, o.Kind, o.Code, o.Message, err)

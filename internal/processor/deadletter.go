@@ -48,7 +48,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	outcome.Unverified = !signer.reactor
 	// No reactor signs with a service key, uses a signature twice, or writes to the wrong partition.
 	isCopy := signer.wasRepetition || errors.Is(signer.verifyErr, errCopiedRecord)
-	isMisplaced := topology.PartitionOf(cmd.Address().RecordKey(), part.count) != part.number
+	isMisplaced := topology.PartitionOf(part.typ.RecordKey(cmd.Address()), part.count) != part.number
 	if signer.serviceKey || isCopy || isMisplaced {
 		return nil
 	}

@@ -37,7 +37,7 @@ func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
 			original := signed(t, e.keys, reactorService, time.Now(), e.caused("credit", "deposit", 0), amount(5))
 			requireNewEffect(t, e.do(e.publisher(), original, amount(5)))
 
-			partition := topology.PartitionOf(original.Address().RecordKey(), partitions)
+			partition := topology.PartitionOf(original.RecordKey(), partitions)
 			copied := new(record.Encoder).Command(&original, accountTopics.Commands, partition, record.JSON, amount(5))
 			alter(copied)
 			manual := kgo.RecordPartitioner(kgo.ManualPartitioner())

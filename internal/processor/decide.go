@@ -354,7 +354,7 @@ func (s *step) decide(
 	// The transaction derived an invalid step or stream ID from the command.
 	case rejected && rejection.Code == wire.CodeInvalid && current.transaction:
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
-	case rejected && rejection.Code == wire.CodeInvalidDataSubject:
+	case rejected && (rejection.Code == wire.CodeInvalidDataSubject || rejection.Code == wire.CodeOutsideKey):
 		return invalid(rejection.Code, rejection.Message, fieldsOf(rejection))
 	case rejected:
 		outcome.Kind = event.Rejected

@@ -25,11 +25,16 @@ type claim struct {
 }
 
 // valueKey returns the key of a value that a stream claims.
-func valueKey(address event.Address, uniqueValue aggregates.Claim) store.ValueKey {
+func (p *partition) valueKey(address event.Address, uniqueValue aggregates.Claim) store.ValueKey {
 	var buf [256]byte
 	b := buf[:0]
+	scope := address.Tenant
+	if p.typ.Keyed {
+		scope = p.typ.RecordKey(address)
+	}
+
 	// A zero byte separates the parts unambiguously, because only the last part can contain that byte.
-	for _, part := range [...]string{address.Tenant, address.Aggregate, uniqueValue.Field, uniqueValue.Value} {
+	for _, part := range [...]string{scope, address.Aggregate, uniqueValue.Field, uniqueValue.Value} {
 		b = append(append(b, part...), 0)
 	}
 
@@ -58,7 +63,7 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 				continue
 			}
 
-			value := valueKey(address, uniqueValue)
+			value := p.valueKey(address, uniqueValue)
 			isTaken, err := p.isValueTaken(value, uniqueValue, key, changes)
 			if err != nil {
 				return nil, err
@@ -87,7 +92,7 @@ func (p *partition) checkUnique(changes []change) (claims []claim, err error) {
 
 		for uniqueValue := range before {
 			if !after[uniqueValue] {
-				claims = append(claims, claim{value: valueKey(address, uniqueValue), stream: key, released: true})
+				claims = append(claims, claim{value: p.valueKey(address, uniqueValue), stream: key, released: true})
 			}
 		}
 	}
@@ -167,7 +172,7 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 		}
 
 		for c := range stream.typ.Claims(stream.State) {
-			claims = append(claims, store.Claim{Value: valueKey(key.In(p.typ.Name), c), Field: c.Field})
+			claims = append(claims, store.Claim{Value: p.valueKey(key.In(p.typ.Name), c), Field: c.Field})
 		}
 
 		return claims, true, nil

@@ -2,6 +2,7 @@ package processor
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -39,7 +40,7 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 		att.trial = selected.Name
 		err = s.run(part, att)
 		rejection, rejected := errors.AsType[*event.Rejection](err)
-		if rejected && (rejection.Code == wire.CodeInternal || rejection.Code == wire.CodeOutsideBoundary) {
+		if rejected && slices.Contains(trialFailures, rejection.Code) {
 			att.variant = defaultVariant
 			att.trial = ""
 			att.recordedVariant = ""
@@ -56,6 +57,9 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 
 	return err
 }
+
+// trialFailures are the codes that can indicate a bug in a variant. The default variant then decides the command.
+var trialFailures = []string{wire.CodeInternal, wire.CodeOutsideBoundary, wire.CodeOutsideKey}
 
 // selectVariant returns the variant that a command names. If its header is not signed, or the variant is unknown, it
 // returns the default.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -66,6 +69,7 @@ func newWorker(p *Processor, index int) *worker {
 	}
 	w.log = p.cfg.Logger.With("worker", index)
 	w.enc.Format = p.cfg.Format
+	w.enc.KeyedLogs = aggregates.KeyedLogs(slices.Collect(maps.Values(p.types)))
 	w.step.enc = &w.enc
 	logFailure := func(part *partition, cmd *wire.Command, variant, verb string, extraAttrs ...any) {
 		message := "the aggregate " + verb + "; the command is rejected"

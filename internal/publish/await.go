@@ -21,6 +21,9 @@ type Until struct {
 	// command is rejected by its aggregate. A dead-lettered command does not end the wait, because it will be sent
 	// again.
 	Events []string
+	// Types are the aggregate types that the caller knows. If the command changes a stream whose type has
+	// AwaitAnyCause, all later events of that stream count as results of the command.
+	Types []*aggregates.Type
 	// Visible reports whether the caller may see an outcome. Await ignores other outcomes. If Visible is nil, all
 	// outcomes are visible. The function may block.
 	Visible func(context.Context, wire.Outcome) bool
@@ -48,6 +51,40 @@ func (u *Until) findEvent(ctx context.Context, o wire.Outcome) (wire.Outcome, bo
 	return wire.Outcome{}, false
 }
 
+// findLaterEvent is like findEvent, but considers only the events of the given streams after the given versions.
+func (u *Until) findLaterEvent(
+	ctx context.Context,
+	o wire.Outcome,
+	versions map[event.Address]event.Version,
+) (wire.Outcome, bool) {
+	for _, ref := range o.Events {
+		version, isAwaited := versions[o.AddressOf(ref)]
+		if !isAwaited || ref.Version <= version || !slices.Contains(u.Events, ref.Type) {
+			continue
+		}
+
+		streamOutcome := o.ForStream(o.AddressOf(ref))
+		if u.isVisible(ctx, streamOutcome) {
+			return streamOutcome, true
+		}
+	}
+
+	return wire.Outcome{}, false
+}
+
+// eventsOfAnyCause returns the awaited event types that can end the wait without the command's origin.
+func (u *Until) eventsOfAnyCause() (names []string) {
+	for _, typ := range u.Types {
+		for _, name := range u.Events {
+			if typ.AwaitAnyCause && slices.Contains(typ.Appended, name) {
+				names = append(names, name)
+			}
+		}
+	}
+
+	return names
+}
+
 // hasOwnEvent reports whether a command has appended an event of one of the types to the stream that it was sent to.
 func hasOwnEvent(o *wire.Outcome, types ...string) bool {
 	return slices.ContainsFunc(o.Events, func(ref event.Ref) bool {
@@ -67,7 +104,12 @@ func (u *Until) findEnd(
 	outcomes []wire.Outcome,
 ) (wire.Outcome, bool) {
 	origins := commandOutcome.Origins()
+	versions := aggregates.AwaitedStreams(u.Types, &commandOutcome)
 	for _, outcome := range outcomes {
+		if streamOutcome, ok := u.findLaterEvent(ctx, outcome, versions); ok {
+			return streamOutcome, true
+		}
+
 		if !slices.Contains(origins, outcome.Origin) {
 			continue
 		}
@@ -87,7 +129,8 @@ func (u *Until) findEnd(
 
 // Await is like [Publisher.Do], but after the command is accepted, it continues to wait for an event of one of the
 // types in Until.Events. Only the command's own events, and events that reactors cause in response to them, end the
-// wait. Await identifies these events by [wire.Command.Origin], which other clients cannot forge.
+// wait. Await identifies these events by [wire.Command.Origin], which other clients cannot forge. Until.Types
+// describes the exception.
 //
 // Await returns two outcomes: the outcome of the command itself, and the outcome that ended the wait. They are the same
 // if the command itself appended an awaited event. If the second outcome belongs to a transaction, it describes the
@@ -111,7 +154,7 @@ func (p *Publisher) Await(
 
 	// Start following before the command is sent, because the outcomes of reactions can arrive before the command's
 	// own outcome.
-	reactions := &follower{notify: make(chan struct{}, 1)}
+	reactions := &follower{events: until.eventsOfAnyCause(), notify: make(chan struct{}, 1)}
 	if cmd.Boundary == "" {
 		p.waiters.follow(reactions, cmd.Address().String())
 	} else {
@@ -180,8 +223,11 @@ const historyPollInterval = 250 * time.Millisecond
 // anyStream matches all streams. Await follows it until a transaction's outcome shows which streams have changed.
 const anyStream = ""
 
-// follower collects the outcomes whose origin is an event in one of its streams.
+// follower collects the outcomes whose origin is an event in one of its streams, and the outcomes that add an event of
+// certain types to one of its streams.
 type follower struct {
+	// events are these types.
+	events   []string
 	streams  []string       // guarded by waiters.mu
 	outcomes []wire.Outcome // guarded by waiters.mu
 	// notify receives a value when an outcome is added.
@@ -214,6 +260,33 @@ func (ws *waiters) follow(f *follower, streams ...string) {
 	}
 
 	f.streams = streams
+}
+
+// notifyFollowers passes an outcome to its followers, possibly more than once. The caller must hold ws.mu.
+func (ws *waiters) notifyFollowers(outcome *wire.Outcome) {
+	if len(ws.mu.followers) == 0 {
+		return
+	}
+
+	// The origin identifies an event. The text before its last slash is the address of the event's stream.
+	if end := strings.LastIndexByte(outcome.Origin, '/'); end > 0 {
+		for _, f := range ws.followersOf(outcome.Origin[:end]) {
+			f.add(*outcome)
+		}
+	}
+
+	for _, ref := range outcome.Events {
+		for _, f := range ws.followersOf(outcome.AddressOf(ref).String()) {
+			if slices.Contains(f.events, ref.Type) {
+				f.add(*outcome)
+			}
+		}
+	}
+}
+
+// followersOf returns the followers of a stream. The caller must hold ws.mu, and must not modify the result.
+func (ws *waiters) followersOf(stream string) []*follower {
+	return append(slices.Clip(ws.mu.followers[anyStream]), ws.mu.followers[stream]...)
 }
 
 // take returns the outcomes that have arrived since the last call.

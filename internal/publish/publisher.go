@@ -367,7 +367,7 @@ func (p *Publisher) newRecord(
 		}
 	}
 
-	partition := topology.PartitionOf(cmd.Address().RecordKey(), destination.partitions)
+	partition := topology.PartitionOf(cmd.RecordKey(), destination.partitions)
 	var span tracing.Span
 	if tracing.Wanted(p.cfg.Tracer, cmd.TraceParent) {
 		span = tracing.Start(p.cfg.Tracer, cmd.TraceParent, tracing.Send(destination.topics.Commands, partition,

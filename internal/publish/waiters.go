@@ -1,7 +1,6 @@
 package publish
 
 import (
-	"strings"
 	"sync"
 	"time"
 
@@ -101,19 +100,11 @@ func (ws *waiters) setOffset(w *waiter, offset int64) {
 	}
 }
 
-// deliver passes an outcome to its waiter, and to the followers of the stream in which it originated.
+// deliver passes an outcome to its waiter, and to its followers.
 func (ws *waiters) deliver(outcome wire.Outcome) {
 	var found *waiter
 	ws.mu.Lock()
-	// The origin identifies an event. The text before its last slash is the address of the event's stream.
-	if end := strings.LastIndexByte(outcome.Origin, '/'); end > 0 {
-		for _, stream := range [...]string{outcome.Origin[:end], anyStream} {
-			for _, f := range ws.mu.followers[stream] {
-				f.add(outcome)
-			}
-		}
-	}
-
+	ws.notifyFollowers(&outcome)
 	for _, w := range ws.mu.byID[waitKey{outcome.Address(), outcome.CommandID}] {
 		if w.partition != outcome.Partition {
 			continue

@@ -40,6 +40,12 @@ const (
 	CodeNotUnique = "not_unique"
 	// CodeOutsideBoundary means that a transaction used an aggregate type that is not in its boundary.
 	CodeOutsideBoundary = "outside_boundary"
+	// CodeOutsideKey means that a transaction used a stream with another partition key than its target (see
+	// decider.KeyedBoundary).
+	CodeOutsideKey = "outside_partition_key"
+	// CodeStreamMissing and CodeStreamExists reject a step of decider.Records, whose stream must exist or must be new.
+	CodeStreamMissing = "stream_missing"
+	CodeStreamExists  = "stream_exists"
 	// CodeTransactionTooLarge means that a transaction exceeded a limit (see decider.Transaction).
 	CodeTransactionTooLarge = "transaction_too_large"
 	// CodeStepOnly means that only transactions may use the command (see decider.Step).

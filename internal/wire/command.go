@@ -24,6 +24,8 @@ type Command struct {
 	// is the target.
 	Tenant, Boundary, Aggregate string
 	Stream                      event.StreamID
+	// Keyed is true if the command's record key contains the stream's partition key (see RecordKey).
+	Keyed bool
 	// Time is when the action happened in the real world. If it is zero in a published command, the processor uses
 	// RecordedTime, so handlers always receive a time. A reactor's command has the time of the event that caused it,
 	// which may be long before RecordedTime.
@@ -92,8 +94,12 @@ func (c *Command) Address() event.Address {
 	return event.Address{Tenant: c.Tenant, Boundary: c.Boundary, Aggregate: c.Aggregate, Stream: c.Stream}
 }
 
-// SendTo sets the address of the command's stream.
-func (c *Command) SendTo(a event.Address) {
+// RecordKey returns the Kafka key of the command's record.
+func (c *Command) RecordKey() string { return RecordKey(c.Address(), c.Keyed) }
+
+// SendTo sets the address of the command's stream. isKeyed is true if the stream is in a keyed boundary.
+func (c *Command) SendTo(a event.Address, isKeyed bool) {
+	c.Keyed = isKeyed
 	c.Tenant = a.Tenant
 	c.Boundary = a.Boundary
 	c.Aggregate = a.Aggregate

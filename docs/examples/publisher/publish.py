@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Publishes one command, signed with the service key in the variable SERVICE_KEY.
 
-    python publish.py BROKERS TOPIC STREAM_KEY TYPE COMMAND_ID JSON
+    python publish.py BROKERS TOPIC STREAM_KEY TYPE COMMAND_ID JSON [--keyed]
+
+Add --keyed if the stream is in a boundary with a partition key.
 """
 import base64
 import hmac
@@ -40,10 +42,14 @@ def raise_error(error, _record):
 
 
 def main():
-    if len(sys.argv) != 7 or "SERVICE_KEY" not in os.environ:
+    is_keyed = sys.argv[7:] == ["--keyed"]
+    if len(sys.argv) != (8 if is_keyed else 7) or "SERVICE_KEY" not in os.environ:
         sys.exit(__doc__)
 
-    brokers, topic, stream, command_type, command_id, body = sys.argv[1:]
+    brokers, topic, stream, command_type, command_id, body = sys.argv[1:7]
+    if is_keyed and stream.count("/") != 2:
+        sys.exit("--keyed needs the stream key of a boundary, such as */booking/c17:b-9")
+
     producer = Producer({
         "bootstrap.servers": brokers,
         "partitioner": "murmur2_random",  # the default partitioner would choose the wrong partition
@@ -58,6 +64,9 @@ def main():
     key = stream
     if stream.count("/") == 2:  # in a consistency boundary, such as */wallet/w-1
         key, headers["ce_subject"] = stream.split("/", 1)
+    if is_keyed:  # the key of */booking/c17:b-9 is */c17
+        stream_id = stream.split("/")[2]
+        key += "/" + stream_id.split(":")[0]
 
     producer.produce(topic, key=key, value=body, headers=headers, on_delivery=raise_error)
     producer.flush()

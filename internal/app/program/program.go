@@ -110,7 +110,7 @@ func (s *Set) hasTenants(names []string) bool {
 func (s *Set) Layouts() map[string]topology.Layout {
 	out := map[string]topology.Layout{}
 	for _, log := range s.Logs {
-		out[log.Name] = topology.Layout{Tenants: log.Tenanted, Members: namesOf(log.Members)}
+		out[log.Name] = topology.Layout{Tenants: log.Tenanted, Keyed: log.Keyed, Members: namesOf(log.Members)}
 	}
 
 	return out

@@ -193,10 +193,10 @@ func (im *importer) check() error {
 }
 
 // orderingKey returns a key that is equal for commands that may depend on each other. These are the commands of one
-// stream or, within a boundary, all commands of one tenant.
+// stream or, within a boundary, all commands of one tenant and partition key.
 func (im *importer) orderingKey(command *program.Imported) string {
 	if t := im.aggregates[codec.Name(command.Body)]; t != nil {
-		return t.At(command.Tenant, command.Stream).RecordKey()
+		return t.RecordKey(t.At(command.Tenant, command.Stream))
 	}
 
 	return ""
@@ -224,6 +224,7 @@ func (im *importer) publish(ctx context.Context, keys map[string]bool) error {
 			Type:     typ,
 			Tenant:   command.Tenant,
 			Boundary: aggregate.Boundary,
+			Keyed:    aggregate.Keyed,
 			Stream:   command.Stream,
 			Time:     command.Time,
 			Metadata: command.Metadata,

@@ -32,10 +32,9 @@ type Log struct {
 }
 
 // readEvents returns the events of a stream, up to the first Kafka transaction that is still open. Records that no
-// processor wrote are skipped.
-func (l *Log) readEvents(ctx context.Context, address event.Address) ([]event.Envelope, error) {
+// processor wrote are skipped. key is the Kafka key of the stream's records.
+func (l *Log) readEvents(ctx context.Context, address event.Address, key string) ([]event.Envelope, error) {
 	logName := address.Log()
-	key := address.RecordKey()
 	topic := topology.TopicsOf(l.Prefix, logName).Events
 	client, err := kafkaclient.New(l.Kafka...)
 	if err != nil {

@@ -69,7 +69,7 @@ func (l *Log) read(t *testing.T, id event.StreamID) (ids []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	found, err := l.readEvents(ctx, event.Address{Aggregate: "order", Stream: id})
+	found, err := l.readEvents(ctx, event.Address{Aggregate: "order", Stream: id}, string(id))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestEventsBeforeAnOpenTransaction(t *testing.T) {
 
 func TestEventsErrors(t *testing.T) {
 	l := newLog(t)
-	if _, err := l.readEvents(t.Context(), event.Address{Aggregate: "nothing", Stream: "a"}); !errors.Is(err,
+	if _, err := l.readEvents(t.Context(), event.Address{Aggregate: "nothing", Stream: "a"}, "a"); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("error %v for a topic that is not there", err)
 	}
@@ -144,7 +144,7 @@ func TestEventsErrors(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	unreachable := Log{Kafka: []kgo.Opt{kgo.SeedBrokers("127.0.0.1:1")}}
-	if _, err := unreachable.readEvents(ctx, event.Address{Aggregate: "order", Stream: "a"}); !errors.Is(err,
+	if _, err := unreachable.readEvents(ctx, event.Address{Aggregate: "order", Stream: "a"}, "a"); !errors.Is(err,
 		event.ErrUnavailable) {
 		t.Errorf("error %v without a broker", err)
 	}

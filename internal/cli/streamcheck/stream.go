@@ -46,7 +46,7 @@ func Stream(
 ) (*Report, error) {
 	ctx = principal.WithTenant(ctx, address.Tenant)
 	id := address.Stream
-	inLog, err := source.readEvents(ctx, address)
+	inLog, err := source.readEvents(ctx, address, aggregate.RecordKey(address))
 	if err != nil {
 		return nil, err
 	}

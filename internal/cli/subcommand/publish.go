@@ -108,7 +108,7 @@ func (c *Publish) Run(env *Env) error {
 		Metadata:      metadata,
 		ReturnState:   true,
 	}
-	cmd.SendTo(stream)
+	cmd.SendTo(stream, aggregate.Keyed)
 	if c.ID == "" {
 		cmd.ID = publish.NewCommandID()
 	} else if err := wire.CheckCommandID(c.ID); err != nil {
@@ -162,7 +162,7 @@ func (c *Publish) Run(env *Env) error {
 		if len(c.Await) == 0 {
 			outcome, err = publisher.Do(waitCtx, cmd, aggregate.Name, "application/json", body)
 		} else {
-			until := publish.Until{Events: c.Await, History: env.historyLookup(settings)}
+			until := publish.Until{Events: c.Await, Types: env.Program.Types, History: env.historyLookup(settings)}
 			outcome, awaited, err = publisher.Await(waitCtx, cmd, aggregate.Name, "application/json", body, until)
 		}
 
@@ -214,7 +214,7 @@ func (e *Env) historyLookup(
 
 		cipher, release := e.Program.OpenCipherIfConfigured(settings)
 		defer release()
-		return readstore.NewHistory(store.Pool(), cipher).Followed(ctx, repeat, events)
+		return readstore.NewHistory(store.Pool(), cipher, e.Program.Types...).Followed(ctx, repeat, events)
 	}
 }
 

@@ -59,7 +59,7 @@ func (e *Env) Target(text string) (*aggregates.Type, event.Address, error) {
 // "order.v1.PayOrder".
 func CommandType(aggregate *aggregates.Type, name string) (aggregates.Command, error) {
 	var names []string
-	for _, command := range aggregate.Commands {
+	for _, command := range aggregate.OwnCommands() {
 		if name == command.Name || name == command.Type {
 			return command, nil
 		}

@@ -231,7 +231,7 @@ func (s *Scheduler) send(
 		CausationID: latest.ID(),
 		Deadline:    deadline.Field.Name,
 	}
-	command.SendTo(latest.Address())
+	command.SendTo(latest.Address(), deadline.List.Type.Keyed)
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	outcome, err := s.Do(ctx, command, latest.Aggregate, codec.ContentTypeProtobuf, body)

@@ -119,7 +119,7 @@ type outgoing struct {
 // record returns the command's record. partitions contains the number of partitions of each target.
 func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[string]int32) *kgo.Record {
 	return enc.Command(&o.Command, topology.TopicsOf(prefix, o.body.To.Log()).Commands,
-		topology.PartitionOf(o.body.To.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
+		topology.PartitionOf(o.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
 // deriveCommands returns the commands that an event causes, without their signatures.
@@ -182,7 +182,7 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 				Count: counts[command.Type],
 			},
 		}
-		envelope.SendTo(command.To)
+		envelope.SendTo(command.To, command.Keyed)
 		earlier[command.To]++
 		out = append(out, outgoing{envelope, command})
 	}

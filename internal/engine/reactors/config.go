@@ -29,8 +29,9 @@ const ServiceName = wire.ReactorService
 
 // Command is a command that an event causes.
 type Command struct {
-	// To is the stream that receives the command.
-	To event.Address
+	// To is the stream that receives the command. Keyed is true if that stream is in a keyed boundary.
+	To    event.Address
+	Keyed bool
 	// Type is the wire name, such as "customer.v1.RecordPurchase". Data is the body, encoded as ContentType.
 	Type        string
 	ContentType string
@@ -243,6 +244,7 @@ func ReactionOf(spec reactor.Spec, targets map[string]*aggregates.Type) Reaction
 			name := codec.Name(command.Body)
 			out = append(out, Command{
 				To:          targets[name].At(e.Tenant, command.Stream),
+				Keyed:       targets[name].Keyed,
 				Type:        name,
 				ContentType: codec.ContentTypeProtobuf,
 				Data:        data,

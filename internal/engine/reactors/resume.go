@@ -50,8 +50,7 @@ func (r resumption) Records(log contract.RestoredLog, e contract.RestoredEvent) 
 			to = e.Restored.Address()
 		}
 
-		partition := topology.PartitionOf(to.RecordKey(), log.Partitions[to.Log()])
-		records = append(records, restored.deadCommandRecord(command, to, partition))
+		records = append(records, restored.deadCommandRecord(command, to, log.PartitionOf(to)))
 	}
 
 	return records

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/maxsize"
 )
 
@@ -36,13 +37,14 @@ func (e *Encoder) addJoined(key string, parts ...string) {
 }
 
 // addressOf returns the address of the stream that a record belongs to. Outside of a boundary, the record's key is
-// "[tenant/]stream". In a boundary, the key is the tenant, and the subject header is "aggregate/stream".
+// "[tenant/]stream". In a boundary, the key is "tenant[/partition key]", and the subject header is "aggregate/stream".
 //
 // If the address is invalid, addressOf returns it together with the first error. The address is then still printable
 // and no longer than a valid address, because the command's outcome contains it and must fit the limits of the broker
 // and the stores.
 func addressOf(logName string, isBoundary bool, key, subject []byte, names *Names) (address event.Address, err error) {
-	var tenant []byte
+	var tenant, partitionKey []byte
+	var isKeyed bool
 	streamID := key
 	hasTenant := false
 	address.Aggregate = logName
@@ -57,8 +59,8 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 				"and the stream, such as order/o-1", event.ErrMalformed, clip(subject), logName)
 		}
 
-		tenant = key
-		hasTenant = unsafeString(key) != noTenantKey
+		tenant, partitionKey, isKeyed = bytes.Cut(key, []byte("/"))
+		hasTenant = unsafeString(tenant) != wire.NoTenant
 	} else if slash := bytes.IndexByte(key, '/'); slash >= 0 {
 		tenant = key[:slash]
 		streamID = key[slash+1:]
@@ -82,6 +84,11 @@ func addressOf(logName string, isBoundary bool, key, subject []byte, names *Name
 	}
 
 	address.Stream = event.StreamID(streamID)
+	if err == nil && isKeyed && unsafeString(partitionKey) != string(address.Stream.PartitionKey()) {
+		err = fmt.Errorf("%w: the record's key is %q; for %s it must be %s in a keyed boundary, and otherwise %s",
+			event.ErrMalformed, clip(key), address, wire.RecordKey(address, true), wire.RecordKey(address, false))
+	}
+
 	return address, err
 }
 
@@ -98,7 +105,8 @@ func printable(b []byte, limit int) string {
 // KeyOf returns the key of the stream that an event or an outcome belongs to, without checking it.
 func KeyOf(r *kgo.Record) event.StreamKey {
 	if subject := header(r, hSubject); subject != nil {
-		return event.StreamKey(string(r.Key) + "/" + string(subject))
+		tenant, _, _ := bytes.Cut(r.Key, []byte("/"))
+		return event.StreamKey(string(tenant) + "/" + string(subject))
 	}
 
 	return event.StreamKey(r.Key)
@@ -145,6 +153,3 @@ func parseTransaction(text []byte, names *Names) (event.Transaction, bool) {
 	valid := len(typeName) > 0 && event.CheckStreamID(id) == nil
 	return transaction, valid
 }
-
-// noTenantKey is the record key in a boundary without tenants.
-var noTenantKey = event.Address{Boundary: "any"}.RecordKey()

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"strings"
@@ -66,7 +67,7 @@ func (e *Encoder) Command(
 		data = []byte{} // a null value would be a deletion on a compacted topic
 	}
 
-	return e.record(topic, partition, command.Address(), data, firstHeader)
+	return e.record(topic, partition, command.Address(), command.Keyed, data, firstHeader)
 }
 
 // ParseCommand reads a record from the commands topic of the named log. isBoundary is true if the log belongs to a
@@ -217,7 +218,8 @@ func ParseCommand(
 	}
 
 	address, addressErr := addressOf(logName, isBoundary, rec.Key, subject, names)
-	command.SendTo(address)
+	isKeyed := isBoundary && bytes.ContainsRune(rec.Key, '/')
+	command.SendTo(address, isKeyed)
 	if err != nil {
 		return command, mediaType, err
 	}

@@ -47,7 +47,7 @@ func (e *Encoder) Event(env *event.Envelope, topic string) *kgo.Record {
 
 	e.addTransaction(&env.Transaction)
 	value := e.addBodyHeaders(env.Type, env.ContentType, env.Data)
-	return e.record(topic, env.Partition, env.Address(), value, firstHeader)
+	return e.record(topic, env.Partition, env.Address(), e.KeyedLogs[env.Boundary], value, firstHeader)
 }
 
 // PeekEvent returns the type and the recorded time of an event. It is much faster than ParseEvent, but validates less.

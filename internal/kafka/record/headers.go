@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Header names from the CloudEvents Kafka binding (section 3.2). Extension attributes follow the same naming rules. The
@@ -68,9 +69,12 @@ var (
 // Encoder creates records in memory that it reuses. The zero value is ready to use. Records remain valid until Reset,
 // which may only be called once all of them have been written or abandoned. It is not safe for concurrent use.
 type Encoder struct {
-	headers slabs[kgo.RecordHeader]
-	bytes   slabs[byte]
-	records slabs[kgo.Record]
+	// KeyedLogs contains the names of the keyed boundaries, whose events and outcomes have a partition key in their
+	// record keys. Commands have wire.Command.Keyed instead, because a publisher does not know the application.
+	KeyedLogs map[string]bool
+	headers   slabs[kgo.RecordHeader]
+	bytes     slabs[byte]
+	records   slabs[kgo.Record]
 	// Format contains optional settings, and may be nil. Set it before encoding the first record.
 	Format *Format
 	// sources caches ce_source by topic.
@@ -124,6 +128,7 @@ func (e *Encoder) record(
 	topic string,
 	partition int32,
 	address event.Address,
+	isKeyed bool,
 	value []byte,
 	firstHeader int,
 ) *kgo.Record {
@@ -133,7 +138,7 @@ func (e *Encoder) record(
 	e.records.cur = append(e.records.cur, kgo.Record{
 		Topic:     topic,
 		Partition: partition,
-		Key:       keyBytes(address.RecordKey()),
+		Key:       keyBytes(wire.RecordKey(address, isKeyed)),
 		Value:     value,
 		Headers:   headers[firstHeader:len(headers):len(headers)],
 	})

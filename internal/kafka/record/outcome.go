@@ -80,7 +80,7 @@ func (e *Encoder) Outcome(outcome *wire.Outcome, topic string) *kgo.Record {
 		return appendOutcome(b, outcome), nil
 	})
 	value := e.addBodyHeaders(OutcomeType, Protobuf, body)
-	return e.record(topic, outcome.Partition, outcome.Address(), value, firstHeader)
+	return e.record(topic, outcome.Partition, outcome.Address(), e.KeyedLogs[outcome.Boundary], value, firstHeader)
 }
 
 // estimateOutcomeSize returns the approximate size of an encoded outcome in bytes. The constants allow for tags,

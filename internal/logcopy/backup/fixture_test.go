@@ -171,7 +171,7 @@ func (l *fixture) sendMarked(id, stream string, body proto.Message, mark wire.Re
 	parts := strings.Split(stream, "/")
 	t, _ := l.Program.Lookup(parts[len(parts)-2])
 	c := wire.Command{ID: id, Type: codec.Name(body), ReturnState: true, Replay: mark}
-	c.SendTo(t.At(parts[0], event.StreamID(parts[len(parts)-1])))
+	c.SendTo(t.At(parts[0], event.StreamID(parts[len(parts)-1])), t.Keyed)
 	data, _ := proto.Marshal(body)
 	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
 	defer cancel()

@@ -77,6 +77,8 @@ func (m *manifest) sectionOf(consumer contract.Description) map[string]contract.
 type partitionState struct {
 	Log       string `json:"log"`
 	Partition int32  `json:"partition"`
+	// Keyed is true if the log is a keyed boundary.
+	Keyed bool `json:"keyed,omitempty"`
 	// TopicID and Generation identify the log that the offsets refer to. The generation changes when the log is
 	// recovered after a loss.
 	TopicID    string `json:"topicId"`

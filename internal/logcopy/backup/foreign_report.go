@@ -142,13 +142,15 @@ func (s *importSurvey) complete(report *ImportReport) {
 // duplicates returns the unique values that occur in more than one stream, in a deterministic order.
 func (s *importSurvey) duplicates() []Duplicate {
 	type value struct {
-		tenant, aggregate string
-		claim             aggregates.Claim
+		// recordKey is the scope of the constraint: the tenant, and the partition key if there is one.
+		recordKey, aggregate string
+		claim                aggregates.Claim
 	}
 	holders := map[value][]string{}
 	for stream, state := range s.states {
-		for claim := range s.types[stream.Aggregate].Claims(state) {
-			v := value{stream.Tenant, stream.Aggregate, claim}
+		typ := s.types[stream.Aggregate]
+		for claim := range typ.Claims(state) {
+			v := value{typ.RecordKey(stream), stream.Aggregate, claim}
 			holders[v] = append(holders[v], stream.String())
 		}
 	}

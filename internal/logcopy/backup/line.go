@@ -52,6 +52,8 @@ type command struct {
 	// log is the name of the command's log in the system that was backed up. The partitions and offsets of the events
 	// refer to that log. It is "" for a command from another event store.
 	log string
+	// isKeyed is true if that log was a keyed boundary.
+	isKeyed bool
 }
 
 // isEventless reports whether the command was accepted without events.

@@ -19,7 +19,9 @@ type run struct {
 	// log and partition identify the partition in the system that was backed up.
 	log       string
 	partition int32
-	paths     []string
+	// isKeyed is true if the log was a keyed boundary.
+	isKeyed bool
+	paths   []string
 	// sorted replaces paths for another store's events. The file is already unlinked, so it disappears when the process
 	// ends, even after a crash.
 	sorted *os.File
@@ -47,7 +49,7 @@ func runsOf(manifests []*manifest) (runs []*run) {
 		for _, partition := range m.Partitions {
 			partitionRun := known[partition.at(0)]
 			if partitionRun == nil {
-				partitionRun = &run{log: partition.Log, partition: partition.Partition}
+				partitionRun = &run{log: partition.Log, partition: partition.Partition, isKeyed: partition.Keyed}
 				known[partition.at(0)] = partitionRun
 				runs = append(runs, partitionRun)
 			}
@@ -63,7 +65,7 @@ func runsOf(manifests []*manifest) (runs []*run) {
 
 // commands iterates over the commands of the run. An error ends the iteration.
 func (r *run) commands(yield func(*command, error) bool) {
-	cmd := &command{log: r.log}
+	cmd := &command{log: r.log, isKeyed: r.isKeyed}
 	err := r.eachLine(func(text []byte) error {
 		var decoded line
 		if err := json.Unmarshal(text, &decoded); err != nil {
@@ -81,7 +83,7 @@ func (r *run) commands(yield func(*command, error) bool) {
 			return errStopReading
 		}
 
-		cmd = &command{log: r.log}
+		cmd = &command{log: r.log, isKeyed: r.isKeyed}
 		return nil
 	})
 	if err != nil && !errors.Is(err, errStopReading) {

@@ -111,14 +111,43 @@ func (l *layout) place(envelope event.Envelope) (event.Envelope, error) {
 				event.ErrConfig, envelope.Transaction.Type, target, stream)
 		}
 
+		if typ := l.types[stream.Aggregate]; typ.PartitionKey(stream.Stream) != typ.PartitionKey(target.Stream) {
+			return envelope, fmt.Errorf("%w: the transaction %s of %s has changed %s, which has another partition key, "+
+				"so the boundary cannot be a decider.KeyedBoundary",
+				event.ErrConfig, envelope.Transaction.Type, target, stream)
+		}
+
 		envelope.Transaction.Aggregate = target.Aggregate
 	}
 
 	envelope.Tenant = stream.Tenant
 	envelope.Aggregate = stream.Aggregate
 	envelope.Boundary = stream.Boundary
-	envelope.Partition = topology.PartitionOf(stream.RecordKey(), l.partitions[stream.Log()])
+	envelope.Partition = l.partitionOfStream(stream)
 	return envelope, nil
+}
+
+// checkKeyNotAdded returns an error if a command would move from a boundary without a partition key into a keyed
+// boundary. The rules of that boundary may depend on streams with other keys, and the log does not show that.
+func (l *layout) checkKeyNotAdded(cmd *command) error {
+	name := cmd.events[0].Aggregate
+	wasInBoundary := cmd.log != "" && cmd.log != name
+	if !wasInBoundary || cmd.isKeyed {
+		return nil
+	}
+
+	if typ := l.typeOf(name); typ == nil || !typ.Keyed {
+		return nil
+	}
+
+	return fmt.Errorf("%w: the backup has %s in the boundary %s, which has no partition key. A restore cannot add one, "+
+		"because the log does not show which streams the transactions have read: use decider.Boundary instead of "+
+		"decider.KeyedBoundary", event.ErrConfig, name, cmd.log)
+}
+
+// partitionOfStream returns the partition of a stream of the application.
+func (l *layout) partitionOfStream(stream event.Address) int32 {
+	return topology.PartitionOf(l.types[stream.Aggregate].RecordKey(stream), l.partitions[stream.Log()])
 }
 
 // partitionOf returns the partition of an event, as a position with the offset 0.

@@ -366,6 +366,10 @@ func (r *Restorer) eachRestoredCommand(
 			return ctx.Err()
 		}
 
+		if err := r.checkKeyNotAdded(cmd); err != nil {
+			return err
+		}
+
 		placed := make([]event.Envelope, len(cmd.events))
 		for i := range placed {
 			if err := r.misread[cmd.events[i].Type]; err != nil {

@@ -61,7 +61,12 @@ func (r *Restorer) planConsumers(e contract.RestoredEvent) {
 
 // restoredLog returns the new system as consumers see it.
 func (r *Restorer) restoredLog() contract.RestoredLog {
-	return contract.RestoredLog{System: r.forConsumers(), Partitions: r.partitions, Address: r.address}
+	return contract.RestoredLog{
+		System:      r.forConsumers(),
+		Partitions:  r.partitions,
+		Address:     r.address,
+		PartitionOf: r.partitionOfStream,
+	}
 }
 
 // finishConsumers stores where the consumers continue, and adds their records and their pauses to the last transaction.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -23,6 +24,8 @@ type sequence struct {
 	*verifier
 	// at identifies the partition. Its Aggregate field is the name of the log.
 	at event.Position
+	// isKeyed is true if the log is a keyed boundary.
+	isKeyed bool
 	// versions contains the last version of each stream. Its keys are hashes, so that millions fit into memory.
 	versions map[[2]uint64]event.Version
 	events   int64
@@ -153,7 +156,7 @@ func (s *sequence) checkAddress(e *event.Envelope) error {
 	}
 
 	s.logs[e.Aggregate] = log
-	if want := topology.PartitionOf(stream.RecordKey(), s.partitions[log]); want != s.at.Partition {
+	if want := topology.PartitionOf(wire.RecordKey(stream, s.isKeyed), s.partitions[log]); want != s.at.Partition {
 		return fmt.Errorf("%s belongs to partition %d of %d", stream, want, s.partitions[log])
 	}
 

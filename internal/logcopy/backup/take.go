@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
@@ -220,6 +221,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 		known[partition.at(0)] = partition
 	}
 
+	isKeyed := aggregates.KeyedLogs(t.Program.Logs)
 	for _, log := range t.Program.Names() {
 		id := actual[log].TopicIDs[t.topics(log).Events]
 		for number := range actual[log].Partitions {
@@ -227,6 +229,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 			partition := &partitionState{
 				Log:        log,
 				Partition:  number,
+				Keyed:      isKeyed[log],
 				TopicID:    hex.EncodeToString(id[:]),
 				Generation: recovery.CurrentGeneration(),
 			}

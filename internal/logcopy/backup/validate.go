@@ -117,6 +117,9 @@ func (m *manifest) partitionsByPosition() (map[event.Position]*partitionState, e
 
 		nextNumber[partition.Log]++
 		partitions[partition.at(0)] = partition
+		if first := partitions[event.Position{Aggregate: partition.Log}]; first.Keyed != partition.Keyed {
+			return nil, fmt.Errorf("only one of %s and %s is keyed", first, partition)
+		}
 
 		for _, f := range partition.Files {
 			if at, ok := partitionOfFile(f.Name); !ok || at != partition.at(0) {

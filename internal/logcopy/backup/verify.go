@@ -112,6 +112,7 @@ type partitionInIncrement struct {
 // checkPartition checks the lines of one partition through all increments.
 func (v *verifier) checkPartition(ctx context.Context, increments []partitionInIncrement) error {
 	seq := newSequence(v, increments[0].at(0))
+	seq.isKeyed = increments[0].Keyed
 	for _, partition := range increments {
 		for _, f := range partition.Files {
 			err := seq.checkFile(ctx, filepath.Join(partition.dir, f.Name), f)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -75,6 +76,7 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 	}
 
 	w := &writer{Restorer: r}
+	w.enc.KeyedLogs = aggregates.KeyedLogs(r.Program.Logs)
 	var err error
 	if w.enc.Format, err = deployment.RecordFormat(ctx, r.Settings, r.Program.Logs); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -143,12 +145,7 @@ const maxFollowed = 100
 // It also contains the outcomes of rejected commands. The outcomes are in the order of recording and have no State.
 func (h *History) Followed(ctx context.Context, cause wire.Outcome, eventTypes []string) ([]wire.Outcome, error) {
 	action := fmt.Sprintf("what followed from command %q", cause.CommandID)
-	rows, _ := h.pool.Query(ctx, followedSQL, cause.Origins(), eventTypes, maxFollowed)
-	events, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (*event.Envelope, error) {
-		var envelope event.Envelope
-		err := scanEnvelope(row, &envelope)
-		return &envelope, err
-	})
+	events, err := h.followedEvents(ctx, &cause, eventTypes)
 	if err != nil {
 		return nil, StoreError(ctx, action, err)
 	}
@@ -162,7 +159,7 @@ func (h *History) Followed(ctx context.Context, cause wire.Outcome, eventTypes [
 		outcomes = append(outcomes, outcomeOfEvent(envelope))
 	}
 
-	rows, _ = h.pool.Query(ctx, unsuccessfulFollowUpsSQL, cause.Origins(), maxFollowed)
+	rows, _ := h.pool.Query(ctx, unsuccessfulFollowUpsSQL, cause.Origins(), maxFollowed)
 	unsuccessful, err := pgx.CollectRows(rows, scanOutcome)
 	if err != nil {
 		return nil, StoreError(ctx, action, err)
@@ -171,6 +168,35 @@ func (h *History) Followed(ctx context.Context, cause wire.Outcome, eventTypes [
 	outcomes = append(outcomes, unsuccessful...)
 	slices.SortStableFunc(outcomes, func(a, b wire.Outcome) int { return a.RecordedTime.Compare(b.RecordedTime) })
 	return outcomes, nil
+}
+
+// laterEventsSQL selects the events of the types $5 in a stream after the version $4.
+const laterEventsSQL = eventSelect + servedEvents + whereStream +
+	`AND version > $4 AND type = ANY ($5) ORDER BY version LIMIT $6`
+
+// followedEvents returns the events of the given types that result from a command, also by decider.AwaitAnyCause.
+func (h *History) followedEvents(ctx context.Context, cause *wire.Outcome, types []string) ([]*event.Envelope, error) {
+	scan := func(row pgx.CollectableRow) (*event.Envelope, error) {
+		var envelope event.Envelope
+		err := scanEnvelope(row, &envelope)
+		return &envelope, err
+	}
+	rows, _ := h.pool.Query(ctx, followedSQL, cause.Origins(), types, maxFollowed)
+	events, err := pgx.CollectRows(rows, scan)
+	if err != nil {
+		return nil, err
+	}
+
+	for stream, version := range aggregates.AwaitedStreams(slices.Collect(maps.Values(h.types)), cause) {
+		rows, _ := h.pool.Query(ctx, laterEventsSQL,
+			stream.Aggregate, string(stream.Stream), stream.Tenant, version, types, maxFollowed)
+		events, err = pgx.AppendRows(events, rows, scan)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	return events, nil
 }
 
 // outcomeOfEvent returns an accepted outcome that contains only one event.

@@ -47,7 +47,7 @@ func releaseOf(typ *aggregates.Type) (*release, error) {
 	}
 
 	commands := map[string]Schema{}
-	for _, command := range typ.Commands {
+	for _, command := range typ.OwnCommands() {
 		commands[command.Type] = Describe(typ.Messages[command.Type].Descriptor())
 	}
 

@@ -89,7 +89,7 @@ func (r *Registry) topics() []topic {
 	for _, t := range r.cfg.Types {
 		names := topology.TopicsOf(r.cfg.Prefix, t.Name)
 		var commands []string
-		for _, c := range t.Commands {
+		for _, c := range t.OwnCommands() {
 			if !slices.Contains(commands, c.Type) { // several members of a boundary can have cqrsflow.v1.Forget
 				commands = append(commands, c.Type)
 			}

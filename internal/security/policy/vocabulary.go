@@ -163,7 +163,7 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 func checkCommandsDistinct(types []*aggregates.Type) error {
 	handledBy := map[string]string{}
 	for _, t := range types {
-		for _, c := range t.Commands {
+		for _, c := range t.OwnCommands() {
 			if other, isHandled := handledBy[c.Type]; isHandled && c.Type != personal.ForgetType {
 				return fmt.Errorf("%w: policies: the aggregates %s and %s both handle the command %s, but a policy "+
 					"names a command by its message; give each aggregate a message of its own",
@@ -203,7 +203,7 @@ func (v *Vocabulary) declareAggregate(schemaText *strings.Builder, aggregate *ag
 
 	allCommands := aggregate.Name + "." + groupCommands
 	v.declareGroup(schemaText, allCommands, groupCommands)
-	for _, c := range aggregate.Commands {
+	for _, c := range aggregate.OwnCommands() {
 		if c.Type == personal.ForgetType { // see declareErasure
 			continue
 		}

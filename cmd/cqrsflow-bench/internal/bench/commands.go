@@ -195,7 +195,7 @@ func (t *traffic) publish(ctx context.Context, total int) error {
 		}
 
 		var enc record.Encoder
-		partition := topology.PartitionOf(command.Address().RecordKey(), int32(t.Partitions))
+		partition := topology.PartitionOf(command.RecordKey(), int32(t.Partitions))
 		rec := enc.Command(&command, t.topics.Commands, partition, record.Protobuf, body)
 		t.client.Produce(produceCtx, rec, func(_ *kgo.Record, err error) {
 			if err != nil {

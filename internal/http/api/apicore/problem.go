@@ -71,6 +71,7 @@ const (
 	CodeReused           = "command_id_reused"
 	CodeNoTenant         = wire.CodeTenantRequired
 	CodeOutsideBoundary  = wire.CodeOutsideBoundary
+	CodeOutsideKey       = wire.CodeOutsideKey
 	CodeStepOnly         = wire.CodeStepOnly
 
 	// The processor's codes for commands that were not sent over HTTP. In rare cases, CodeEventTooLarge also occurs
@@ -139,8 +140,8 @@ var ProblemKinds = []ProblemKind{
 		409,
 		"Rejected",
 		"The aggregate's rules do not allow the command in its current state. The code comes from the aggregate, or " +
-			"is not_unique, stream_deleted or transaction_too_large. The fields version and state show the aggregate " +
-			"when the command was decided.",
+			"is not_unique, stream_deleted, stream_exists, stream_missing or transaction_too_large. The fields " +
+			"version and state show the aggregate when the command was decided.",
 	},
 	{
 		CodeConflict,
@@ -190,6 +191,13 @@ var ProblemKinds = []ProblemKind{
 		"Step only",
 		"The command can only be a step of a transaction. It has no HTTP endpoint, so it was published directly " +
 			"to Kafka.",
+	},
+	{
+		CodeOutsideKey,
+		422,
+		"Outside the partition key",
+		"The transaction would use streams with different partition keys. The partition key is the part of an ID " +
+			"before the first colon. Nothing was changed.",
 	},
 	{CodeReused, 422, "Command ID reused", "The idempotency key has already been used for another command."},
 	{

@@ -34,7 +34,7 @@ func (h *Handler) parseAwait(call *apicore.Call) (*publish.Until, error) {
 		}
 	}
 
-	until := &publish.Until{Events: events}
+	until := &publish.Until{Events: events, Types: readable}
 	until.Visible = func(ctx context.Context, o wire.Outcome) bool {
 		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, queryservice.Read)
 	}

@@ -125,7 +125,7 @@ func rejectedProblemCode(outcomeCode string) string {
 func invalidProblemCode(outcomeCode string) string {
 	switch outcomeCode {
 	case apicore.CodeReused, apicore.CodeUnknownCommand, apicore.CodeMalformedCommand, apicore.CodeWrongPartition,
-		apicore.CodeEventTooLarge, apicore.CodeNoTenant, apicore.CodeStepOnly:
+		apicore.CodeEventTooLarge, apicore.CodeNoTenant, apicore.CodeStepOnly, apicore.CodeOutsideKey:
 		return outcomeCode
 	default:
 		return apicore.CodeInvalid

@@ -309,6 +309,7 @@ func (h *Handler) newCommand(
 		Type:            commandType.Type,
 		Tenant:          tenant,
 		Boundary:        typ.Boundary,
+		Keyed:           typ.Keyed,
 		Aggregate:       typ.Name,
 		Stream:          stream,
 		ExpectedVersion: expected,

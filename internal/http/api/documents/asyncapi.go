@@ -295,9 +295,13 @@ func withAddress(typ *aggregates.Type, message *asyncMessage) *asyncMessage {
 	}
 
 	// An address with placeholders shows the format of the key. A key that is only the ID needs no explanation.
-	if address := typ.At("TENANT", "ID"); address.RecordKey() != "ID" {
-		message.Summary = strings.TrimSpace(message.Summary + " The record's key is `" + address.RecordKey() + "`.")
+	if typ.Keyed {
+		message.Summary = strings.TrimSpace(message.Summary + " The record's key is `" +
+			typ.RecordKey(typ.At("TENANT", "KEY")) + "`, where KEY is the stream's ID up to its first colon.")
+	} else if key := typ.RecordKey(typ.At("TENANT", "ID")); key != "ID" {
+		message.Summary = strings.TrimSpace(message.Summary + " The record's key is `" + key + "`.")
 	}
+
 	if typ.Boundary != "" {
 		message.Examples[0].Headers["ce_subject"] = typ.Name + "/" + typ.Name + "-1"
 	}
@@ -348,10 +352,11 @@ func headerSchemas() map[string]*huma.Schema {
 	}
 	return map[string]*huma.Schema{
 		streamKey: {
-			Type:        huma.TypeString,
-			Pattern:     `^[A-Za-z0-9._:/*-]+$`,
-			MaxLength:   &maxKeyLength,
-			Description: "The stream ID, TENANT/ID, or in a boundary the tenant or *, as UTF-8.",
+			Type:      huma.TypeString,
+			Pattern:   `^[A-Za-z0-9._:/*-]+$`,
+			MaxLength: &maxKeyLength,
+			Description: "The stream ID, TENANT/ID, or in a boundary the tenant or *, as UTF-8. In a keyed " +
+				"boundary, a slash and the partition key follow.",
 		},
 		"CommandHeaders": object("Headers of a command. Others are ignored.",
 			[]string{"ce_type"}, map[string]*huma.Schema{

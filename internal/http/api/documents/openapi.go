@@ -430,7 +430,7 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 		Tags:        []string{typ.Plural},
 		Summary:     summaryOf(commandType, about),
 		Description: about,
-		Parameters:  append([]*huma.Param{idParam}, commandHeaders...),
+		Parameters:  append([]*huma.Param{idParamOf(typ)}, commandHeaders...),
 		RequestBody: &huma.RequestBody{
 			Content: map[string]*huma.MediaType{"application/json": {Schema: body, Example: exampleOf(commandType)}},
 		},
@@ -460,8 +460,23 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 			"`streams` has their states.")
 		problems = append(problems, apicore.CodeOutsideBoundary)
 	}
+	if commandType.Transaction && typ.Keyed {
+		problems = append(problems, apicore.CodeOutsideKey)
+	}
 
 	d.addOperation(op, problems...)
+}
+
+// idParamOf returns the parameter for the stream that a command is sent to.
+func idParamOf(typ *aggregates.Type) *huma.Param {
+	if !typ.Keyed {
+		return idParam
+	}
+
+	param := pathParam("id", "The stream ID. The part before its first colon is the partition key: k1 and k1:"+
+		typ.Name+"-1 have the key k1. A transaction can use only streams with the same key.")
+	param.Extensions = map[string]any{"x-partition-key": true}
+	return param
 }
 
 // summaryOf returns the first sentence of a command's comment, without the message's name at its beginning: "PayOrder

@@ -24,6 +24,8 @@ type aggregate struct {
 	// Name is the type in a stream's name, such as order. Plural is its name in paths.
 	Name, Plural string
 	Commands     []command
+	// IsKeyed is true if the IDs of its streams begin with a partition key.
+	IsKeyed bool
 	// HasStateEndpoint is true if the API returns a stream's current state without its history.
 	HasStateEndpoint bool
 	// HasList is true if the aggregate has a list. Filters are the parameters that filter the list. Facets are the text
@@ -45,6 +47,8 @@ type filter struct {
 	Name, Description string
 	In                string // the location of the parameter in OpenAPI, such as "query"
 	Schema            *schema
+	// HasPartitionKey is true for the stream ID of a command in a keyed boundary.
+	HasPartitionKey bool `json:"x-partition-key"`
 }
 
 // Choices returns the possible values, or nil if the filter has no fixed set of values.
@@ -271,6 +275,7 @@ func (d *document) catalog() *catalog {
 				continue
 			}
 
+			agg.IsKeyed = slices.ContainsFunc(op.Parameters, func(f filter) bool { return f.HasPartitionKey })
 			body := op.RequestBody.Content["application/json"]
 			agg.Commands = append(agg.Commands, command{
 				Name:    name,

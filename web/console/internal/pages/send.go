@@ -41,7 +41,8 @@ func (c *call) sendPage() error {
 		example["customer"] = c.session.User // customers may place only their own orders
 	}
 
-	if data.ID == "" { // suggest an unused ID for a new stream
+	// Suggest an unused ID for a new stream, unless only the user knows with which partition key it must begin.
+	if data.ID == "" && !data.Aggregate.IsKeyed {
 		const randomDigits = 6 // the end of a generated command ID is random
 		data.ID = data.Aggregate.Name[:1] + "-" + data.Key[max(0, len(data.Key)-randomDigits):]
 	}

@@ -20,8 +20,11 @@ public class Publish {
 
   public static void main(String[] args) throws Exception {
     String serviceKey = System.getenv("SERVICE_KEY");
-    if (args.length != 6 || serviceKey == null) {
-      System.err.println("usage: SERVICE_KEY=ID:BASE64 Publish BROKERS TOPIC STREAM_KEY TYPE COMMAND_ID JSON");
+    // --keyed is for the streams of a boundary with a partition key.
+    boolean isKeyed = args.length == 7 && args[6].equals("--keyed");
+    if ((args.length != 6 && !isKeyed) || serviceKey == null) {
+      System.err.println(
+          "usage: SERVICE_KEY=ID:BASE64 Publish BROKERS TOPIC STREAM_KEY TYPE COMMAND_ID JSON [--keyed]");
       System.exit(2);
     }
 
@@ -35,7 +38,17 @@ public class Publish {
     // In a consistency boundary, the stream key has three parts, such as */wallet/w-1.
     String[] parts = stream.split("/");
     boolean inBoundary = parts.length == 3;
-    var record = new ProducerRecord<>(topic, inBoundary ? parts[0] : stream, body);
+    if (isKeyed && !inBoundary) {
+      System.err.println("--keyed needs the stream key of a boundary, such as */booking/c17:b-9");
+      System.exit(2);
+    }
+
+    String key = inBoundary ? parts[0] : stream;
+    if (isKeyed) { // the key of */booking/c17:b-9 is */c17
+      key += "/" + parts[2].split(":", 2)[0];
+    }
+
+    var record = new ProducerRecord<>(topic, key, body);
     if (inBoundary) {
       record.headers().add("ce_subject", (parts[1] + "/" + parts[2]).getBytes(UTF_8));
     }
