@@ -14,7 +14,9 @@ const (
 
 // useCard is what an ordinary user does: the user gets a card and pays with it, and may give it away or cancel it.
 func (r *run) useCard(s step) {
-	card := stream{s.tenantName(), "card", s.ref()}
+	// With more keys than partitions, some keys share a partition, but must not share their numbers.
+	key := fmt.Sprint("branch", s.choice/20)
+	card := stream{s.tenantName(), "card", key + ":" + s.ref()}
 
 	// Many users want one of a few numbers.
 	wanted := fmt.Sprint("n", s.account)

@@ -171,9 +171,17 @@ func TestTheLawOfOutcomesCanFail(t *testing.T) {
 				events = append(events, appended)
 			}
 
-			assertVerdict(t, test.want, checkDecisions([]message{test.command}, test.outcomes, events))
+			assertVerdict(t, test.want, variant{}.checkDecisions([]message{test.command}, test.outcomes, events))
 		})
 	}
+
+	t.Run("a transaction across keys", func(t *testing.T) {
+		transfer := []message{command(account("north", "k1:a"), &bankv1.Transfer{To: "k2:a"})}
+		events := []message{restored, appended}
+		assertVerdict(t, "", variant{}.checkDecisions(transfer, by("admin", accepted), events))
+		assertVerdict(t, "outside_partition_key",
+			variant{isKeyed: true}.checkDecisions(transfer, by("admin", accepted), events))
+	})
 
 	t.Run("a denied repetition", func(t *testing.T) {
 		event := &bankv1.Paid{Ref: "r"}

@@ -78,8 +78,9 @@ const shortWindowAction = "short-window"
 
 // allActions returns the actions that a plan can have.
 func allActions() []action {
-	marker := action{name: shortWindowAction, perform: func(*run, step) {}}
-	return slices.Concat(traffic, operations, interruptions, defects, []action{marker})
+	nothing := func(*run, step) {}
+	markers := []action{{name: shortWindowAction, perform: nothing}, {name: keyedAction, perform: nothing}}
+	return slices.Concat(traffic, operations, interruptions, defects, markers)
 }
 
 func (a action) disturbs() bool { return !slices.Contains(namesOf(traffic), a.name) }
@@ -140,6 +141,10 @@ func plans(on platform) *rapid.Generator[plan] {
 
 		for i := 1; i < len(p); i++ {
 			p[i].at += p[i-1].at
+		}
+
+		if rapid.Bool().Draw(t, "keyed") {
+			p = slices.Insert(p, 0, step{action: keyedAction})
 		}
 
 		return p.withLongerTraffic()

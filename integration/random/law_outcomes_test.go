@@ -49,14 +49,14 @@ func (r *run) checkOutcomes() error {
 			return err
 		}
 
-		errs = append(errs, checkDecisions(commands, outcomes, events))
+		errs = append(errs, r.checkDecisions(commands, outcomes, events))
 	}
 
 	return errors.Join(errs...)
 }
 
 // checkDecisions goes through the commands of one log, and checks each outcome against the state at its time.
-func checkDecisions(commands []message, outcomes []outcome, events []message) error {
+func (v variant) checkDecisions(commands []message, outcomes []outcome, events []message) error {
 	outcomeOf := map[commandPosition]outcome{}
 	for _, o := range outcomes {
 		if _, isRepeated := outcomeOf[o.command]; isRepeated {
@@ -71,7 +71,7 @@ func checkDecisions(commands []message, outcomes []outcome, events []message) er
 		positions[command.position()] = true
 	}
 
-	state := bankState{balances: map[stream]int32{}, cards: map[stream]card{}}
+	state := bankState{variant: v, balances: map[stream]int32{}, cards: map[stream]card{}}
 	eventsOf := map[commandPosition][]message{}
 	for _, e := range events {
 		if at := commandOf(e.record); positions[at] {
@@ -125,6 +125,7 @@ func checkEventCount(command message, o outcome, count int) error {
 
 // bankState states the rules of accounts and cards a second time.
 type bankState struct {
+	variant
 	balances map[stream]int32
 	cards    map[stream]card
 }
@@ -158,7 +159,7 @@ func (b bankState) check(command message, o outcome) error {
 	}
 
 	// Other failures come from a defect or from a release, and callers report those that are unexpected.
-	isByRule := slices.Contains([]string{"insufficient_funds", "not_unique"}, o.Code)
+	isByRule := slices.Contains([]string{"insufficient_funds", "not_unique", "outside_partition_key"}, o.Code)
 	isDenied := o.Kind == cqrsflowv1.Outcome_KIND_DENIED
 	isChecked := o.hasEffect() || isByRule || isDenied
 	if want := b.refusal(command, o.principal); isChecked && o.Code != want {
@@ -175,15 +176,17 @@ func (b bankState) refusal(command message, principal string) string {
 	current, exists := b.cards[command.stream]
 	isPermitted := true
 	isTaken := false
+	crossesKeys := false
 	balance := b.balances[command.stream]
 	switch body := command.body.(type) {
 	case *bankv1.Issue:
 		isPermitted = !exists && body.Holder == user
-		isTaken = b.isTaken(command.stream.tenant, body.Number)
+		isTaken = b.isTaken(command.stream, body.Number)
 	case *bankv1.Pay, *bankv1.Give, *bankv1.Cancel:
 		isPermitted = current.holder == user
 	case *bankv1.Transfer:
 		balance -= body.Amount
+		crossesKeys = b.recordKey(command.stream) != b.recordKey(account(command.stream.tenant, body.To))
 	case *bankv1.Credit:
 		balance += body.Amount
 	case *bankv1.Adjust:
@@ -197,14 +200,16 @@ func (b bankState) refusal(command message, principal string) string {
 		return "not_unique"
 	case balance < 0:
 		return "insufficient_funds"
+	case crossesKeys:
+		return "outside_partition_key"
 	default:
 		return ""
 	}
 }
 
-func (b bankState) isTaken(tenant, number string) bool {
+func (b bankState) isTaken(newCard stream, number string) bool {
 	for s, c := range b.cards {
-		if s.tenant == tenant && c.number == number {
+		if b.recordKey(s) == b.recordKey(newCard) && c.number == number {
 			return true
 		}
 	}

@@ -167,10 +167,10 @@ func parseOutcomes(records []validate.Record) (outcomes []outcome, err error) {
 }
 
 func streamOf(record validate.Record) stream {
+	tenant, rest, _ := strings.Cut(record.Key, "/")
 	if aggregate, id, inBoundary := strings.Cut(record.Headers["ce_subject"], "/"); inBoundary {
-		return stream{record.Key, aggregate, id}
+		return stream{tenant, aggregate, id}
 	}
 
-	tenant, id, _ := strings.Cut(record.Key, "/")
-	return stream{tenant, "payout", id}
+	return stream{tenant, "payout", rest}
 }

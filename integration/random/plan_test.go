@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
 
-// accounts exist in each tenant.
-var accounts = []string{"a0", "a1", "a2"}
+// accounts exist in each tenant. In a keyed boundary, only the first two have the same partition key.
+var accounts = []string{"k3:a0", "k3:a1", "a2"}
 
 // A plan is a list of steps, ordered by their beginnings. Steps do not wait for each other, so they overlap. A plan
 // stays valid if any of its steps are removed.

@@ -85,7 +85,7 @@ func (r *run) alterRecentCommand(s step) (record validate.Record, found bool) {
 	records, _ := validate.ReadTopic(r.ctx, target, target.Topic("bank.commands")) // a fault can prevent the attack
 	records = slices.DeleteFunc(records, func(record validate.Record) bool {
 		isGenuine := record.Headers["cqrs-auth"] != "" && record.Headers[forgedHeader] == ""
-		return !isGenuine || record.Key != s.tenantName()
+		return !isGenuine || streamOf(record).tenant != s.tenantName()
 	})
 	if len(records) == 0 {
 		return validate.Record{}, false
@@ -128,7 +128,7 @@ func (r *run) serviceCommand(to stream, command body, keyTenant string) validate
 	}
 
 	signature := base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
-	return validate.Record{Key: to.tenant, Value: value, Headers: map[string]string{
+	return validate.Record{Key: r.recordKey(to), Value: value, Headers: map[string]string{
 		"ce_id":      command.GetRef(),
 		"ce_type":    commandType,
 		"ce_subject": to.aggregate + "/" + to.id,

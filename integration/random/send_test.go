@@ -89,7 +89,7 @@ func (r *run) noteRefusal(index int, sub submission, resp harness.Response) {
 // isExpectedRefusal reports whether the program's rules or the plan explain why a command was not accepted.
 func isExpectedRefusal(f facts, verb string, resp harness.Response) bool {
 	switch resp.Code() {
-	case "insufficient_funds", "not_unique", "permission_denied":
+	case "insufficient_funds", "not_unique", "outside_partition_key", "permission_denied":
 		return true // the law of the outcomes checks the reasons
 	case "payout_unknown", "invalid_data_subject", "stream_deleted":
 		return verb == "relink"

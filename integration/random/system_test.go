@@ -32,6 +32,7 @@ const sessionTimeout = 6 * time.Second
 // variant is what distinguishes the program of a run from that of other runs.
 type variant struct {
 	hasShortWindow bool
+	isKeyed        bool
 	// mutant names a planted fault, or is empty.
 	mutant string
 }
@@ -138,6 +139,7 @@ func (s *system) settings(d deployment) []string {
 
 	return []string{
 		mutantEnv + "=" + s.mutant,
+		fmt.Sprint(bank.KeyedEnv, "=", s.isKeyed),
 		bank.WindowEnv + "=" + window,
 		bank.InboundTopicEnv + "=" + s.inboundTopic,
 		bank.OutboundTopicEnv + "=" + s.outboundTopic,
@@ -146,7 +148,7 @@ func (s *system) settings(d deployment) []string {
 		"CQRSFLOW_PERSONAL_DATA_KEYS=" + strings.Join(d.wrappingKeys, ","),
 		"CQRSFLOW_KAFKA_BROKERS=" + s.brokerList(),
 		fmt.Sprint("CQRSFLOW_PARTITIONS=", partitions),
-		fmt.Sprint("CQRSFLOW_LOG_PARTITIONS=payout=", d.payoutPartitions()),
+		fmt.Sprint("CQRSFLOW_LOG_PARTITIONS=payout=", d.payoutPartitions(), ",bank=", s.bankPartitions(d)),
 		fmt.Sprint("CQRSFLOW_REPLICATION=", len(s.brokers)),
 		"CQRSFLOW_TOKEN=" + harness.Token,
 		"CQRSFLOW_PRINCIPAL_KEYS=" + s.principalKey,

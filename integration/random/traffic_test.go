@@ -46,7 +46,7 @@ func (r *run) open() {
 
 func (r *run) transfer(s step) {
 	from := account(s.tenantName(), s.accountName(0))
-	command := &bankv1.Transfer{Ref: s.ref(), To: s.accountName(1), Amount: int32(1 + s.choice)}
+	command := &bankv1.Transfer{Ref: s.ref(), To: r.payee(s), Amount: int32(1 + s.choice)}
 	event := &bankv1.Debited{Ref: command.Ref, To: command.To, Amount: command.Amount}
 
 	sent := time.Now()

@@ -15,8 +15,8 @@ var accountSteps = decider.New[*bankv1.Account]("account", accountOptions()...)
 func accountOptions() []decider.Option {
 	options := []decider.Option{
 		decider.Version(uint32(release())),
-		decider.Boundary("bank"),
-		decider.Handle(debit, decider.Step),
+		boundary(),
+		decider.Records[*bankv1.Debited](),
 		decider.Handle(credit, decider.Internal),
 		decider.Handle(adjust),
 		decider.Apply(func(s *bankv1.Account, e *bankv1.Debited) { s.Balance -= e.Amount }),
@@ -32,21 +32,17 @@ func accountOptions() []decider.Option {
 }
 
 func transfer(tx *decider.Tx, cmd *bankv1.Transfer) error {
-	withdrawal := &bankv1.Debit{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}
+	if payer, _ := accountSteps.Read(tx, tx.Stream); payer.Balance < cmd.Amount {
+		return event.Reject("insufficient_funds", "the balance is less than %d", cmd.Amount)
+	}
+
+	withdrawal := &bankv1.Debited{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}
 	if _, err := accountSteps.Do(tx, tx.Stream, withdrawal); err != nil {
 		return err
 	}
 
 	_, err := accountSteps.Do(tx, event.StreamID(cmd.To), &bankv1.Credit{Ref: cmd.Ref + "/in", Amount: cmd.Amount})
 	return err
-}
-
-func debit(_ decider.CommandInfo, s *bankv1.Account, cmd *bankv1.Debit) (decider.Events, error) {
-	if s.Balance < cmd.Amount {
-		return nil, event.Reject("insufficient_funds", "the balance is less than %d", cmd.Amount)
-	}
-
-	return decider.Events{&bankv1.Debited{Ref: cmd.Ref, To: cmd.To, Amount: cmd.Amount}}, nil
 }
 
 func credit(c decider.CommandInfo, s *bankv1.Account, cmd *bankv1.Credit) (decider.Events, error) {

@@ -7,8 +7,8 @@ import (
 
 // cards have no rules of their own. Only the policies and the unique number can refuse a command.
 var cards = decider.New[*bankv1.Card]("card",
-	decider.Boundary("bank"),
-	decider.Unique("number"),
+	boundary(),
+	unique("number"),
 	decider.Relation("holder", (*bankv1.Card).GetHolder),
 	decider.Assigns("holder", (*bankv1.Issue).GetHolder),
 	decider.Handle(issue),
