@@ -12,6 +12,9 @@ modules:
   - path: internal/testkit/freight
   - path: internal/testkit/hotel
   - path: integration/random/internal
+  - path: docs/examples/ticket
+    lint: # the guides explain the messages
+      use: [STANDARD]
   - path: dist/third_party
 lint:
   use:

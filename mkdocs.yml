@@ -74,6 +74,7 @@ nav:
           - guides/live.md
           - guides/transactions.md
           - guides/sagas.md
+          - guides/payments.md
           - guides/deadlines.md
           - guides/deleting-streams.md
           - guides/subscribers.md

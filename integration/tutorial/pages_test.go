@@ -165,7 +165,7 @@ func checkExcerpt(t *testing.T, dir string, b block) {
 
 // The guides quote docs/examples/ticket, which other tests compile and run.
 func TestGuidesQuoteTheExample(t *testing.T) {
-	for _, guide := range []string{"lists", "projections", "sagas", "deadlines", "subscribers"} {
+	for _, guide := range []string{"lists", "projections", "sagas", "payments", "deadlines", "subscribers"} {
 		t.Run(guide, func(t *testing.T) {
 			for _, b := range readBlocks(t, "guides/"+guide+".md") {
 				if b.isSource() {

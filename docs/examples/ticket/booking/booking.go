@@ -1,12 +1,11 @@
-// Package booking is a saga with an external payment, a timeout and a compensation (docs/guides/sagas.md).
 package booking
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 
@@ -16,68 +15,113 @@ import (
 // TimeToPay is how long a booking waits for its payment.
 const TimeToPay = 15 * time.Minute
 
-// Parts returns the aggregate with its deadline, and the subscriber that calls the payment providers.
-func Parts(payments Payments) []cqrsflow.Part {
-	return []cqrsflow.Part{
-		cqrsflow.Aggregate(Aggregate, cqrsflow.List("canceled"),
-			cqrsflow.Deadline("pay_by", &bookingv1.Cancel{Reason: "not paid in time"})),
-		subscriber.Part(paymentCalls(payments)),
-	}
-}
+// The statuses of a booking.
+const (
+	Held      = "held"
+	Confirmed = "confirmed"
+	Canceled  = "canceled"
+)
 
-// Aggregate is the aggregate of bookings.
-var Aggregate = decider.New[*bookingv1.Booking]("booking",
-	decider.Handle(book),
+var bookings = decider.New[*bookingv1.Booking]("booking", sales,
+	decider.AwaitAnyCause(),
+	decider.Records[*bookingv1.Held](decider.Creates),
+	decider.Records[*bookingv1.Canceled](),
+	decider.Relation("owner", (*bookingv1.Booking).GetCustomer),
 	decider.Handle(recordPayment, decider.Internal),
-	decider.Handle(cancel, decider.Internal),
+	decider.Handle(revoke, decider.Internal),
 	decider.Handle(recordRefund, decider.Internal),
-	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.Booked) {
-		s.Provider = e.Provider
+	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.Held) {
+		s.Status = Held
+		s.Concert = e.Concert
+		s.Customer = e.Customer
+		s.Seats = e.Seats
+		s.Cents = e.Cents
 		s.PayBy = e.PayBy
 	}),
 	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.Confirmed) {
+		s.Status = Confirmed
 		s.Payment = e.Payment
 		s.PayBy = nil
 	}),
 	decider.Apply(func(s *bookingv1.Booking, _ *bookingv1.Canceled) {
-		s.Canceled = true
+		s.Status = Canceled
 		s.PayBy = nil
 	}),
-	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.PaidTooLate) { s.Payment = e.Payment }),
-	decider.Apply(func(s *bookingv1.Booking, _ *bookingv1.Refunded) { s.Refunded = true }))
+	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.RefundOwed) {
+		s.RefundsOwed = append(s.RefundsOwed, e.Payment)
+	}),
+	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.Refunded) {
+		s.RefundsOwed = slices.DeleteFunc(s.RefundsOwed, func(payment string) bool { return payment == e.Payment })
+		s.Refunded = append(s.Refunded, e.Payment)
+	}))
 
-func book(c decider.CommandInfo, _ *bookingv1.Booking, cmd *bookingv1.Book) (decider.Events, error) {
-	if c.Version > 0 {
-		return nil, event.Reject("booking_exists", "booking %s already exists", c.Stream)
-	}
-
-	payBy := timestamppb.New(c.RecordedTime.Add(TimeToPay))
-	return decider.Events{&bookingv1.Booked{Provider: cmd.Provider, Cents: cmd.Cents, PayBy: payBy}}, nil
-}
-
-func recordPayment(_ decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.RecordPayment) (decider.Events, error) {
+func book(tx *decider.Tx, cmd *bookingv1.Book) error {
+	concertID := tx.Stream.PartitionKey()
+	concert, _ := Concerts.Read(tx, concertID)
+	_, err := bookings.Do(tx, tx.Stream, &bookingv1.Held{
+		Concert:  string(concertID),
+		Customer: cmd.Customer,
+		Seats:    cmd.Seats,
+		Cents:    int64(cmd.Seats) * int64(concert.CentsPerSeat),
+		PayBy:    timestamppb.New(tx.RecordedTime.Add(TimeToPay)),
+	})
 	switch {
-	case s.Payment != "": // the command was sent again
-		return nil, nil
-	case s.Canceled:
-		return decider.Events{&bookingv1.PaidTooLate{Provider: s.Provider, Payment: cmd.Payment}}, nil
+	case err != nil: // stream_exists comes first, so that a customer who has the seats is never told "sold out"
+		return err
+	case !concert.OnSale:
+		return event.Reject("not_on_sale", "the concert %s is not on sale", concertID)
+	case concert.FreeSeats < cmd.Seats:
+		return event.Reject("sold_out", "only %d seats are free", concert.FreeSeats)
 	}
 
-	return decider.Events{&bookingv1.Confirmed{Payment: cmd.Payment}}, nil
+	_, err = Concerts.Do(tx, concertID, &bookingv1.SeatsTaken{Seats: cmd.Seats})
+	return err
 }
 
-func cancel(_ decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.Cancel) (decider.Events, error) {
-	if s.PayBy == nil { // the booking is already confirmed or canceled
-		return nil, nil
+func release(tx *decider.Tx, cmd *bookingv1.Release) error {
+	booking, _ := bookings.Read(tx, tx.Stream)
+	if booking.Status != Held {
+		return nil
 	}
 
-	return decider.Events{&bookingv1.Canceled{Reason: cmd.Reason}}, nil
+	if _, err := bookings.Do(tx, tx.Stream, &bookingv1.Canceled{Reason: cmd.Reason}); err != nil {
+		return err
+	}
+
+	_, err := Concerts.Do(tx, tx.Stream.PartitionKey(), &bookingv1.SeatsReleased{Seats: booking.Seats})
+	return err
 }
 
-func recordRefund(_ decider.CommandInfo, s *bookingv1.Booking, _ *bookingv1.RecordRefund) (decider.Events, error) {
-	if s.Refunded { // the command was sent again
+func recordPayment(c decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.RecordPayment) (decider.Events, error) {
+	known := slices.Concat([]string{s.Payment}, s.RefundsOwed, s.Refunded)
+	switch {
+	case c.Version == 0:
+		return nil, event.Reject("unknown_booking", "there is no booking %s", c.Stream)
+	case slices.Contains(known, cmd.Payment): // the webhook was repeated
+		return nil, nil
+	case s.Status == Held && cmd.Cents == s.Cents:
+		return decider.Events{&bookingv1.Confirmed{Payment: cmd.Payment}}, nil
+	default: // a late payment, a second payment, or a wrong amount
+		return decider.Events{&bookingv1.RefundOwed{Payment: cmd.Payment}}, nil
+	}
+}
+
+func revoke(_ decider.CommandInfo, s *bookingv1.Booking, _ *bookingv1.Revoke) (decider.Events, error) {
+	canceled := &bookingv1.Canceled{Reason: "the concert was canceled"}
+	switch s.Status {
+	case Held:
+		return decider.Events{canceled}, nil
+	case Confirmed:
+		return decider.Events{canceled, &bookingv1.RefundOwed{Payment: s.Payment}}, nil
+	default:
+		return nil, nil
+	}
+}
+
+func recordRefund(_ decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.RecordRefund) (decider.Events, error) {
+	if !slices.Contains(s.RefundsOwed, cmd.Payment) { // the command was sent again
 		return nil, nil
 	}
 
-	return decider.Events{&bookingv1.Refunded{}}, nil
+	return decider.Events{&bookingv1.Refunded{Payment: cmd.Payment}}, nil
 }

@@ -11,63 +11,77 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/query"
 
 	bookingv1 "example.com/shop/booking/v1"
 )
 
-// Payments is the client of the payment providers. A call that is repeated with the same idempotency key has no second
-// effect, and returns the first result.
-type Payments interface {
-	Charge(ctx context.Context, provider, idempotencyKey string, cents int64) (payment string, err error)
-	Refund(ctx context.Context, provider, idempotencyKey, payment string) error
+// Provider is the client of the payment provider. A call that is repeated with the same idempotency key has no second
+// effect.
+type Provider interface {
+	// Charge begins a payment. A webhook reports its result, possibly before Charge returns.
+	Charge(ctx context.Context, idempotencyKey, booking, customer string, cents int64) error
+	// Refund returns a whole payment to the customer.
+	Refund(ctx context.Context, idempotencyKey, payment string) error
 }
 
-// ErrDeclined is the error of Payments.Charge if the provider has decided not to charge the customer.
+// ErrDeclined is the error of Provider.Charge if the provider has decided not to begin the payment.
 var ErrDeclined = errors.New("the payment was declined")
 
-// paymentCalls returns the subscriber that charges and refunds.
-func paymentCalls(payments Payments) subscriber.Spec {
-	charge := func(ctx context.Context, e *event.Recorded, booked *bookingv1.Booked) error {
-		payment, err := payments.Charge(ctx, booked.Provider, e.IdempotencyKey(), booked.Cents)
-		if errors.Is(err, ErrDeclined) {
-			return send(ctx, e.Stream, &bookingv1.Cancel{Reason: "declined"})
-		}
+// payments returns the subscriber that charges and refunds.
+func payments(provider Provider) subscriber.Spec {
+	charge := func(ctx context.Context, e *event.Recorded, held *bookingv1.Held) error {
+		app := cqrsflow.FromContext(ctx)
+		current, err := cqrsflow.Read(app, Bookings).State(ctx, e.Stream, query.After(e.Position()))
 		if err != nil {
-			return err // the call is repeated
+			return err
+		}
+		if current.State.Status != Held { // if an earlier call has charged the customer, the webhook reports that
+			return nil
 		}
 
-		return send(ctx, e.Stream, &bookingv1.RecordPayment{Payment: payment})
+		err = provider.Charge(ctx, "charge/"+e.Address().String(), string(e.Stream), held.Customer, held.Cents)
+		if errors.Is(err, ErrDeclined) {
+			return send(ctx, app, e.Stream, &bookingv1.Release{Reason: "declined"})
+		}
+
+		return err // after an error, the call is repeated
 	}
 
-	refund := func(ctx context.Context, e *event.Recorded, late *bookingv1.PaidTooLate) error {
-		if err := payments.Refund(ctx, late.Provider, e.IdempotencyKey(), late.Payment); err != nil {
+	refund := func(ctx context.Context, e *event.Recorded, owed *bookingv1.RefundOwed) error {
+		if err := provider.Refund(ctx, "refund/"+owed.Payment, owed.Payment); err != nil {
 			return err
 		}
 
-		return send(ctx, e.Stream, &bookingv1.RecordRefund{})
+		return send(ctx, cqrsflow.FromContext(ctx), e.Stream, &bookingv1.RecordRefund{Payment: owed.Payment})
 	}
 
 	return subscriber.Spec{
-		Name:     "payments",
-		BeginAt:  consumers.Start,
-		RetryFor: 24 * time.Hour,
-		RetryKey: providerOf,
-		On:       []subscriber.Handler{subscriber.On(charge), subscriber.On(refund)},
+		Name:           "payments",
+		BeginAt:        consumers.Start,
+		RetryFor:       24 * time.Hour,
+		RetryKey:       callOf,
+		KeyConcurrency: 32,
+		On:             []subscriber.Handler{subscriber.On(charge), subscriber.On(refund)},
 	}
 }
 
-// providerOf returns the payment provider that is called for an event.
-func providerOf(e *event.Recorded) string {
-	return e.Body.(interface{ GetProvider() string }).GetProvider()
+// callOf gives charges and refunds separate keys, so that the refunds for a whole concert do not delay new charges.
+func callOf(e *event.Recorded) string {
+	if _, isRefund := e.Body.(*bookingv1.RefundOwed); isRefund {
+		return "refunds"
+	}
+
+	return "charges"
 }
 
-// send sends a command to a booking. ctx is the context of a subscriber's handler.
-func send(ctx context.Context, booking event.StreamID, command proto.Message) error {
-	bookings, err := cqrsflow.Client(cqrsflow.FromContext(ctx), Aggregate)
+// send sends a command to a booking. ctx is the context of a subscriber's handler or of a request.
+func send(ctx context.Context, app *cqrsflow.App, booking event.StreamID, command proto.Message) error {
+	client, err := cqrsflow.Client(app, Bookings)
 	if err != nil {
 		return err
 	}
 
-	_, err = bookings.Do(ctx, booking, command)
+	_, err = client.Do(ctx, booking, command)
 	return err
 }

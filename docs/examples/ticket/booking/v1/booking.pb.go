@@ -4,11 +4,12 @@
 // 	protoc        (unknown)
 // source: booking/v1/booking.proto
 
-// Bookings that are paid through an external provider.
+// Concerts, and bookings that are paid through an external provider.
 
 package bookingv1
 
 import (
+	_ "buf.build/gen/go/bufbuild/protovalidate/protocolbuffers/go/buf/validate"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -24,19 +25,351 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Book creates a booking, which must be paid within 15 minutes.
+// Announce puts the seats of a concert on sale.
+type Announce struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seats         int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	CentsPerSeat  int32                  `protobuf:"varint,2,opt,name=cents_per_seat,json=centsPerSeat,proto3" json:"cents_per_seat,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Announce) Reset() {
+	*x = Announce{}
+	mi := &file_booking_v1_booking_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Announce) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Announce) ProtoMessage() {}
+
+func (x *Announce) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Announce.ProtoReflect.Descriptor instead.
+func (*Announce) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Announce) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *Announce) GetCentsPerSeat() int32 {
+	if x != nil {
+		return x.CentsPerSeat
+	}
+	return 0
+}
+
+// CancelConcert ends the sale, and refunds all bookings.
+type CancelConcert struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelConcert) Reset() {
+	*x = CancelConcert{}
+	mi := &file_booking_v1_booking_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelConcert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelConcert) ProtoMessage() {}
+
+func (x *CancelConcert) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelConcert.ProtoReflect.Descriptor instead.
+func (*CancelConcert) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{1}
+}
+
+// Announced: the seats of a concert are on sale.
+type Announced struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seats         int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	CentsPerSeat  int32                  `protobuf:"varint,2,opt,name=cents_per_seat,json=centsPerSeat,proto3" json:"cents_per_seat,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Announced) Reset() {
+	*x = Announced{}
+	mi := &file_booking_v1_booking_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Announced) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Announced) ProtoMessage() {}
+
+func (x *Announced) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Announced.ProtoReflect.Descriptor instead.
+func (*Announced) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Announced) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *Announced) GetCentsPerSeat() int32 {
+	if x != nil {
+		return x.CentsPerSeat
+	}
+	return 0
+}
+
+// SeatsTaken: a booking has taken seats.
+type SeatsTaken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seats         int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeatsTaken) Reset() {
+	*x = SeatsTaken{}
+	mi := &file_booking_v1_booking_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeatsTaken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeatsTaken) ProtoMessage() {}
+
+func (x *SeatsTaken) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeatsTaken.ProtoReflect.Descriptor instead.
+func (*SeatsTaken) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SeatsTaken) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+// SeatsReleased: the seats of an unpaid booking are free again.
+type SeatsReleased struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seats         int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SeatsReleased) Reset() {
+	*x = SeatsReleased{}
+	mi := &file_booking_v1_booking_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SeatsReleased) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SeatsReleased) ProtoMessage() {}
+
+func (x *SeatsReleased) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SeatsReleased.ProtoReflect.Descriptor instead.
+func (*SeatsReleased) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SeatsReleased) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+// ConcertCanceled: the concert does not take place.
+type ConcertCanceled struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConcertCanceled) Reset() {
+	*x = ConcertCanceled{}
+	mi := &file_booking_v1_booking_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConcertCanceled) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConcertCanceled) ProtoMessage() {}
+
+func (x *ConcertCanceled) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConcertCanceled.ProtoReflect.Descriptor instead.
+func (*ConcertCanceled) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{5}
+}
+
+// Concert is the state of a concert.
+type Concert struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FreeSeats     int32                  `protobuf:"varint,1,opt,name=free_seats,json=freeSeats,proto3" json:"free_seats,omitempty"`
+	CentsPerSeat  int32                  `protobuf:"varint,2,opt,name=cents_per_seat,json=centsPerSeat,proto3" json:"cents_per_seat,omitempty"`
+	OnSale        bool                   `protobuf:"varint,3,opt,name=on_sale,json=onSale,proto3" json:"on_sale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Concert) Reset() {
+	*x = Concert{}
+	mi := &file_booking_v1_booking_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Concert) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Concert) ProtoMessage() {}
+
+func (x *Concert) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Concert.ProtoReflect.Descriptor instead.
+func (*Concert) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Concert) GetFreeSeats() int32 {
+	if x != nil {
+		return x.FreeSeats
+	}
+	return 0
+}
+
+func (x *Concert) GetCentsPerSeat() int32 {
+	if x != nil {
+		return x.CentsPerSeat
+	}
+	return 0
+}
+
+func (x *Concert) GetOnSale() bool {
+	if x != nil {
+		return x.OnSale
+	}
+	return false
+}
+
+// Book holds seats for 15 minutes, and charges the customer. The booking's ID is the concert's ID, a colon, and a
+// random text.
 type Book struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the payment provider.
-	Provider      string `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
-	Cents         int64  `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
+	// The ID of the user who pays.
+	Customer      string `protobuf:"bytes,1,opt,name=customer,proto3" json:"customer,omitempty"`
+	Seats         int32  `protobuf:"varint,2,opt,name=seats,proto3" json:"seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Book) Reset() {
 	*x = Book{}
-	mi := &file_booking_v1_booking_proto_msgTypes[0]
+	mi := &file_booking_v1_booking_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +381,7 @@ func (x *Book) String() string {
 func (*Book) ProtoMessage() {}
 
 func (x *Book) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[0]
+	mi := &file_booking_v1_booking_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,19 +394,19 @@ func (x *Book) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Book.ProtoReflect.Descriptor instead.
 func (*Book) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{0}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{7}
 }
 
-func (x *Book) GetProvider() string {
+func (x *Book) GetCustomer() string {
 	if x != nil {
-		return x.Provider
+		return x.Customer
 	}
 	return ""
 }
 
-func (x *Book) GetCents() int64 {
+func (x *Book) GetSeats() int32 {
 	if x != nil {
-		return x.Cents
+		return x.Seats
 	}
 	return 0
 }
@@ -83,13 +416,14 @@ type RecordPayment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The provider's ID of the payment.
 	Payment       string `protobuf:"bytes,1,opt,name=payment,proto3" json:"payment,omitempty"`
+	Cents         int64  `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecordPayment) Reset() {
 	*x = RecordPayment{}
-	mi := &file_booking_v1_booking_proto_msgTypes[1]
+	mi := &file_booking_v1_booking_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -101,7 +435,7 @@ func (x *RecordPayment) String() string {
 func (*RecordPayment) ProtoMessage() {}
 
 func (x *RecordPayment) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[1]
+	mi := &file_booking_v1_booking_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -114,7 +448,7 @@ func (x *RecordPayment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPayment.ProtoReflect.Descriptor instead.
 func (*RecordPayment) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{1}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RecordPayment) GetPayment() string {
@@ -124,29 +458,36 @@ func (x *RecordPayment) GetPayment() string {
 	return ""
 }
 
-// Cancel cancels a booking, unless it has been paid.
-type Cancel struct {
+func (x *RecordPayment) GetCents() int64 {
+	if x != nil {
+		return x.Cents
+	}
+	return 0
+}
+
+// Release cancels a booking, unless it has been paid.
+type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Cancel) Reset() {
-	*x = Cancel{}
-	mi := &file_booking_v1_booking_proto_msgTypes[2]
+func (x *Release) Reset() {
+	*x = Release{}
+	mi := &file_booking_v1_booking_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Cancel) String() string {
+func (x *Release) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Cancel) ProtoMessage() {}
+func (*Release) ProtoMessage() {}
 
-func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[2]
+func (x *Release) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -157,28 +498,66 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
-func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{2}
+// Deprecated: Use Release.ProtoReflect.Descriptor instead.
+func (*Release) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{9}
 }
 
-func (x *Cancel) GetReason() string {
+func (x *Release) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-// RecordRefund reports that the provider has refunded the payment.
+// Revoke cancels a booking of a canceled concert, even if it has been paid.
+type Revoke struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revoke) Reset() {
+	*x = Revoke{}
+	mi := &file_booking_v1_booking_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revoke) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revoke) ProtoMessage() {}
+
+func (x *Revoke) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
+func (*Revoke) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{10}
+}
+
+// RecordRefund reports that the provider has refunded a payment.
 type RecordRefund struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Payment       string                 `protobuf:"bytes,1,opt,name=payment,proto3" json:"payment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecordRefund) Reset() {
 	*x = RecordRefund{}
-	mi := &file_booking_v1_booking_proto_msgTypes[3]
+	mi := &file_booking_v1_booking_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -190,7 +569,7 @@ func (x *RecordRefund) String() string {
 func (*RecordRefund) ProtoMessage() {}
 
 func (x *RecordRefund) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[3]
+	mi := &file_booking_v1_booking_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -203,34 +582,43 @@ func (x *RecordRefund) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRefund.ProtoReflect.Descriptor instead.
 func (*RecordRefund) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{3}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{11}
 }
 
-// Booked: a booking waits for its payment.
-type Booked struct {
+func (x *RecordRefund) GetPayment() string {
+	if x != nil {
+		return x.Payment
+	}
+	return ""
+}
+
+// Held: a booking has its seats, and waits for its payment.
+type Held struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Provider      string                 `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
-	Cents         int64                  `protobuf:"varint,2,opt,name=cents,proto3" json:"cents,omitempty"`
-	PayBy         *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=pay_by,json=payBy,proto3" json:"pay_by,omitempty"`
+	Concert       string                 `protobuf:"bytes,1,opt,name=concert,proto3" json:"concert,omitempty"`
+	Customer      string                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
+	Seats         int32                  `protobuf:"varint,3,opt,name=seats,proto3" json:"seats,omitempty"`
+	Cents         int64                  `protobuf:"varint,4,opt,name=cents,proto3" json:"cents,omitempty"`
+	PayBy         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=pay_by,json=payBy,proto3" json:"pay_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *Booked) Reset() {
-	*x = Booked{}
-	mi := &file_booking_v1_booking_proto_msgTypes[4]
+func (x *Held) Reset() {
+	*x = Held{}
+	mi := &file_booking_v1_booking_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *Booked) String() string {
+func (x *Held) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*Booked) ProtoMessage() {}
+func (*Held) ProtoMessage() {}
 
-func (x *Booked) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[4]
+func (x *Held) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -241,26 +629,40 @@ func (x *Booked) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use Booked.ProtoReflect.Descriptor instead.
-func (*Booked) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{4}
+// Deprecated: Use Held.ProtoReflect.Descriptor instead.
+func (*Held) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{12}
 }
 
-func (x *Booked) GetProvider() string {
+func (x *Held) GetConcert() string {
 	if x != nil {
-		return x.Provider
+		return x.Concert
 	}
 	return ""
 }
 
-func (x *Booked) GetCents() int64 {
+func (x *Held) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
+}
+
+func (x *Held) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *Held) GetCents() int64 {
 	if x != nil {
 		return x.Cents
 	}
 	return 0
 }
 
-func (x *Booked) GetPayBy() *timestamppb.Timestamp {
+func (x *Held) GetPayBy() *timestamppb.Timestamp {
 	if x != nil {
 		return x.PayBy
 	}
@@ -277,7 +679,7 @@ type Confirmed struct {
 
 func (x *Confirmed) Reset() {
 	*x = Confirmed{}
-	mi := &file_booking_v1_booking_proto_msgTypes[5]
+	mi := &file_booking_v1_booking_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -289,7 +691,7 @@ func (x *Confirmed) String() string {
 func (*Confirmed) ProtoMessage() {}
 
 func (x *Confirmed) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[5]
+	mi := &file_booking_v1_booking_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -302,7 +704,7 @@ func (x *Confirmed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirmed.ProtoReflect.Descriptor instead.
 func (*Confirmed) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{5}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Confirmed) GetPayment() string {
@@ -312,7 +714,7 @@ func (x *Confirmed) GetPayment() string {
 	return ""
 }
 
-// Canceled: the booking was not paid.
+// Canceled: the booking has lost its seats.
 type Canceled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -322,7 +724,7 @@ type Canceled struct {
 
 func (x *Canceled) Reset() {
 	*x = Canceled{}
-	mi := &file_booking_v1_booking_proto_msgTypes[6]
+	mi := &file_booking_v1_booking_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +736,7 @@ func (x *Canceled) String() string {
 func (*Canceled) ProtoMessage() {}
 
 func (x *Canceled) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[6]
+	mi := &file_booking_v1_booking_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +749,7 @@ func (x *Canceled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Canceled.ProtoReflect.Descriptor instead.
 func (*Canceled) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{6}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Canceled) GetReason() string {
@@ -357,30 +759,29 @@ func (x *Canceled) GetReason() string {
 	return ""
 }
 
-// PaidTooLate: the customer was charged for a canceled booking, and must get a refund.
-type PaidTooLate struct {
+// RefundOwed: the customer must get a payment back.
+type RefundOwed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Provider      string                 `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
-	Payment       string                 `protobuf:"bytes,2,opt,name=payment,proto3" json:"payment,omitempty"`
+	Payment       string                 `protobuf:"bytes,1,opt,name=payment,proto3" json:"payment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PaidTooLate) Reset() {
-	*x = PaidTooLate{}
-	mi := &file_booking_v1_booking_proto_msgTypes[7]
+func (x *RefundOwed) Reset() {
+	*x = RefundOwed{}
+	mi := &file_booking_v1_booking_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PaidTooLate) String() string {
+func (x *RefundOwed) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PaidTooLate) ProtoMessage() {}
+func (*RefundOwed) ProtoMessage() {}
 
-func (x *PaidTooLate) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[7]
+func (x *RefundOwed) ProtoReflect() protoreflect.Message {
+	mi := &file_booking_v1_booking_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,35 +792,29 @@ func (x *PaidTooLate) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PaidTooLate.ProtoReflect.Descriptor instead.
-func (*PaidTooLate) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{7}
+// Deprecated: Use RefundOwed.ProtoReflect.Descriptor instead.
+func (*RefundOwed) Descriptor() ([]byte, []int) {
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{15}
 }
 
-func (x *PaidTooLate) GetProvider() string {
-	if x != nil {
-		return x.Provider
-	}
-	return ""
-}
-
-func (x *PaidTooLate) GetPayment() string {
+func (x *RefundOwed) GetPayment() string {
 	if x != nil {
 		return x.Payment
 	}
 	return ""
 }
 
-// Refunded: the customer has got the money back.
+// Refunded: the customer has got a payment back.
 type Refunded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Payment       string                 `protobuf:"bytes,1,opt,name=payment,proto3" json:"payment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Refunded) Reset() {
 	*x = Refunded{}
-	mi := &file_booking_v1_booking_proto_msgTypes[8]
+	mi := &file_booking_v1_booking_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -431,7 +826,7 @@ func (x *Refunded) String() string {
 func (*Refunded) ProtoMessage() {}
 
 func (x *Refunded) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[8]
+	mi := &file_booking_v1_booking_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -444,26 +839,40 @@ func (x *Refunded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refunded.ProtoReflect.Descriptor instead.
 func (*Refunded) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{8}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Refunded) GetPayment() string {
+	if x != nil {
+		return x.Payment
+	}
+	return ""
 }
 
 // Booking is the state of a booking.
 type Booking struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
-	Provider string                 `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
-	// When the booking is canceled. It is set only while the booking waits for its payment.
-	PayBy *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=pay_by,json=payBy,proto3" json:"pay_by,omitempty"`
-	// The provider's ID of the payment, if there is one.
-	Payment       string `protobuf:"bytes,3,opt,name=payment,proto3" json:"payment,omitempty"`
-	Canceled      bool   `protobuf:"varint,4,opt,name=canceled,proto3" json:"canceled,omitempty"`
-	Refunded      bool   `protobuf:"varint,5,opt,name=refunded,proto3" json:"refunded,omitempty"`
+	Concert  string                 `protobuf:"bytes,1,opt,name=concert,proto3" json:"concert,omitempty"`
+	Customer string                 `protobuf:"bytes,2,opt,name=customer,proto3" json:"customer,omitempty"`
+	Seats    int32                  `protobuf:"varint,3,opt,name=seats,proto3" json:"seats,omitempty"`
+	Cents    int64                  `protobuf:"varint,4,opt,name=cents,proto3" json:"cents,omitempty"`
+	// One of held, confirmed and canceled.
+	Status string `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
+	// When the booking is canceled. It is set only while the booking is held.
+	PayBy *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=pay_by,json=payBy,proto3" json:"pay_by,omitempty"`
+	// The provider's ID of the payment that has confirmed the booking.
+	Payment string `protobuf:"bytes,7,opt,name=payment,proto3" json:"payment,omitempty"`
+	// The payments that must still be refunded.
+	RefundsOwed []string `protobuf:"bytes,8,rep,name=refunds_owed,json=refundsOwed,proto3" json:"refunds_owed,omitempty"`
+	// The payments that have been refunded.
+	Refunded      []string `protobuf:"bytes,9,rep,name=refunded,proto3" json:"refunded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Booking) Reset() {
 	*x = Booking{}
-	mi := &file_booking_v1_booking_proto_msgTypes[9]
+	mi := &file_booking_v1_booking_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +884,7 @@ func (x *Booking) String() string {
 func (*Booking) ProtoMessage() {}
 
 func (x *Booking) ProtoReflect() protoreflect.Message {
-	mi := &file_booking_v1_booking_proto_msgTypes[9]
+	mi := &file_booking_v1_booking_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,12 +897,40 @@ func (x *Booking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Booking.ProtoReflect.Descriptor instead.
 func (*Booking) Descriptor() ([]byte, []int) {
-	return file_booking_v1_booking_proto_rawDescGZIP(), []int{9}
+	return file_booking_v1_booking_proto_rawDescGZIP(), []int{17}
 }
 
-func (x *Booking) GetProvider() string {
+func (x *Booking) GetConcert() string {
 	if x != nil {
-		return x.Provider
+		return x.Concert
+	}
+	return ""
+}
+
+func (x *Booking) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
+}
+
+func (x *Booking) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *Booking) GetCents() int64 {
+	if x != nil {
+		return x.Cents
+	}
+	return 0
+}
+
+func (x *Booking) GetStatus() string {
+	if x != nil {
+		return x.Status
 	}
 	return ""
 }
@@ -512,18 +949,18 @@ func (x *Booking) GetPayment() string {
 	return ""
 }
 
-func (x *Booking) GetCanceled() bool {
+func (x *Booking) GetRefundsOwed() []string {
 	if x != nil {
-		return x.Canceled
+		return x.RefundsOwed
 	}
-	return false
+	return nil
 }
 
-func (x *Booking) GetRefunded() bool {
+func (x *Booking) GetRefunded() []string {
 	if x != nil {
 		return x.Refunded
 	}
-	return false
+	return nil
 }
 
 var File_booking_v1_booking_proto protoreflect.FileDescriptor
@@ -531,34 +968,62 @@ var File_booking_v1_booking_proto protoreflect.FileDescriptor
 const file_booking_v1_booking_proto_rawDesc = "" +
 	"\n" +
 	"\x18booking/v1/booking.proto\x12\n" +
-	"booking.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"8\n" +
-	"\x04Book\x12\x1a\n" +
-	"\bprovider\x18\x01 \x01(\tR\bprovider\x12\x14\n" +
-	"\x05cents\x18\x02 \x01(\x03R\x05cents\")\n" +
-	"\rRecordPayment\x12\x18\n" +
-	"\apayment\x18\x01 \x01(\tR\apayment\" \n" +
-	"\x06Cancel\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"\x0e\n" +
-	"\fRecordRefund\"m\n" +
-	"\x06Booked\x12\x1a\n" +
-	"\bprovider\x18\x01 \x01(\tR\bprovider\x12\x14\n" +
-	"\x05cents\x18\x02 \x01(\x03R\x05cents\x121\n" +
-	"\x06pay_by\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05payBy\"%\n" +
+	"booking.v1\x1a\x1bbuf/validate/validate.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"X\n" +
+	"\bAnnounce\x12\x1d\n" +
+	"\x05seats\x18\x01 \x01(\x05B\a\xbaH\x04\x1a\x02 \x00R\x05seats\x12-\n" +
+	"\x0ecents_per_seat\x18\x02 \x01(\x05B\a\xbaH\x04\x1a\x02 \x00R\fcentsPerSeat\"\x0f\n" +
+	"\rCancelConcert\"G\n" +
+	"\tAnnounced\x12\x14\n" +
+	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12$\n" +
+	"\x0ecents_per_seat\x18\x02 \x01(\x05R\fcentsPerSeat\"\"\n" +
+	"\n" +
+	"SeatsTaken\x12\x14\n" +
+	"\x05seats\x18\x01 \x01(\x05R\x05seats\"%\n" +
+	"\rSeatsReleased\x12\x14\n" +
+	"\x05seats\x18\x01 \x01(\x05R\x05seats\"\x11\n" +
+	"\x0fConcertCanceled\"g\n" +
+	"\aConcert\x12\x1d\n" +
+	"\n" +
+	"free_seats\x18\x01 \x01(\x05R\tfreeSeats\x12$\n" +
+	"\x0ecents_per_seat\x18\x02 \x01(\x05R\fcentsPerSeat\x12\x17\n" +
+	"\aon_sale\x18\x03 \x01(\bR\x06onSale\"L\n" +
+	"\x04Book\x12#\n" +
+	"\bcustomer\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\bcustomer\x12\x1f\n" +
+	"\x05seats\x18\x02 \x01(\x05B\t\xbaH\x06\x1a\x04\x18\n" +
+	" \x00R\x05seats\"H\n" +
+	"\rRecordPayment\x12!\n" +
+	"\apayment\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\apayment\x12\x14\n" +
+	"\x05cents\x18\x02 \x01(\x03R\x05cents\"!\n" +
+	"\aRelease\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\b\n" +
+	"\x06Revoke\"(\n" +
+	"\fRecordRefund\x12\x18\n" +
+	"\apayment\x18\x01 \x01(\tR\apayment\"\x9b\x01\n" +
+	"\x04Held\x12\x18\n" +
+	"\aconcert\x18\x01 \x01(\tR\aconcert\x12\x1a\n" +
+	"\bcustomer\x18\x02 \x01(\tR\bcustomer\x12\x14\n" +
+	"\x05seats\x18\x03 \x01(\x05R\x05seats\x12\x14\n" +
+	"\x05cents\x18\x04 \x01(\x03R\x05cents\x121\n" +
+	"\x06pay_by\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05payBy\"%\n" +
 	"\tConfirmed\x12\x18\n" +
 	"\apayment\x18\x01 \x01(\tR\apayment\"\"\n" +
 	"\bCanceled\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"C\n" +
-	"\vPaidTooLate\x12\x1a\n" +
-	"\bprovider\x18\x01 \x01(\tR\bprovider\x12\x18\n" +
-	"\apayment\x18\x02 \x01(\tR\apayment\"\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"&\n" +
 	"\n" +
-	"\bRefunded\"\xaa\x01\n" +
-	"\aBooking\x12\x1a\n" +
-	"\bprovider\x18\x01 \x01(\tR\bprovider\x121\n" +
-	"\x06pay_by\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05payBy\x12\x18\n" +
-	"\apayment\x18\x03 \x01(\tR\apayment\x12\x1a\n" +
-	"\bcanceled\x18\x04 \x01(\bR\bcanceled\x12\x1a\n" +
-	"\brefunded\x18\x05 \x01(\bR\brefundedB'Z%example.com/shop/booking/v1;bookingv1b\x06proto3"
+	"RefundOwed\x12\x18\n" +
+	"\apayment\x18\x01 \x01(\tR\apayment\"$\n" +
+	"\bRefunded\x12\x18\n" +
+	"\apayment\x18\x01 \x01(\tR\apayment\"\x8f\x02\n" +
+	"\aBooking\x12\x18\n" +
+	"\aconcert\x18\x01 \x01(\tR\aconcert\x12\x1a\n" +
+	"\bcustomer\x18\x02 \x01(\tR\bcustomer\x12\x14\n" +
+	"\x05seats\x18\x03 \x01(\x05R\x05seats\x12\x14\n" +
+	"\x05cents\x18\x04 \x01(\x03R\x05cents\x12\x16\n" +
+	"\x06status\x18\x05 \x01(\tR\x06status\x121\n" +
+	"\x06pay_by\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05payBy\x12\x18\n" +
+	"\apayment\x18\a \x01(\tR\apayment\x12!\n" +
+	"\frefunds_owed\x18\b \x03(\tR\vrefundsOwed\x12\x1a\n" +
+	"\brefunded\x18\t \x03(\tR\brefundedB'Z%example.com/shop/booking/v1;bookingv1b\x06proto3"
 
 var (
 	file_booking_v1_booking_proto_rawDescOnce sync.Once
@@ -572,23 +1037,31 @@ func file_booking_v1_booking_proto_rawDescGZIP() []byte {
 	return file_booking_v1_booking_proto_rawDescData
 }
 
-var file_booking_v1_booking_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_booking_v1_booking_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_booking_v1_booking_proto_goTypes = []any{
-	(*Book)(nil),                  // 0: booking.v1.Book
-	(*RecordPayment)(nil),         // 1: booking.v1.RecordPayment
-	(*Cancel)(nil),                // 2: booking.v1.Cancel
-	(*RecordRefund)(nil),          // 3: booking.v1.RecordRefund
-	(*Booked)(nil),                // 4: booking.v1.Booked
-	(*Confirmed)(nil),             // 5: booking.v1.Confirmed
-	(*Canceled)(nil),              // 6: booking.v1.Canceled
-	(*PaidTooLate)(nil),           // 7: booking.v1.PaidTooLate
-	(*Refunded)(nil),              // 8: booking.v1.Refunded
-	(*Booking)(nil),               // 9: booking.v1.Booking
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*Announce)(nil),              // 0: booking.v1.Announce
+	(*CancelConcert)(nil),         // 1: booking.v1.CancelConcert
+	(*Announced)(nil),             // 2: booking.v1.Announced
+	(*SeatsTaken)(nil),            // 3: booking.v1.SeatsTaken
+	(*SeatsReleased)(nil),         // 4: booking.v1.SeatsReleased
+	(*ConcertCanceled)(nil),       // 5: booking.v1.ConcertCanceled
+	(*Concert)(nil),               // 6: booking.v1.Concert
+	(*Book)(nil),                  // 7: booking.v1.Book
+	(*RecordPayment)(nil),         // 8: booking.v1.RecordPayment
+	(*Release)(nil),               // 9: booking.v1.Release
+	(*Revoke)(nil),                // 10: booking.v1.Revoke
+	(*RecordRefund)(nil),          // 11: booking.v1.RecordRefund
+	(*Held)(nil),                  // 12: booking.v1.Held
+	(*Confirmed)(nil),             // 13: booking.v1.Confirmed
+	(*Canceled)(nil),              // 14: booking.v1.Canceled
+	(*RefundOwed)(nil),            // 15: booking.v1.RefundOwed
+	(*Refunded)(nil),              // 16: booking.v1.Refunded
+	(*Booking)(nil),               // 17: booking.v1.Booking
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 }
 var file_booking_v1_booking_proto_depIdxs = []int32{
-	10, // 0: booking.v1.Booked.pay_by:type_name -> google.protobuf.Timestamp
-	10, // 1: booking.v1.Booking.pay_by:type_name -> google.protobuf.Timestamp
+	18, // 0: booking.v1.Held.pay_by:type_name -> google.protobuf.Timestamp
+	18, // 1: booking.v1.Booking.pay_by:type_name -> google.protobuf.Timestamp
 	2,  // [2:2] is the sub-list for method output_type
 	2,  // [2:2] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
@@ -607,7 +1080,7 @@ func file_booking_v1_booking_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_booking_v1_booking_proto_rawDesc), len(file_booking_v1_booking_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
