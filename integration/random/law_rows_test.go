@@ -53,7 +53,7 @@ func (r *run) checkStatement(m model, p *process, tenant string) error {
 	}
 
 	var want []bank.Entry
-	for _, id := range append(slices.Clone(accounts), bank.InterestAccount) {
+	for _, id := range slices.Sorted(slices.Values(append(slices.Clone(accounts), bank.InterestAccount))) {
 		want = append(want, m.entries(account(tenant, id))...)
 	}
 

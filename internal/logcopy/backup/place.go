@@ -112,8 +112,8 @@ func (l *layout) place(envelope event.Envelope) (event.Envelope, error) {
 		}
 
 		if typ := l.types[stream.Aggregate]; typ.PartitionKey(stream.Stream) != typ.PartitionKey(target.Stream) {
-			return envelope, fmt.Errorf("%w: the transaction %s of %s has changed %s, which has another partition key, "+
-				"so the boundary cannot be a decider.KeyedBoundary",
+			return envelope, fmt.Errorf("%w: the transaction %s of %s has changed %s, which has another partition "+
+				"key, so the boundary cannot be a decider.KeyedBoundary",
 				event.ErrConfig, envelope.Transaction.Type, target, stream)
 		}
 
@@ -140,9 +140,9 @@ func (l *layout) checkKeyNotAdded(cmd *command) error {
 		return nil
 	}
 
-	return fmt.Errorf("%w: the backup has %s in the boundary %s, which has no partition key. A restore cannot add one, "+
-		"because the log does not show which streams the transactions have read: use decider.Boundary instead of "+
-		"decider.KeyedBoundary", event.ErrConfig, name, cmd.log)
+	return fmt.Errorf("%w: the backup has %s in the boundary %s, which has no partition key. A restore cannot add "+
+		"one, because the log does not show which streams the transactions have read: use decider.Boundary instead "+
+		"of decider.KeyedBoundary", event.ErrConfig, name, cmd.log)
 }
 
 // partitionOfStream returns the partition of a stream of the application.

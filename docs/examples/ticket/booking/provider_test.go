@@ -79,7 +79,8 @@ func deliver(ctx context.Context, baseURL string, secret []byte, notice booking.
 		return err
 	}
 
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, baseURL+"/webhooks/payments", bytes.NewReader(body))
+	url := baseURL + "/webhooks/payments"
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ const (
 	CodeTooLarge         = "request_too_large"
 	CodeMediaType        = "unsupported_media_type"
 	CodeConflict         = "version_conflict"
-	CodeInvalid          = "invalid_command"
+	CodeInvalid          = wire.CodeInvalid
 	CodeUnauthenticated  = "unauthenticated"
 	CodeDenied           = "permission_denied"
 	CodeUnavailable      = "unavailable"
