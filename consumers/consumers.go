@@ -18,6 +18,8 @@
 //
 // The meaning of any other error depends on the kind. Projections, subscribers and schedules treat it like Later.
 // Inbound and outbound topics treat it like DeadLetter. A schedule has no dead letters, so it repeats the run instead.
+//
+// A subscriber with RetryFor can also return [Continue], to divide long work into several calls.
 package consumers
 
 import "errors"
@@ -35,6 +37,19 @@ const (
 // ErrSkip is returned by a handler whose event or record needs no work. The Apply function of a projection cannot
 // return it, because that function gets several events.
 var ErrSkip = errors.New("there is nothing to do")
+
+// Continue is returned by the handler of a subscriber with RetryFor that has done a part of long work, such as 100 of
+// 20,000 refunds. The handler is called again for the same event after about 100 ms. That is no failure, and RetryFor
+// begins anew. The later events of the stream wait. There is no cursor, so each call must query what is left.
+//
+// Each command of the call needs a producer.WithIdempotencyKey that names its item of work, such as the order to
+// refund. Otherwise, the event becomes a dead letter. If the call has sent commands, and all of them repeat earlier
+// ones, it has made no progress: the event waits as after [Later], and RetryFor does not begin anew.
+//
+// In any other consumer, or combined with another error, Continue is a mistake, and has the effect of [DeadLetter].
+//
+//nolint:revive,staticcheck // it is no failure, like fs.SkipDir
+var Continue = errors.New("consumers.Continue is valid only in a subscriber with RetryFor, and without another error")
 
 // The errors that the results of Later and DeadLetter wrap. Use them with errors.Is to test a handler.
 var (

@@ -136,7 +136,8 @@ func WithMetadata(m event.Metadata) CommandOption {
 //   - If an earlier call for the same event has sent a command to the stream, and that command was accepted, it
 //     remains the only one. Do returns no error, and Result.Replayed is true. If the two commands differ, the Result
 //     has no state and no events.
-//   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected.
+//   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected. So does
+//     every command of a call that returns [consumers.Continue].
 //
 // If a subscriber's handler continues after a rejection, by sending another command or by returning a result that does
 // not wrap the rejection, the rejection is final. Later calls for the event get its code again, without its message and
@@ -287,6 +288,7 @@ func (c *Client[S]) send(
 		}
 
 		caused.Link(&cmd)
+		caused.Sending()
 	}
 	if events != nil {
 		cmd.Origin = "" // Await follows the chain that begins with this command.
@@ -328,6 +330,10 @@ func (c *Client[S]) send(
 		err := consumers.DeadLetter(fmt.Errorf("%s: %s", outcome.Code, outcome.Message))
 		caused.Hold(&cmd, outcome.Hold, wrap(err))
 		return result, last, wrap(err)
+	}
+
+	if caused != nil && !outcome.Replayed {
+		caused.Decided()
 	}
 
 	isReused := outcome.Code == wire.CodeCommandIDReused

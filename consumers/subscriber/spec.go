@@ -30,22 +30,30 @@ type Spec struct {
 	// ends. If a handler still does not return, its event is dead-lettered or, with RetryFor, waits until it has
 	// returned.
 	Timeout time.Duration
+	// Concurrency limits the calls in progress in each partition, from 1 to 1,000. With 0, the limit is 16 or, if there
+	// is a RetryKey, the larger of 64 and KeyConcurrency. Without RetryFor, a partition makes at most 100 calls at once.
+	Concurrency int
 
-	// RetryFor makes a failing event wait for at most this time, while the events of other keys continue. Set it if the
+	// RetryFor makes a failing event wait for at most this time, while other streams continue. Set it if the
 	// handlers call another system. The pause between two attempts doubles from a second to five minutes. If the last
-	// attempt fails, too, the event's stream is dead-lettered.
+	// attempt fails, too, the event's stream is dead-lettered. [consumers.Continue] needs RetryFor.
 	//
 	// If RetryFor is 0, a failing event is retried until it succeeds, and the other events of its partition wait. That
 	// needs fewer writes to PostgreSQL.
 	RetryFor time.Duration
-	// RetryKey names what the handlers depend on for an event, such as the customer whose webhook they call. While an
-	// event fails, the other events of its key wait without a call, and an endpoint that hangs gets only a few calls.
+	// RetryKey names what the handlers depend on for an event, such as the customer whose webhook they call. A key is
+	// failing once the events of three different streams have begun to fail, with no success between them. Its events
+	// then wait, except for one probe after each pause, until a call succeeds. Each partition decides that by itself.
 	// Events with the same key are not ordered, unless they have the same stream.
 	//
 	// RetryKey needs RetryFor, and must be a pure function. The result can have any length. Operators see its first 200
 	// bytes, so it must not be personal data. Each tenant has separate keys. If RetryKey is nil or returns "", the key
 	// is the event's stream.
 	RetryKey func(*event.Recorded) string
+	// KeyConcurrency limits the calls in progress for one key in each partition, from 1 to 1,000. With 0, the limit is 4.
+	// It needs RetryKey, and must not exceed a Concurrency that is set. Keep it well below Concurrency if there are
+	// several keys, so that an endpoint that hangs leaves room for the others.
+	KeyConcurrency int
 	// MaxWaiting is the number of waiting events in one partition at which the subscriber stops reading that partition,
 	// so that a general outage does not copy the log to PostgreSQL. It needs RetryFor. The default is 100,000.
 	MaxWaiting int

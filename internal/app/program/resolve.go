@@ -327,6 +327,9 @@ func (r *resolver) addSubscriber(part Part) error {
 	return r.reserveName("this program", "subscriber", resolved.Name)
 }
 
+// maxConcurrency limits the calls of a subscriber in one partition, because each search for due events lists them all.
+const maxConcurrency = 1000
+
 // checkSubscriber checks the settings of a subscriber that handles the given types of events.
 func checkSubscriber(spec subscriber.Spec, events []string) error {
 	switch {
@@ -338,6 +341,17 @@ func checkSubscriber(spec subscriber.Spec, events []string) error {
 		return errors.New("it sets RetryKey or MaxWaiting, which need RetryFor")
 	case spec.MaxWaiting < 0:
 		return fmt.Errorf("its MaxWaiting is %d; it must be positive, or 0 for the default", spec.MaxWaiting)
+	case spec.Concurrency < 0 || spec.Concurrency > maxConcurrency:
+		return fmt.Errorf("its Concurrency is %d; it must be from 1 to %d, or 0 for the default",
+			spec.Concurrency, maxConcurrency)
+	case spec.KeyConcurrency < 0 || spec.KeyConcurrency > maxConcurrency:
+		return fmt.Errorf("its KeyConcurrency is %d; it must be from 1 to %d, or 0 for the default",
+			spec.KeyConcurrency, maxConcurrency)
+	case spec.KeyConcurrency > 0 && spec.RetryKey == nil:
+		return errors.New("it sets KeyConcurrency, which needs RetryKey")
+	case spec.Concurrency > 0 && spec.KeyConcurrency > spec.Concurrency:
+		return fmt.Errorf("its KeyConcurrency is %d, which exceeds its Concurrency of %d",
+			spec.KeyConcurrency, spec.Concurrency)
 	case spec.StoresPersonalData && !slices.Contains(events, personal.ForgottenType):
 		return errors.New("it sets StoresPersonalData, but would not notice an erasure: add a handler for " +
 			"*decider.Forgotten")

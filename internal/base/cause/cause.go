@@ -35,6 +35,8 @@ type Cause struct {
 	claims map[event.Address]string
 	// held is the first command that was held.
 	held HeldCommand
+	// hasCommands is true if the handler has tried to send a command, and hasDecisions if one was no repetition.
+	hasCommands, hasDecisions bool
 }
 
 // usedUp differs from the content of every command.
@@ -141,6 +143,34 @@ func (c *Cause) Accepted(address event.Address) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.claims[address] = usedUp
+}
+
+// HasClaims reports whether a command of the call has had no ID of its own.
+func (c *Cause) HasClaims() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.claims) > 0
+}
+
+// Sending records that the handler tries to send a command.
+func (c *Cause) Sending() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.hasCommands = true
+}
+
+// Decided records that a command has been accepted or rejected for the first time.
+func (c *Cause) Decided() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.hasDecisions = true
+}
+
+// HasOnlyRepeated reports whether the call has had commands, and none of them has got a new decision.
+func (c *Cause) HasOnlyRepeated() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hasCommands && !c.hasDecisions
 }
 
 // finalError is the result of Final.

@@ -20,7 +20,8 @@ const (
 	Later
 	// Unavailable means that a server has failed, which says nothing about the input.
 	Unavailable
-	// DeadLetter means consumers.DeadLetter, a panic or a *HangError.
+	// DeadLetter means consumers.DeadLetter, a panic or a *HangError. It also means consumers.Continue, which is a
+	// mistake unless the engine has recognized it before.
 	DeadLetter
 	// Failed means any other error. Each kind of consumer decides what follows.
 	Failed
@@ -33,7 +34,7 @@ func ResultOf(err error) Result {
 	switch {
 	case err == nil:
 		return Done
-	case hangs, IsPanic(err), errors.Is(err, consumers.ErrDeadLetter):
+	case hangs, IsPanic(err), errors.Is(err, consumers.ErrDeadLetter), errors.Is(err, consumers.Continue):
 		return DeadLetter
 	case errors.Is(err, consumers.ErrLater):
 		return Later

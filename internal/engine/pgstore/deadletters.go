@@ -78,7 +78,7 @@ func (s *Store) Retry(ctx context.Context, selection Selection) (int, error) {
 		return 0, s.wrapError("mark dead letters", err)
 	}
 
-	due, err := s.pool.Exec(ctx, `UPDATE {meta}.waiting SET due_at = '-infinity'`+whereSelected+` AND attempts > 0`,
+	due, err := s.pool.Exec(ctx, `UPDATE {meta}.waiting SET due_at = '-infinity'`+whereSelected+` AND reason <> ''`,
 		selection.args()...)
 	if err != nil {
 		return 0, s.wrapError("mark waiting events", err)

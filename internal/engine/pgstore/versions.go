@@ -231,7 +231,9 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 }
 
 // progressTables are the tables whose rows refer to offsets in a log.
-var progressTables = []string{"checkpoints", "dead_letters", "waiting", "dropped", "holds", "rejections"}
+var progressTables = []string{
+	"checkpoints", "dead_letters", "waiting", "key_failures", "dropped", "holds", "rejections",
+}
 
 // deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.
 func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {

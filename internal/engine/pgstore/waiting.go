@@ -19,16 +19,18 @@ import (
 // waiting events of a partition first locks the row of its checkpoint, and keeps these invariants:
 //
 //   - Only the first waiting event of a stream has a due_at.
-//   - A key is failing while one of its events has attempts. Its events without attempts are then due at infinity.
+//   - While a key is failing (keys.go), its events without attempts are due at infinity, so that the search for due
+//     events need not read them. An event that is due at -infinity is called even if its key is failing.
 //   - No waiting event follows a dead letter of its stream.
 
 // The parameters $1 to $5 of these statements are the primary key of the partition's checkpoint.
 const (
 	inPartition = ` consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 `
 
-	// keyIsFailing is a condition on the waiting event w.
-	keyIsFailing = `EXISTS (SELECT FROM {meta}.waiting f WHERE f.attempts > 0
-		AND (f.consumer, f.aggregate, f.partition, f.key) = (w.consumer, w.aggregate, w.partition, w.key))`
+	// wasCalled is true for a waiting event whose call has failed or has continued. ownReason is NULL for any other.
+	wasCalled = `(reason <> '' OR continuations > 0)`
+	ownReason = `CASE WHEN reason <> '' THEN reason
+		WHEN continuations > 0 THEN 'its handler has more work after call ' || continuations END`
 
 	// selectedStreams are the streams in $6, or all streams if $6 is NULL.
 	selectedStreams = `coalesce($6::text[], ARRAY(SELECT DISTINCT stream FROM {meta}.waiting WHERE` + inPartition + `))`
@@ -40,15 +42,6 @@ const (
 			SELECT (SELECT min("offset") FROM {meta}.waiting WHERE consumer = $1 AND aggregate = $3 AND stream = name)
 			FROM unnest(` + selectedStreams + `) AS name))`
 
-	// blockKeys makes the events of the keys in $6 wait without a call.
-	blockKeys = `UPDATE {meta}.waiting w SET due_at = 'infinity'
-		WHERE` + inPartition + `AND due_at = '-infinity' AND attempts = 0 AND key = ANY ($6::text[]) AND ` + keyIsFailing
-
-	// releaseKeys makes the events of the keys in $6 due, unless their key still fails. NULL selects all keys.
-	releaseKeys = `UPDATE {meta}.waiting w SET due_at = '-infinity'
-		WHERE` + inPartition + `AND due_at = 'infinity' AND ($6::text[] IS NULL OR key = ANY ($6)) AND NOT ` +
-		keyIsFailing
-
 	// deadLetterStreams turns the events of the selected streams into dead letters. $7 marks them for a retry.
 	deadLetterStreams = `WITH moved AS (
 			DELETE FROM {meta}.waiting WHERE` + inPartition + `AND stream = ANY (` + selectedStreams + `) RETURNING *
@@ -56,7 +49,8 @@ const (
 		INSERT INTO {meta}.dead_letters
 			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, dead_lettered_at)
 		SELECT consumer, version, aggregate, source, partition, "offset", stream,
-			CASE WHEN attempts > 0 THEN reason ELSE 'behind an earlier event of its stream' END, attempts, $7, now()
+			coalesce(` + ownReason + `, 'behind an earlier event of its stream'),
+			greatest(attempts, ` + wasCalled + `::integer), $7, now()
 		FROM moved ON CONFLICT DO NOTHING`
 )
 
@@ -198,46 +192,95 @@ func (q Queue) Unhandled(ctx context.Context) (unhandled runner.Unhandled, err e
 	return unhandled, q.session.sink.wrapError(ctx, "list the unhandled events", err)
 }
 
-// Attempt is the result of a call for a waiting event.
-type Attempt struct {
+// Call is a waiting event that is due.
+type Call struct {
 	runner.WaitingEvent
-	// Reason is the error of the call, or "" if the event has been handled.
+	// HasFailed is false for an untried event.
+	HasFailed bool
+	// IsProbe is true if the call tests a failing key.
+	IsProbe bool
+}
+
+// KeyResult is what a call has shown about its key. The zero value means nothing, as for an event that is invalid.
+type KeyResult int
+
+// The values of KeyResult.
+const (
+	KeyWorked KeyResult = iota + 1
+	KeyFailed
+)
+
+// Attempt is the result of a Call.
+type Attempt struct {
+	Call
+	EndedAt time.Time
+	// Reason is the error of the call, or "" if it has succeeded.
 	Reason string
-	// RetryAt is when an event that has failed is due again. If it is zero, the event's stream is dead-lettered.
-	RetryAt time.Time
+	// RetryAt is when the event is due again, after a failure or to continue its work. If it is zero, the event has
+	// been handled or, if there is a Reason, its stream is dead-lettered.
+	RetryAt   time.Time
+	KeyResult KeyResult
+	// After a failed probe, the key's events that began to wait up to ExpiresUpTo get their last attempt. The zero
+	// time selects none.
+	ExpiresUpTo time.Time
 }
 
 // Demand selects the events that may be called next.
 type Demand struct {
 	Now   time.Time
 	Limit int
-	// The events with the Running offsets and those of the BusyKeys are left out. So are all retries if SkipRetries is
-	// set.
-	Running     []int64
-	BusyKeys    []string
-	SkipRetries bool
-	// ReviewsKeys makes the events of all keys due that have stopped failing. Attempts usually do that, but not if a
+	// The events with the Running offsets and those of the BusyKeys are left out, and so are the failed events of the
+	// RetryingKeys. SkipRetries leaves out all failed events and all probes.
+	Running      []int64
+	BusyKeys     []string
+	RetryingKeys []string
+	SkipRetries  bool
+	// ReviewsKeys releases all keys that have no failed event. Attempts usually do that, but not after a seek, or if a
 	// former owner of the partition has stored a failure of the same event.
 	ReviewsKeys bool
 }
 
-// Exchange stores the results of attempts, and returns the next events that are due. isEmpty is true if no event waits.
-func (q Queue) Exchange(
-	ctx context.Context, attempts []Attempt, demand Demand,
-) (due []runner.WaitingEvent, isEmpty bool, err error) {
+// selectCalls selects the calls for a Demand, whose fields are the parameters from $6 on. Its three parts are the
+// ordinary calls, the probes of untried events, and the probes of keys that have no untried event. The newest untried
+// event is probed, because it has the least in common with the events that have failed.
+const (
+	selectCalls = `SELECT "offset", stream, key, record, waiting_since, attempts, failed_at IS NOT NULL, is_probe FROM (
+			(SELECT w.*, false AS is_probe, due_at AS call_at FROM {meta}.waiting w
+				WHERE` + inPartition + `AND due_at <= $6 AND ` + isIdle + ` AND ` + keyHasRoom + `
+					AND (failed_at IS NULL OR (NOT $11 AND ` + keyMayRetry + `))
+					AND (due_at = '-infinity' OR NOT ` + keyIsFailing + `)
+				ORDER BY due_at, "offset" LIMIT $7)
+			UNION ALL
+			SELECT probe.*, true, ` + untriedProbeAt + `
+				FROM (` + keysToProbe + ` AND ` + untriedProbeAt + ` <= $6) k,
+					LATERAL (SELECT *` + untriedOfKey + nextProbe + `) probe
+			UNION ALL
+			SELECT probe.*, true, ` + failedProbeAt + `
+				FROM (` + keysToProbe + ` AND ` + failedProbeAt + ` <= $6 AND ` + keyMayRetry + `
+						AND NOT EXISTS (SELECT` + untriedOfKey + `AND ` + isIdle + `)) k,
+					LATERAL (SELECT *` + failedOfKey + nextProbe + `) probe
+		) calls ORDER BY call_at, "offset" LIMIT $7`
+
+	isIdle      = `"offset" <> ALL (coalesce($8::bigint[], '{}'))`
+	keyHasRoom  = `key <> ALL (coalesce($9::text[], '{}'))`
+	keyMayRetry = `key <> ALL (coalesce($10::text[], '{}'))`
+	keysToProbe = `SELECT * FROM {meta}.key_failures k WHERE` + inPartition + `AND failing AND NOT $11 AND ` + keyHasRoom
+	nextProbe   = `AND w.due_at <> '-infinity' AND ` + isIdle + ` ORDER BY w.failed_at, "offset" DESC LIMIT 1`
+)
+
+// Exchange stores the results of attempts, and returns the next calls. isEmpty is true if no event waits.
+func (q Queue) Exchange(ctx context.Context, attempts []Attempt, demand Demand) (due []Call, isEmpty bool, err error) {
 	err = q.change(ctx, "update the waiting events", func(statements *pgx.Batch) {
+		q.queueKeyResults(statements, attempts)
 		q.queueAttempts(statements, attempts)
 		if demand.ReviewsKeys {
-			q.session.queue(statements, releaseKeys, nil)
+			q.queueReview(statements, nil)
 		}
 
-		q.session.queue(statements, `SELECT "offset", stream, key, record, waiting_since, attempts FROM {meta}.waiting
-			WHERE`+inPartition+`AND due_at <= $6 AND "offset" <> ALL (coalesce($7::bigint[], '{}'))
-				AND key <> ALL (coalesce($8::text[], '{}')) AND (attempts = 0 OR NOT $9)
-			ORDER BY due_at, "offset" LIMIT $10`,
-			demand.Now, demand.Running, demand.BusyKeys, demand.SkipRetries, demand.Limit,
+		q.session.queue(statements, selectCalls,
+			demand.Now, demand.Limit, demand.Running, demand.BusyKeys, demand.RetryingKeys, demand.SkipRetries,
 		).Query(func(rows pgx.Rows) (err error) {
-			due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[runner.WaitingEvent])
+			due, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Call])
 			return err
 		})
 		q.session.queue(statements, `SELECT NOT EXISTS (SELECT FROM {meta}.waiting WHERE`+inPartition+`)`).
@@ -246,30 +289,23 @@ func (q Queue) Exchange(
 	return due, isEmpty, err
 }
 
-// queueAttempts queues the statements that store the results of attempts.
+// queueAttempts queues the statements that store what becomes of the events of attempts.
 func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 	var handled []int64
-	var handledStreams, deadStreams, failingKeys, recoveredKeys, releasedKeys []string
+	var handledStreams, deadStreams, deadKeys []string
 	for _, attempt := range attempts {
-		if attempt.Reason == "" {
+		switch {
+		case attempt.Reason == "" && attempt.RetryAt.IsZero():
 			handled = append(handled, attempt.Offset)
 			handledStreams = append(handledStreams, string(attempt.Stream))
-			if attempt.Attempts > 0 {
-				recoveredKeys = append(recoveredKeys, attempt.Key)
-				releasedKeys = append(releasedKeys, attempt.Key)
-			}
-
-			continue
-		}
-
-		q.session.queue(statements, `UPDATE {meta}.waiting SET attempts = $7, reason = $8, due_at = $9
-			WHERE`+inPartition+`AND "offset" = $6 AND due_at IS NOT NULL`,
-			attempt.Offset, attempt.Attempts+1, projection.CleanText(attempt.Reason), attempt.RetryAt)
-		if attempt.RetryAt.IsZero() {
+		case attempt.Reason == "":
+			q.queueContinuation(statements, attempt)
+		case attempt.RetryAt.IsZero():
+			q.queueFailure(statements, attempt)
 			deadStreams = append(deadStreams, string(attempt.Stream))
-			releasedKeys = append(releasedKeys, attempt.Key)
-		} else {
-			failingKeys = append(failingKeys, attempt.Key)
+			deadKeys = append(deadKeys, attempt.Key)
+		default:
+			q.queueFailure(statements, attempt)
 		}
 	}
 
@@ -284,20 +320,34 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 		// The rest of an operator's retry must not go on, or the stream would be retried for ever.
 		q.session.queue(statements,
 			`UPDATE {meta}.dead_letters SET retry = false WHERE`+inPartition+`AND stream = ANY ($6)`, deadStreams)
-	}
-	if len(recoveredKeys) > 0 { // The other failed events of these keys need not wait for their pauses.
-		q.session.queue(statements, `UPDATE {meta}.waiting SET due_at = '-infinity'
-			WHERE`+inPartition+`AND attempts > 0 AND key = ANY ($6)`, recoveredKeys)
-	}
-	if len(failingKeys) > 0 {
-		q.session.queue(statements, blockKeys, failingKeys)
-	}
-	if len(releasedKeys) > 0 {
-		q.session.queue(statements, releaseKeys, releasedKeys)
+		q.queueReview(statements, deadKeys)
 	}
 }
 
-// dropWaiting turns the selected streams into dead letters if their first waiting event has failed, so that an operator
+// queueFailure stores a failed call. A probe is no attempt, so an outage does not lengthen the event's own pauses.
+func (q Queue) queueFailure(statements *pgx.Batch, failure Attempt) {
+	attempts := failure.Attempts
+	if !failure.IsProbe {
+		attempts++
+	}
+
+	q.session.queue(statements, `UPDATE {meta}.waiting w SET attempts = $7, reason = $8, failed_at = $9,
+			due_at = CASE WHEN $7::integer = 0 AND `+keyIsFailing+` THEN 'infinity' ELSE $10::timestamptz END
+		WHERE`+inPartition+`AND "offset" = $6 AND due_at IS NOT NULL`,
+		failure.Offset, attempts, projection.CleanText(failure.Reason), failure.EndedAt, failure.RetryAt)
+}
+
+// queueContinuation makes an event untried again. RetryFor also begins anew for the later events of its stream, which
+// would otherwise have no time left for a retry after long work.
+func (q Queue) queueContinuation(statements *pgx.Batch, attempt Attempt) {
+	q.session.queue(statements, `UPDATE {meta}.waiting
+		SET attempts = 0, reason = '', failed_at = NULL, continuations = continuations + 1, due_at = $7
+		WHERE`+inPartition+`AND "offset" = $6 AND due_at IS NOT NULL`, attempt.Offset, attempt.RetryAt)
+	q.session.queue(statements, `UPDATE {meta}.waiting SET waiting_since = $7 WHERE`+inPartition+`AND stream = $6`,
+		string(attempt.Stream), attempt.EndedAt)
+}
+
+// dropWaiting turns the selected streams into dead letters if their first waiting event was called, so that an operator
 // can drop that event. If the selection has no stream, it turns all waiting events into dead letters.
 func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection) error {
 	var streams []string
@@ -308,7 +358,7 @@ func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection)
 	rows, _ := tx.Query(ctx, s.SQL(`SELECT consumer, version, aggregate, source, partition FROM {meta}.checkpoints
 		WHERE (consumer, version, aggregate, source, partition) IN (
 			SELECT consumer, version, aggregate, source, partition FROM {meta}.waiting`+whereSelected+`
-				AND (attempts > 0 OR $4 = ''))
+				AND (`+wasCalled+` OR $4 = ''))
 		ORDER BY aggregate, partition FOR UPDATE`), selection.args()...)
 	keys, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]any, error) { return row.Values() })
 	if err != nil {
@@ -319,7 +369,8 @@ func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection)
 		var statements pgx.Batch
 		key = key[:len(key):len(key)]
 		statements.Queue(s.SQL(deadLetterStreams), append(key, streams, false)...)
-		statements.Queue(s.SQL(releaseKeys), append(key, nil)...)
+		statements.Queue(s.SQL(deleteStaleFailures), append(key, nil)...)
+		statements.Queue(s.SQL(unblockEvents), append(key, nil)...)
 		if err := tx.SendBatch(ctx, &statements).Close(); err != nil {
 			return err
 		}
@@ -336,26 +387,27 @@ type WaitingStream struct {
 	Events, Attempts    int
 	Reason              string
 	Since               time.Time
-	// RetryAt is nil unless the stream's first event has failed, and is not due yet.
+	// RetryAt is nil if the stream's first event is due at once, or if its key is failing.
 	RetryAt *time.Time
 }
 
-// WaitingStreams returns the selected streams whose first waiting event has failed, oldest first, and at most limit for
+// WaitingStreams returns the selected streams whose first waiting event was called, oldest first, and at most limit for
 // each subscriber. If the selection has a stream, that stream is also returned if it waits for another reason.
 func (s *Store) WaitingStreams(ctx context.Context, selection Selection, limit int) ([]WaitingStream, error) {
 	rows, _ := s.pool.Query(ctx, `SELECT consumer, aggregate, stream, key,
 			(SELECT count(*) FROM {meta}.waiting o
 				WHERE (o.consumer, o.aggregate, o.stream) = (w.consumer, w.aggregate, w.stream)),
 			attempts,
-			coalesce(nullif(reason, ''),
-				(SELECT 'a call for another event of its key has failed: ' || f.reason FROM {meta}.waiting f
-					WHERE (f.consumer, f.aggregate, f.partition, f.key) = (w.consumer, w.aggregate, w.partition, w.key)
-						AND f.attempts > 0 LIMIT 1),
+			coalesce(`+ownReason+`,
+				(SELECT 'its key is failing; the call for ' || failed.stream || ' has failed: ' || failed.reason
+					FROM {meta}.key_failures k,
+						LATERAL (SELECT stream, reason`+failedOfKey+`ORDER BY w.failed_at DESC LIMIT 1) failed
+					WHERE k.failing AND`+isSameKey+`),
 				'its call is due or in progress'),
-			waiting_since, CASE WHEN isfinite(due_at) THEN due_at END
+			waiting_since, CASE WHEN isfinite(due_at) AND NOT `+keyIsFailing+` THEN due_at END
 		FROM (
 			SELECT *, row_number() OVER (PARTITION BY consumer ORDER BY waiting_since, stream) AS place
-			FROM {meta}.waiting`+whereSelected+` AND due_at IS NOT NULL AND (attempts > 0 OR $4 <> '')
+			FROM {meta}.waiting`+whereSelected+` AND due_at IS NOT NULL AND (`+wasCalled+` OR $4 <> '')
 		) w WHERE place <= $5 ORDER BY consumer, place`, append(selection.args(), limit)...)
 	streams, err := pgx.CollectRows(rows, pgx.RowToStructByPos[WaitingStream])
 	return streams, s.wrapError("list the waiting streams", err)

@@ -47,6 +47,19 @@ type Backlog struct {
 	First int64
 	// Problem is the reason why no waiting event can be handled, or "".
 	Problem string
+	// FailingKeys contains the keys that have been failing for the longest time. It must not be modified.
+	FailingKeys []FailingKey
+}
+
+// FailingKey is a key of a subscriber whose events in one partition get only probes.
+type FailingKey struct {
+	Key string
+	// Aggregate, Stream and Reason describe a call that has failed.
+	Aggregate string
+	Stream    event.StreamKey
+	Reason    string
+	Since     time.Time
+	Probes    int
 }
 
 // maxRepeatAge is the age up to which events are handled again without an operator, after a failover of PostgreSQL. A

@@ -108,11 +108,12 @@ func (b *Batch) RecordAt(offset int64) *kgo.Record {
 type WaitingEvent struct {
 	Offset int64
 	Stream event.StreamKey
-	// Key is the same for the events that wait while one of them fails.
+	// Key is the same for the events whose calls depend on the same system.
 	Key string
 	// Record is an encoded copy of the event's record.
 	Record []byte
-	// Since is when the event was read. Attempts counts the failed calls.
+	// Since is when the event was read, or its stream has last continued. Attempts counts the failed calls since
+	// then, except for probes.
 	Since    time.Time
 	Attempts int
 }

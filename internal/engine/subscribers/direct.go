@@ -14,9 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
-// maxConcurrentStreams is how many streams of a partition are handled at the same time, unless the subscriber has keys.
-const maxConcurrentStreams = 16
-
 // directSession is the session of a subscriber without RetryFor. It calls the handlers for the events of a batch, and
 // then stores the progress in the embedded session.
 type directSession struct {
@@ -70,7 +67,7 @@ func (s *directSession) Apply(ctx context.Context, batch *runner.Batch) error {
 	}
 
 	var calls errgroup.Group // without a context: one failure does not end the calls for other streams
-	calls.SetLimit(maxConcurrentStreams)
+	calls.SetLimit(s.subscriber.concurrency())
 	var rejections []error // guarded by s.mu
 	for _, events := range streams {
 		calls.Go(func() error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -26,10 +27,8 @@ import (
 )
 
 const (
-	// A subscriber with keys has at most maxKeyedCalls calls in each partition, and maxCallsPerKey for one key. So a
-	// few endpoints that hang leave room for the others, even before their calls have timed out.
-	maxKeyedCalls  = 64
-	maxCallsPerKey = 4
+	// continuePause is the pause after consumers.Continue. It limits the load from a handler that never finishes.
+	continuePause = 100 * time.Millisecond
 	// The pause between two attempts at an event doubles from the minimum to the maximum.
 	minRetryPause = time.Second
 	maxRetryPause = 5 * time.Minute
@@ -53,7 +52,6 @@ type dispatcher struct {
 	partition  runner.Partition
 	seek       topology.Seek
 	now        func() time.Time
-	maxCalls   int
 
 	// wake signals that events have been added. Its capacity is 1.
 	wake chan struct{}
@@ -66,8 +64,8 @@ type dispatcher struct {
 	lastErr atomic.Pointer[error]
 
 	// The following fields belong to the goroutine.
-	running    map[int64]runner.WaitingEvent // the events whose handlers have not returned, by offset
-	results    []pgstore.Attempt             // the results that have not been stored
+	running    map[int64]pgstore.Call // the events whose handlers have not returned, by offset
+	results    []pgstore.Attempt      // the results that have not been stored
 	calls      sync.WaitGroup
 	reviewedAt time.Time
 }
@@ -90,14 +88,10 @@ func startDispatcher(
 		partition:  p,
 		seek:       seek,
 		now:        now,
-		maxCalls:   maxConcurrentStreams,
 		wake:       make(chan struct{}, 1),
-		ended:      make(chan callResult, 2*maxKeyedCalls),
+		ended:      make(chan callResult, 2*s.concurrency()),
 		done:       make(chan struct{}),
-		running:    map[int64]runner.WaitingEvent{},
-	}
-	if s.RetryKey != nil {
-		d.maxCalls = maxKeyedCalls
+		running:    map[int64]pgstore.Call{},
 	}
 
 	var ctx context.Context
@@ -158,15 +152,9 @@ func (d *dispatcher) run(ctx context.Context) {
 
 // demand describes the events for which there is room.
 func (d *dispatcher) demand() pgstore.Demand {
-	demand := pgstore.Demand{Now: d.now(), Limit: d.maxCalls - len(d.running)}
-	for offset, e := range d.running {
-		demand.Running = append(demand.Running, offset)
-		if d.isKeyBusy(e.Key) && !slices.Contains(demand.BusyKeys, e.Key) {
-			demand.BusyKeys = append(demand.BusyKeys, e.Key)
-		}
-	}
-
-	demand.SkipRetries = d.hasManyRetries()
+	demand := newLimits(d.subscriber, d.running).demand()
+	demand.Now = d.now()
+	demand.Running = slices.Collect(maps.Keys(d.running))
 	if time.Since(d.reviewedAt) >= reviewInterval {
 		demand.ReviewsKeys = true
 		d.reviewedAt = time.Now()
@@ -175,29 +163,10 @@ func (d *dispatcher) demand() pgstore.Demand {
 	return demand
 }
 
-func (d *dispatcher) isKeyBusy(key string) bool {
-	return d.countRunning(func(e runner.WaitingEvent) bool { return e.Key == key }) >= maxCallsPerKey
-}
-
-// hasManyRetries reports whether retries use half of the room for calls. Endpoints that have failed get no more.
-func (d *dispatcher) hasManyRetries() bool {
-	return d.countRunning(func(e runner.WaitingEvent) bool { return e.Attempts > 0 }) >= d.maxCalls/2
-}
-
-func (d *dispatcher) countRunning(matches func(runner.WaitingEvent) bool) (count int) {
-	for _, e := range d.running {
-		if matches(e) {
-			count++
-		}
-	}
-
-	return count
-}
-
 // exchange stores the results, and returns the events that are due.
 func (d *dispatcher) exchange(
 	ctx context.Context, demand pgstore.Demand,
-) (due []runner.WaitingEvent, isEmpty bool, err error) {
+) (due []pgstore.Call, isEmpty bool, err error) {
 	exchangeCtx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 
@@ -217,14 +186,16 @@ func (d *dispatcher) exchange(
 }
 
 // start starts calls, as far as the limits allow, and reports whether it has started one for every event.
-func (d *dispatcher) start(ctx context.Context, due []runner.WaitingEvent) (allStarted bool) {
+func (d *dispatcher) start(ctx context.Context, due []pgstore.Call) (allStarted bool) {
 	allStarted = true
+	limits := newLimits(d.subscriber, d.running)
 	for _, e := range due {
-		if d.isKeyBusy(e.Key) || (e.Attempts > 0 && d.hasManyRetries()) {
+		if !limits.fits(e) {
 			allStarted = false
 			continue
 		}
 
+		limits.take(e)
 		d.running[e.Offset] = e
 		d.calls.Go(func() { d.call(ctx, e) })
 	}
@@ -258,8 +229,19 @@ func (d *dispatcher) addResult(result callResult) {
 	if !result.hangs {
 		delete(d.running, result.offset)
 	}
-	if result.attempt != nil {
-		d.results = append(d.results, *result.attempt)
+	if result.attempt == nil {
+		return
+	}
+
+	d.results = append(d.results, *result.attempt)
+
+	// A probe that has timed out, or whose key is released, no longer keeps other calls from its key.
+	for offset, call := range d.running {
+		isReleased := call.Key == result.attempt.Key && result.attempt.KeyResult == pgstore.KeyWorked
+		if offset == result.offset || isReleased {
+			call.IsProbe = false
+			d.running[offset] = call
+		}
 	}
 }
 
@@ -279,7 +261,7 @@ func (d *dispatcher) drain(callsCtx context.Context, cancelCalls context.CancelF
 }
 
 // call handles a waiting event, and sends the result to d.ended. It runs in the goroutine of the call.
-func (d *dispatcher) call(ctx context.Context, waiting runner.WaitingEvent) {
+func (d *dispatcher) call(ctx context.Context, waiting pgstore.Call) {
 	err := d.decodeAndHandle(ctx, waiting)
 	if err != nil && ctx.Err() != nil { // The call was interrupted, which says nothing about the event.
 		d.ended <- callResult{offset: waiting.Offset}
@@ -289,6 +271,10 @@ func (d *dispatcher) call(ctx context.Context, waiting runner.WaitingEvent) {
 	hang, hangs := errors.AsType[*usercode.HangError](err)
 	if !hangs {
 		d.ended <- callResult{offset: waiting.Offset, attempt: d.attemptOf(waiting, err)}
+		if errors.Is(err, errContinues) {
+			time.AfterFunc(continuePause, d.signal)
+		}
+
 		return
 	}
 
@@ -301,7 +287,6 @@ func (d *dispatcher) call(ctx context.Context, waiting runner.WaitingEvent) {
 	select {
 	case err := <-hang.Returned:
 		if err == nil {
-			waiting.Attempts++
 			late.attempt = d.attemptOf(waiting, nil)
 		}
 	case <-ctx.Done():
@@ -310,8 +295,8 @@ func (d *dispatcher) call(ctx context.Context, waiting runner.WaitingEvent) {
 	d.ended <- late
 }
 
-func (d *dispatcher) decodeAndHandle(ctx context.Context, waiting runner.WaitingEvent) error {
-	envelope, err := parseWaiting(d.partition, waiting)
+func (d *dispatcher) decodeAndHandle(ctx context.Context, waiting pgstore.Call) error {
+	envelope, err := parseWaiting(d.partition, waiting.WaitingEvent)
 	if err != nil {
 		return consumers.DeadLetter(err)
 	}
@@ -342,10 +327,15 @@ func (d *dispatcher) decodeAndHandle(ctx context.Context, waiting runner.Waiting
 }
 
 // attemptOf returns what becomes of a waiting event after a call.
-func (d *dispatcher) attemptOf(waiting runner.WaitingEvent, err error) *pgstore.Attempt {
-	attempt := &pgstore.Attempt{WaitingEvent: waiting}
+func (d *dispatcher) attemptOf(waiting pgstore.Call, err error) *pgstore.Attempt {
+	now := d.now()
+	attempt := &pgstore.Attempt{Call: waiting, EndedAt: now, KeyResult: keyResultOf(err)}
 	attempt.Record = nil
 	if err == nil {
+		return attempt
+	}
+	if errors.Is(err, errContinues) {
+		attempt.RetryAt = now.Add(continuePause)
 		return attempt
 	}
 
@@ -355,10 +345,14 @@ func (d *dispatcher) attemptOf(waiting runner.WaitingEvent, err error) *pgstore.
 		reason = "an error without a text"
 	}
 
-	now := d.now()
+	result := usercode.ResultOf(err)
+	if result != usercode.Unavailable {
+		attempt.ExpiresUpTo = now.Add(-d.subscriber.RetryFor)
+	}
+
 	remaining := waiting.Since.Add(d.subscriber.RetryFor).Sub(now)
 	pause := backoff.Pause(minRetryPause, maxRetryPause, waiting.Attempts)
-	switch result := usercode.ResultOf(err); {
+	switch {
 	case result == usercode.DeadLetter:
 	case result == usercode.Unavailable:
 		attempt.RetryAt = now.Add(pause)
@@ -373,13 +367,25 @@ func (d *dispatcher) attemptOf(waiting runner.WaitingEvent, err error) *pgstore.
 	return attempt
 }
 
+// keyResultOf returns what the error of a call shows about the system that the event's key names.
+func keyResultOf(err error) pgstore.KeyResult {
+	switch {
+	case err == nil, errors.Is(err, errContinues), errors.Is(err, errNoProgress):
+		return pgstore.KeyWorked
+	case usercode.ResultOf(err) == usercode.DeadLetter:
+		return 0
+	default:
+		return pgstore.KeyFailed
+	}
+}
+
 // logFailure logs a dead letter, and the first failure of an event.
 func (d *dispatcher) logFailure(attempt *pgstore.Attempt) {
 	log := d.subscriber.Log.With("consumer", d.subscriber.Name, "partition", d.partition.String(),
 		"stream", attempt.Stream, "offset", attempt.Offset, "error", attempt.Reason)
 	if attempt.RetryAt.IsZero() {
 		log.Error("a subscriber has failed; the event's stream is dead-lettered")
-	} else if attempt.Attempts == 0 {
-		log.Warn("a subscriber has failed; the event's key waits for a retry", "key", attempt.Key)
+	} else if !attempt.HasFailed {
+		log.Warn("a subscriber has failed; the event's stream waits for a retry", "key", attempt.Key)
 	}
 }

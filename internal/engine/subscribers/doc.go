@@ -5,8 +5,8 @@
 //
 // With RetryFor, a session stores the events of a batch as waiting events, in the transaction of the checkpoint
 // (queued.go). The partition's dispatcher calls the handlers for those that are due, and deletes them afterwards
-// (dispatcher.go). So no call holds up the partition. pgstore/waiting.go has the invariants, and docs/adr/0065 the
-// reasons.
+// (dispatcher.go). So no call holds up the partition. pgstore/waiting.go has the invariants, pgstore/keys.go the rules
+// for failing keys, and docs/adr/0065 and 0081 the reasons.
 //
 // Both call the handlers in the same way (handler.go). effects.go and resume.go serve backup, restore and erasure.
 package subscribers

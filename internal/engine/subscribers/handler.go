@@ -45,7 +45,7 @@ type Subscriber struct {
 var errErased = consumers.DeadLetter(personal.ErrErased)
 
 // handle calls the handlers for an event of the partition with the given queue and last seek. usercode.ResultOf gives
-// the meaning of the error, which is nil for a skipped event.
+// the meaning of the error, which is nil for a skipped event. With RetryFor, the error can also be errContinues.
 func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topology.Seek, e *event.Recorded) error {
 	if mark := seek.Replay(e.Offset); mark != 0 {
 		return s.replay(ctx, queue, e, mark)
@@ -79,7 +79,11 @@ func (s *Subscriber) call(
 				continue
 			}
 
-			if err := handler.Call(ctx, &copied); err != nil && usercode.ResultOf(err) != usercode.Skipped {
+			err := handler.Call(ctx, &copied)
+			if s.RetryFor > 0 && asksToContinue(err) {
+				return struct{}{}, errContinues
+			}
+			if err != nil && usercode.ResultOf(err) != usercode.Skipped {
 				return struct{}{}, err
 			}
 		}
@@ -96,6 +100,14 @@ func (s *Subscriber) call(
 	// The handler may have ignored the error of a held command. The callers must still learn that a handler hangs.
 	if held := caused.Held(); held.Err != nil && !errors.As(err, new(*usercode.HangError)) {
 		err = held.Err
+	}
+
+	if errors.Is(err, errContinues) {
+		if _, err := caused.Rejections.End(ctx, nil); err != nil {
+			return err
+		}
+
+		return continuationOf(caused)
 	}
 
 	isStuck, err := caused.Rejections.End(ctx, err)

@@ -18,6 +18,8 @@ import (
 const (
 	// defaultMaxWaiting is the default of subscriber.Spec.MaxWaiting.
 	defaultMaxWaiting = 100_000
+	// maxReportedKeys limits the failing keys that a partition reports, because each of them is a time series.
+	maxReportedKeys = 10
 	// maxKeyBytes is how much of a key is stored as text. digestMark separates that text from the digest of the key.
 	maxKeyBytes = 200
 	digestMark  = "#sha256:"
@@ -85,6 +87,13 @@ func (s *queuedSession) DeadLetters(ctx context.Context) ([]runner.DeadLetter, e
 	backlog, err := pgstore.QueueOf(s.Session).Backlog(ctx)
 	if err != nil {
 		return nil, err
+	}
+
+	if backlog.Events > 0 {
+		backlog.FailingKeys, err = pgstore.QueueOf(s.Session).FailingKeys(ctx, maxReportedKeys)
+		if err != nil {
+			return nil, err
+		}
 	}
 
 	letters, err := readDeadLetters(ctx, s.Session)

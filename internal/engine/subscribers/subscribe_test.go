@@ -41,9 +41,14 @@ type recorder struct {
 	// hangs is called first, if it is set.
 	hangs   func(ctx context.Context, id string) error
 	timeout time.Duration
-	// retryFor and maxWaiting are those of subscriber.Spec.
-	retryFor   time.Duration
-	maxWaiting int
+	// The following five fields are those of subscriber.Spec.
+	retryFor       time.Duration
+	maxWaiting     int
+	retryKey       func(*event.Recorded) string
+	concurrency    int
+	keyConcurrency int
+	// now replaces PostgreSQL's clock, if it is set.
+	now func() time.Time
 	// unreadyAfter is that of runner.Config.
 	unreadyAfter time.Duration
 }
@@ -65,6 +70,14 @@ func (w *recorder) handle(ctx context.Context, e *event.Recorded, _ *orderv1.Ord
 
 	w.handled = append(w.handled, e.ID())
 	return nil
+}
+
+func (w *recorder) timeAt(databaseTime time.Time) time.Time {
+	if w.now == nil {
+		return databaseTime
+	}
+
+	return w.now()
 }
 
 // handledExactly returns a condition that holds when exactly these events were handled.
@@ -92,10 +105,15 @@ var migrated pgtest.Template
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
+	return newPartitionedFixture(t, 2)
+}
+
+func newPartitionedFixture(t *testing.T, partitions int32) *fixture {
+	t.Helper()
 	url := migrated.URL(t, func(url string) error {
 		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, subscribers.Model(subscriber.Spec{Name: "mails"}))
 	})
-	f := &fixture{t: t, log: logtest.New(t, 2, "order"), url: url}
+	f := &fixture{t: t, log: logtest.New(t, partitions, "order"), url: url}
 	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: f.url, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -127,12 +145,15 @@ func (f *fixture) run(w *recorder, first consumers.InitialPosition) (stop func()
 func (f *fixture) subscriber(w *recorder, first consumers.InitialPosition) (subscribers.Versions, runner.Config) {
 	f.t.Helper()
 	spec := subscriber.Spec{
-		Name:       "mails",
-		BeginAt:    first,
-		Timeout:    w.timeout,
-		RetryFor:   w.retryFor,
-		MaxWaiting: w.maxWaiting,
-		On:         []subscriber.Handler{subscriber.On(w.handle)},
+		Name:           "mails",
+		BeginAt:        first,
+		Timeout:        w.timeout,
+		RetryFor:       w.retryFor,
+		MaxWaiting:     w.maxWaiting,
+		RetryKey:       w.retryKey,
+		Concurrency:    w.concurrency,
+		KeyConcurrency: w.keyConcurrency,
+		On:             []subscriber.Handler{subscriber.On(w.handle)},
 	}
 	stored, err := f.store.Versions(subscribers.Model(spec))
 	require.NoError(f.t, err)
@@ -147,7 +168,7 @@ func (f *fixture) subscriber(w *recorder, first consumers.InitialPosition) (subs
 		Spec:           spec,
 		HandlerContext: func(ctx context.Context) context.Context { return ctx },
 		Aggregates:     types,
-		TimeAt:         func(t time.Time) time.Time { return t },
+		TimeAt:         w.timeAt,
 		Log:            logger,
 	})
 	return versions, runner.Config{
@@ -156,7 +177,7 @@ func (f *fixture) subscriber(w *recorder, first consumers.InitialPosition) (subs
 		Aggregates:             types,
 		Once:                   true,
 		FromEnd:                first == consumers.End,
-		BatchRecords:           4,
+		BatchRecords:           max(4, 4*w.concurrency),
 		DeadLetterPollInterval: 20 * time.Millisecond,
 		UnreadyAfter:           w.unreadyAfter,
 		RetryMin:               time.Millisecond,

@@ -1,0 +1,131 @@
+package subscribers_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/producer"
+)
+
+func TestContinueBeginsRetryForAnew(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	var hoursPassed atomic.Int64
+	w := calling(func(_ context.Context, call int32) error {
+		switch call {
+		case 1, 2:
+			hoursPassed.Add(2)
+			return fmt.Errorf("refund: %w", consumers.Continue)
+		case 3, 5: // The fifth call is the first one for the stream's second event.
+			return errPartner
+		default:
+			return nil
+		}
+	})
+	w.retryFor = time.Hour
+	w.now = func() time.Time { return time.Now().Add(time.Duration(hoursPassed.Load()) * time.Hour) }
+	f.ship("a", "a")
+	f.run(w, consumers.Start)
+	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+}
+
+func TestAMistakenContinueIsADeadLetter(t *testing.T) {
+	for name, tc := range map[string]struct {
+		retryFor time.Duration
+		result   error
+	}{
+		"without RetryFor":  {0, consumers.Continue},
+		"with a failure":    {time.Hour, errors.Join(errPartner, consumers.Continue)},
+		"with ErrSkip":      {time.Hour, errors.Join(consumers.ErrSkip, consumers.Continue)},
+		"inside DeadLetter": {time.Hour, consumers.DeadLetter(consumers.Continue)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t)
+			f.ship("a")
+			f.run(&recorder{retryFor: tc.retryFor, fails: func(string) error { return tc.result }}, consumers.Start)
+			assert.Contains(t, f.awaitDeadLetter().Reason, "only in a subscriber with RetryFor")
+		})
+	}
+}
+
+func TestACommandCanEndAHandlerThatContinues(t *testing.T) {
+	withKey := producer.WithIdempotencyKey("order-1")
+	for name, tc := range map[string]struct {
+		option  producer.CommandOption
+		outcome wire.Outcome
+		reason  string
+	}{
+		"no key":     {producer.CommandOption{}, wire.Outcome{Kind: event.Accepted}, "WithIdempotencyKey"},
+		"repetition": {withKey, wire.Outcome{Kind: event.Accepted, Replayed: true}, "only repeated earlier commands"},
+		"rejection":  {withKey, wire.Outcome{Kind: event.Rejected, Code: "frozen"}, "only repeated earlier commands"},
+		"hold":       {withKey, wire.Outcome{Kind: event.Conflict, Code: wire.CodeHeld}, wire.CodeHeld},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f, b := newFixture(t), newBank(t)
+			b.answer = func(wire.Command) wire.Outcome { return tc.outcome }
+			w := calling(func(ctx context.Context, _ int32) error {
+				_ = b.pay(ctx, "target", tc.option) // the handler ignores every failure
+				return consumers.Continue
+			})
+			w.retryFor = time.Second
+			f.ship("a")
+			f.run(w, consumers.Start)
+			assert.Contains(t, f.awaitDeadLetter().Reason, tc.reason)
+		})
+	}
+}
+
+func TestContinueMakesARejectionFinal(t *testing.T) {
+	t.Parallel()
+	f, b := newFixture(t), newBank(t)
+	w := calling(func(ctx context.Context, call int32) error {
+		err := b.pay(ctx, "target", producer.WithIdempotencyKey("order-1"))
+		if call == 1 {
+			return consumers.Continue
+		}
+
+		return err
+	})
+	w.retryFor = time.Hour
+	f.ship("a")
+	f.run(w, consumers.Start)
+	f.awaitDeadLetter()
+	assert.Empty(t, b.paid())
+}
+
+func TestAnOperatorSeesAndDropsAnEventThatNeverEnds(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	w := &recorder{retryFor: time.Hour, fails: func(id string) error {
+		if id == "a/1" {
+			return consumers.Continue
+		}
+
+		return nil
+	}}
+	f.ship("a", "a")
+	f.run(w, consumers.Start)
+	logtest.Until(t, "the stream is listed", func() bool {
+		streams, _ := f.store.WaitingStreams(t.Context(), pgstore.Selection{}, 1) // an error leaves the list empty
+		return len(streams) == 1 && strings.Contains(streams[0].Reason, "has more work")
+	})
+
+	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
+	require.NoError(t, err)
+	logtest.Until(t, "the next event is handled", w.handledInOrder("a/2"))
+}
