@@ -119,6 +119,15 @@ func WithMetadata(m event.Metadata) CommandOption {
 	return CommandOption{func(c *wire.Command) { c.Metadata = c.Metadata.With(m) }}
 }
 
+// WithAllStates requests the states of a transaction's other streams, for [Client.States]. By default, an outcome has
+// only the state of the stream that the transaction was sent to, because encoding a large state is expensive.
+//
+// If the permission to read another stream depends on its state, the outcome lists the events of that stream only with
+// this option. The option has no effect on other commands, and on [Publish].
+func WithAllStates() CommandOption {
+	return CommandOption{func(c *wire.Command) { c.AllStates = true }}
+}
+
 // Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
 // [principal.Tenant]), the command is sent in that tenant.
 //
@@ -210,7 +219,7 @@ func (c *Client[S]) State(outcome event.Outcome) (S, error) {
 
 // States decodes the states of the other streams on which a transaction ran a step. It returns the streams of this
 // client's aggregate type, by stream ID. It omits states that the sender may not read, and states that were too large
-// for the outcome.
+// for the outcome. Send the transaction with [WithAllStates]; otherwise the result can be empty.
 func (c *Client[S]) States(outcome event.Outcome) (map[event.StreamID]S, error) {
 	states := map[event.StreamID]S{}
 	for _, stream := range wire.OutcomeOf(outcome).Streams {

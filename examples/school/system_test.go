@@ -27,6 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/web/console"
 )
@@ -163,12 +164,17 @@ func TestEnrolment(t *testing.T) {
 	call(t, bob, `POST /v1/students/ada/enrol {"course": "go"}`).is(t, 403)
 	call(t, admin, `POST /v1/courses/go/take-seat {}`).is(t, 404)
 
-	// The response has the states that the student may read: the course and the invoice, but not the counter.
-	enrolled := call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200,
+	const allStates = "Prefer: return=all-states"
+
+	// On request, the response has the states that the student may read: the course and the invoice, but not the counter.
+	enrolled := call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k", allStates).is(t, 200,
 		`"taken":1`, `"amount":500`, `!"last"`)
-	call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200, "InvoiceIssued",
-		`"taken":1`)
-	call(t, bob, `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 409, `"course_full"`, `"taken":1`)
+	call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k", allStates).is(t, 200,
+		"InvoiceIssued", `"taken":1`)
+	call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k").is(t, 200,
+		`"name":"Ada"`, `!"streams"`, "!NumberDrawn")
+	call(t, bob, `POST /v1/students/bob/enrol {"course": "go"}`, allStates).is(t, 409, `"course_full"`, `"taken":1`)
+	call(t, bob, `POST /v1/students/bob/enrol {"course": "go"}`).is(t, 409, `"name":"Bob"`, `!"streams"`)
 	for request, want := range map[string]string{
 		"/v1/rosters/go":                          `"name":"Ada"`,
 		"/v1/invoices?student=ada":                `-1"`,
@@ -190,6 +196,8 @@ func TestEnrolment(t *testing.T) {
 	call(t, admin, `POST /v1/wallets/bob/open {"balance": 7000}`).is(t, 200)
 	paid := call(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay").is(t,
 		200, `"balance":70`, `!"bob"`)
+	call(t, ada, `POST /v1/wallets/ada/transfer {"to": "bob", "amount": 30}`, "Idempotency-Key: pay", allStates).is(t,
+		200, `"balance":70`, `!"bob"`)
 	call(t, ada, "GET /v1/wallets/ada/commands/pay", paid.after()).is(t, 200, `!"bob"`)
 	call(t, ada, "GET /v1/wallets/bob/commands/pay", paid.after()).is(t, 404)
 	call(t, bob, "GET /v1/wallets/bob/commands/pay?content=true", paid.after()).is(t, 200, `!"sent"`)
@@ -198,14 +206,14 @@ func TestEnrolment(t *testing.T) {
 	call(t, ada, `POST /v1/wallets/ada/transfer {"to": "../bob", "amount": 30}`).is(t, 422, "invalid_command")
 
 	result, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.AsUser(t, "one/admin", "admin"), "bob",
-		&schoolv1.Transfer{To: "ada", Amount: 30})
+		&schoolv1.Transfer{To: "ada", Amount: 30}, producer.WithAllStates())
 	others, _ := cqrsflowtest.Client(t, school.Wallets).States(result.Outcome)
 	if err != nil || result.State.Balance != 7000 || others["ada"].GetBalance() != 100 {
 		t.Errorf("%v, %v, %v", result.State, others, err)
 	}
 
 	asAda, err := cqrsflowtest.Client(t, school.Wallets).Do(cqrsflowtest.AsUser(t, "one/ada"), "ada",
-		&schoolv1.Transfer{To: "bob", Amount: 1})
+		&schoolv1.Transfer{To: "bob", Amount: 1}, producer.WithAllStates())
 	if err != nil || len(asAda.Events) != 1 {
 		t.Errorf("the payer's result has the events %v, %v; want only the payer's own", asAda.Events, err)
 	}
@@ -214,6 +222,10 @@ func TestEnrolment(t *testing.T) {
 		&schoolv1.Transfer{To: "ada", Amount: 1})
 	if err != nil {
 		t.Fatal(err)
+	}
+
+	if len(result.Events) != 1 {
+		t.Errorf("without all states, the payer's result has the events %v; want only the payer's own", result.Events)
 	}
 
 	if row, err := cqrsflowtest.Read(t, school.Wallets).State(cqrsflowtest.AsUser(t, "one/ada"), "ada",

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -46,6 +47,12 @@ func (a *App) Do(
 	}
 
 	outcome, err := sender.Do(ctx, command, aggregate, contentType, body)
+	if !command.AllStates {
+		outcome = outcome.WithoutOtherStates(func(stream event.Address) bool {
+			return a.mayReadInEveryState(ctx, stream)
+		})
+	}
+
 	return a.redact(ctx, outcome), err
 }
 
@@ -129,6 +136,22 @@ const (
 	actionHistory = "history"
 )
 
+// scopeOf returns the streams of an aggregate type on which the principal in ctx may perform the action.
+func (a *App) scopeOf(ctx context.Context, aggregateType *aggregates.Type, action string) policy.Scope {
+	if a.process.Policies == nil {
+		return policy.All()
+	}
+
+	caller := aggregateType.Caller(principal.FromContext(ctx))
+	return a.process.Policies.Scope(caller, aggregateType.Plural+"."+action)
+}
+
+// mayReadInEveryState reports whether the principal in ctx may read a stream regardless of its state.
+func (a *App) mayReadInEveryState(ctx context.Context, stream event.Address) bool {
+	aggregateType, known := a.process.Program.Lookup(stream.Aggregate)
+	return known && a.scopeOf(ctx, aggregateType, actionRead).ContainsInEveryState(aggregateType, stream.Stream)
+}
+
 // maySee reports whether the principal in ctx may perform the action on the stream of an outcome.
 func (a *App) maySee(ctx context.Context, outcome wire.Outcome, action string) bool {
 	aggregateType, known := a.process.Program.Lookup(outcome.Aggregate)
@@ -136,12 +159,7 @@ func (a *App) maySee(ctx context.Context, outcome wire.Outcome, action string) b
 		return false
 	}
 
-	if a.process.Policies == nil {
-		return true
-	}
-
-	caller := aggregateType.Caller(principal.FromContext(ctx))
-	scope := a.process.Policies.Scope(caller, aggregateType.Plural+"."+action)
+	scope := a.scopeOf(ctx, aggregateType, action)
 	if scope.ContainsInEveryState(aggregateType, outcome.Stream) {
 		return true
 	}

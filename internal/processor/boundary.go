@@ -144,14 +144,14 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 }
 
 // attachStreams adds the current states of a transaction's other streams to its outcome, if the command requests
-// states.
+// these states.
 func (s *step) attachStreams(
 	part *partition,
 	cmd *wire.Command,
 	keys []event.StreamKey,
 	outcome *wire.Outcome,
 ) error {
-	if !cmd.ReturnState {
+	if !cmd.ReturnsOtherStates() {
 		return nil
 	}
 

@@ -135,6 +135,7 @@ func commandFor(address, id string, body proto.Message) (wire.Command, []byte) {
 		Stream:      a.Stream,
 		Type:        codec.Name(body),
 		ReturnState: true,
+		AllStates:   true,
 	}, data
 }
 
@@ -261,6 +262,41 @@ func TestARepeatedTransactionDoesNothing(t *testing.T) {
 		if c.expect("", other, "key", body).Replayed {
 			t.Errorf("%s got the outcome of acme/pupil/ada, want a new decision", other)
 		}
+	}
+}
+
+func TestOtherStatesAreReturnedOnRequest(t *testing.T) {
+	c := newClassEnv(t)
+	c.startProcessor()
+	c.script("", "set ada a@x.org; draw n")
+
+	for name, tc := range map[string]struct {
+		script             string
+		allStates, awaited bool
+		wantOthers         int
+	}{
+		"accepted":                {script: "draw n"},
+		"rejected":                {script: "draw n; reject"},
+		"accepted, on request":    {script: "draw n", allStates: true, wantOthers: 1},
+		"rejected, on request":    {script: "draw n; reject", allStates: true, wantOthers: 1},
+		"accepted, while awaited": {script: "draw n", awaited: true, wantOthers: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd, data := commandFor("acme/pupil/ada", "", &schoolv1.Enrol{Course: tc.script})
+			cmd.AllStates = tc.allStates
+			cmd.Awaited = tc.awaited
+			outcome, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			if len(outcome.State) == 0 {
+				t.Error("the outcome lacks the state of the target")
+			}
+			if len(outcome.Streams) != tc.wantOthers {
+				t.Errorf("the outcome has %d other states, want %d", len(outcome.Streams), tc.wantOthers)
+			}
+		})
 	}
 }
 

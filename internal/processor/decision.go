@@ -25,6 +25,15 @@ type attempt struct {
 	recordedVariant, trial string
 }
 
+// returnsStateOf reports whether the command's outcome includes the state of a stream that the command changes.
+func (a *attempt) returnsStateOf(stream *loadedStream) bool {
+	if stream.id == a.target.id {
+		return a.cmd.ReturnState
+	}
+
+	return a.cmd.ReturnsOtherStates()
+}
+
 // decision holds the events that a command would append. They are not yet among the partition's uncommitted changes
 // (its overlay), so a rejection changes nothing. The memory of a decision is reused.
 type decision struct {
@@ -115,7 +124,7 @@ func (s *step) runUnprotected(part *partition, att *attempt) (err error) {
 	}
 
 	for _, streamChange := range result.changes {
-		if err := part.checkState(streamChange.after, att.cmd.ReturnState); err != nil {
+		if err := part.checkState(streamChange.after, att.returnsStateOf(streamChange.after)); err != nil {
 			return s.reportBug(part, att, fmt.Errorf("the state after its events: %w", err),
 				"the resulting state could not be encoded")
 		}

@@ -290,6 +290,8 @@ func (p *partition) checkState(stream *loadedStream, inOutcome bool) (err error)
 	}
 
 	stream.encoded, err = p.encoded(stream)
+	// A small event can create a large state, which would otherwise be encoded again for each command.
+	stream.bytes = max(stream.bytes, len(stream.encoded))
 	return err
 }
 

@@ -80,6 +80,8 @@ type Command struct {
 	Variant string
 	// ReturnState requests that the outcome includes the stream's state.
 	ReturnState bool
+	// AllStates extends ReturnState to the other streams of a transaction. It has no effect without ReturnState.
+	AllStates bool
 	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send in response
 	// to this command's events are also awaited, and their outcomes include the state.
 	Awaited bool
@@ -154,3 +156,7 @@ func CheckCommandID(id string) error {
 // further in the future than this, cqrsflow assumes that a clock was wrong. The wrong time does not affect the recorded
 // times of other streams, and projections order the event by the broker's time instead.
 const MaxClockSkew = time.Minute
+
+// ReturnsOtherStates reports whether the outcome includes the states of a transaction's other streams. An awaited
+// command needs them, because the awaited event can be in any of these streams, and is returned with its state.
+func (c *Command) ReturnsOtherStates() bool { return c.ReturnState && (c.AllStates || c.Awaited) }

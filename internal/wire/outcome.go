@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -46,7 +47,7 @@ type Outcome struct {
 	// does not exist, or if the state exceeds the processor's EventBytes limit. An empty, non-nil State is a state
 	// whose encoding has zero bytes.
 	State []byte
-	// Streams describes the other existing streams on which a transaction ran a step, if Command.ReturnState was set.
+	// Streams describes the other existing streams on which a transaction ran a step, if Command.ReturnsOtherStates.
 	// After a rejection, it contains their unchanged states. For a repeated command, it contains the current states of
 	// the streams in Events.
 	Streams []StreamState
@@ -165,6 +166,21 @@ func (o *Outcome) ForStream(a event.Address) Outcome {
 		}
 	}
 
+	return out
+}
+
+// WithoutOtherStates returns a copy of the outcome for a caller who has not requested the states of a transaction's
+// other streams. The copy has no Streams and no Bodies. It has the events of another stream only if isReadable returns
+// true for that stream. isReadable must decide without the stream's state, so that the caller never waits for the
+// history.
+func (o *Outcome) WithoutOtherStates(isReadable func(event.Address) bool) Outcome {
+	out := *o
+	out.Streams = nil
+	out.Bodies = nil // they are matched with Events by their index
+	out.Events = slices.DeleteFunc(slices.Clone(o.Events), func(ref event.Ref) bool {
+		address := o.AddressOf(ref)
+		return address != o.Address() && !isReadable(address)
+	})
 	return out
 }
 

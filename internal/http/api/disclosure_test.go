@@ -113,13 +113,25 @@ func TestTransactionsHideUnreadableStreams(t *testing.T) {
 		return transaction, nil
 	}
 
+	t.Run("a response without all states does not look up the owner of o2", func(t *testing.T) {
+		r := f.as("ada/customer", http.MethodPost, "/v1/orders/o1/pay", "{}")
+		var streams []string
+		for _, e := range decode[apicore.Accepted](t, r.body).Events {
+			streams = append(streams, e.Stream)
+		}
+
+		require.Equal(t, []string{"o1", "ada"}, streams)
+	})
+
 	for name, send := range map[string]func(who string) []apicore.EventRef{
 		"response": func(who string) []apicore.EventRef {
-			return decode[apicore.Accepted](t, f.as(who, http.MethodPost, "/v1/orders/o1/pay", "{}").body).Events
+			r := f.do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Authorization", "Bearer "+who,
+				"Prefer", "return=all-states")
+			return decode[apicore.Accepted](t, r.body).Events
 		},
 		"batch": func(who string) []apicore.EventRef {
 			r := f.do(http.MethodPost, "/v1/commands", `{"aggregate":"order","id":"o1","command":"pay"}`,
-				"Content-Type", ndjson, "Authorization", "Bearer "+who)
+				"Content-Type", ndjson, "Authorization", "Bearer "+who, "Prefer", "return=all-states")
 			return decode[apicore.Accepted](t, r.body).Events
 		},
 		"recorded outcome": func(who string) []apicore.EventRef {

@@ -56,7 +56,9 @@ func (e *Encoder) Command(
 		e.addTime(hSourceTime, command.SourceTime)
 	}
 	e.addText(hReplay, command.Replay.String())
-	if command.ReturnState {
+	if command.ReturnState && command.AllStates {
+		e.add(hReturn, returnAllStates)
+	} else if command.ReturnState {
 		e.add(hReturn, returnState)
 	}
 	if command.Awaited {
@@ -202,7 +204,8 @@ func ParseCommand(
 
 			command.Reactions = int(n)
 		case hReturn:
-			command.ReturnState = unsafeString(hdr.Value) == "state"
+			command.AllStates = unsafeString(hdr.Value) == "all-states"
+			command.ReturnState = command.AllStates || unsafeString(hdr.Value) == "state"
 		case hAwaited:
 			command.Awaited = unsafeString(hdr.Value) == "1"
 		case hSpecVersion:

@@ -57,12 +57,13 @@ const (
 
 // Header values that all records share, so that they are not allocated for each record.
 var (
-	specVersion = []byte("1.0")
-	one         = []byte("1")
-	returnState = []byte("state")
-	protobuf    = []byte(Protobuf)
-	json        = []byte(JSON)
-	outcomeType = []byte(OutcomeType)
+	specVersion     = []byte("1.0")
+	one             = []byte("1")
+	returnState     = []byte("state")
+	returnAllStates = []byte("all-states")
+	protobuf        = []byte(Protobuf)
+	json            = []byte(JSON)
+	outcomeType     = []byte(OutcomeType)
 )
 
 // Encoder creates records in memory that it reuses. The zero value is ready to use. Records remain valid until Reset,

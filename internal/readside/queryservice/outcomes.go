@@ -215,6 +215,16 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, perm
 	return isVisible
 }
 
+// CanReadInEveryState reports whether the caller may read a stream regardless of its state. It needs no query.
+func (s *Service) CanReadInEveryState(ctx context.Context, stream event.Address) bool {
+	if !s.HasPolicies() {
+		return true
+	}
+
+	typ := s.Aggregate(stream.Aggregate)
+	return typ != nil && s.scopeOf(ctx, typ, Read).ContainsInEveryState(typ, stream.Stream)
+}
+
 // hasState reports whether a command was decided on the state of an existing stream, or has created the stream.
 func hasState(outcome wire.Outcome) bool {
 	isDecided := outcome.Kind != event.Invalid && outcome.Kind != event.Denied

@@ -123,7 +123,7 @@ type Outcome struct {
 	Signature []byte `protobuf:"bytes,13,opt,name=signature,proto3" json:"signature,omitempty"`
 	// True if a reactor sent the command and the command was dead-lettered, so that it can be sent again.
 	DeadLettered bool `protobuf:"varint,14,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
-	// The other streams to which a transaction sent commands. Set only if the transaction requested the state.
+	// The other streams to which a transaction sent commands. Set only if it requested all states, or is awaited.
 	Streams []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
 	// True if the command names a reactor as its cause, but lacks the signature of the reactors.
 	Unverified bool `protobuf:"varint,16,opt,name=unverified,proto3" json:"unverified,omitempty"`

@@ -35,6 +35,8 @@ type Preferences struct {
 	HasWait bool
 	// Minimal is set by "return=minimal". It omits the state from the response.
 	Minimal bool
+	// AllStates is set by "return=all-states". It adds the states of a transaction's other streams to the response.
+	AllStates bool
 }
 
 // ParsePreferences parses the header Prefer. With an error, it returns the default of Wait.
@@ -51,6 +53,7 @@ func ParsePreferences(h http.Header) (Preferences, error) {
 			if returnValue == "" { // only the first occurrence counts
 				returnValue = strings.Trim(strings.TrimSpace(value), `"`)
 				prefer.Minimal = strings.EqualFold(returnValue, "minimal")
+				prefer.AllStates = strings.EqualFold(returnValue, "all-states")
 			}
 		case "wait":
 			if prefer.HasWait {

@@ -147,6 +147,12 @@ func (h *Handler) buildResponse(
 		state = h.StateOf(ctx, sub.aggregate, outcome)
 	}
 
+	if !sub.command.AllStates {
+		outcome = outcome.WithoutOtherStates(func(stream event.Address) bool {
+			return h.service.CanReadInEveryState(ctx, stream)
+		})
+	}
+
 	resp := h.disclosedResponse(ctx, outcome, state)
 	if resp.accepted != nil {
 		resp.accepted.Streams = h.otherStreams(ctx, outcome)
@@ -315,6 +321,7 @@ func (h *Handler) newCommand(
 		CorrelationID:   call.Trace.RequestID,
 		TraceParent:     call.Trace.Parent,
 		ReturnState:     !prefer.Minimal,
+		AllStates:       prefer.AllStates,
 	}, err
 }
 

@@ -375,9 +375,10 @@ func headerSchemas() map[string]*huma.Schema {
 				"cqrs-origin":    text("Set by reactors: the event with which their chain began."),
 				"cqrs-reactions": decimal("The number of consecutive reactors that led to this record."),
 				"cqrs-return": {
-					Type:        huma.TypeString,
-					Enum:        []any{"state"},
-					Description: "Requests the aggregate's state in the outcome.",
+					Type: huma.TypeString,
+					Enum: []any{"state", "all-states"},
+					Description: "Requests the aggregate's state in the outcome. `all-states` also requests the " +
+						"states of a transaction's other streams.",
 				},
 				"cqrs-awaited": awaited,
 			}),

@@ -155,7 +155,8 @@ var (
 	preferWaitText  = "`wait=N`: wait for at most N seconds. The default is 10, the maximum 60."
 	preferAsyncText = " `respond-async`: respond with 202 without waiting for the outcome. " +
 		"Together with `wait`, respond with 202 only if there is no outcome in time."
-	preferMinimalText = " `return=minimal`: omit `state`, so that neither Kafka nor the network has to carry it."
+	preferReturnText = " `return=minimal`: omit `state`, so that neither Kafka nor the network has to carry it. " +
+		"`return=all-states`: add `streams`, the states of a transaction's other streams."
 
 	queryHeaders = []*huma.Param{
 		header("Cqrs-After",
@@ -184,7 +185,7 @@ var (
 				"state. If the header is absent, an ID is generated and returned."),
 		header("If-Match", "The version that the aggregate must have, in quotes."),
 		header("If-None-Match", "`*`: the aggregate must not exist."),
-		header("Prefer", preferWaitText+preferAsyncText+preferMinimalText),
+		header("Prefer", preferWaitText+preferAsyncText+preferReturnText),
 		waitForHeader,
 		awaitHeader,
 		metadataHeader,
@@ -456,8 +457,8 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 	}
 	if commandType.Transaction {
 		op.Description = strings.TrimSpace(about +
-			"\n\nThis is a transaction: it changes several streams, or none. `events` names their streams, and " +
-			"`streams` has their states.")
+			"\n\nThis is a transaction: it changes several streams, or none. `events` names their streams. " +
+			"With `Prefer: return=all-states`, `streams` has their states.")
 		problems = append(problems, apicore.CodeOutsideBoundary)
 	}
 
@@ -500,7 +501,7 @@ func DescribeBatch(builder *Builder, route *apicore.Route) {
 			"the response to a single command, with an additional `status`. Commands to the same aggregate are " +
 			"decided in the order of " +
 			"their lines.",
-		Parameters: []*huma.Param{header("Prefer", preferWaitText+preferMinimalText), waitForHeader, metadataHeader},
+		Parameters: []*huma.Param{header("Prefer", preferWaitText+preferReturnText), waitForHeader, metadataHeader},
 		RequestBody: &huma.RequestBody{
 			Required: true,
 			Content:  map[string]*huma.MediaType{"application/x-ndjson": {Schema: line}},

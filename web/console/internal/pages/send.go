@@ -145,6 +145,8 @@ func (c *call) renderSend(data *sendData, status int) error {
 // is not returned as an error.
 func (c *call) deliver(data *sendData, body any) error {
 	header := []string{"Idempotency-Key", data.Key, "Cqrs-Wait-For", "sql, history"}
+	// The page lists a transaction's events, and the permission to see them can depend on the states of their streams.
+	header = append(header, "Prefer", "return=all-states")
 	if data.Expected == "0" { // the stream must not exist yet
 		header = append(header, "If-None-Match", "*")
 	} else if data.Expected != "" {
