@@ -103,6 +103,16 @@ func Search(fields ...string) AggregateOption {
 	}}
 }
 
+// PublicList lets callers without a login reach the [List] and its items through the gateway, also as live queries.
+// Events, earlier states and commands still need a login there. A policy must also permit the action, such as
+// "tickets.read", to the anonymous principal; otherwise these callers get 401. Hide private fields with [decider.View].
+//
+// With [Tenants], a caller without a login selects any tenant with the parameter "tenant". If the aggregate has no
+// list, [New] returns an error.
+func PublicList() AggregateOption {
+	return AggregateOption{func(p *program.Part) { p.Options.Public = true }}
+}
+
 // Deadline sends a command to a stream when the time in a field of its state is reached, for example to let an unpaid
 // booking expire. The field must be a google.protobuf.Timestamp, and the aggregate needs a [List]. If the field is not
 // set, no command is due, so an event handler should clear the field when the deadline no longer applies. A deadline

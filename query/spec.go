@@ -32,6 +32,12 @@ type Spec[T any] struct {
 	// Owned is a short alternative to Relations, for a query that knows only the relation "owner". It declares that
 	// Handle returns only the rows of Request.Owner whenever that field is set.
 	Owned bool
+	// Public lets callers without a login reach the query through the gateway, also as a live query. The default is
+	// false. A policy must still permit "<model>.read" to the anonymous principal; otherwise these callers get 401.
+	//
+	// If the read model belongs to tenants, a caller without a login selects any tenant with the parameter "tenant".
+	// The value is in Request.Tenant, and Params must not declare that parameter.
+	Public bool
 	// Summary describes the query in one sentence, for the API documentation.
 	Summary string
 	// Params maps the name of each permitted query parameter to a sentence that describes the parameter.

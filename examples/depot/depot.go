@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	"github.com/cqrsflow/cqrsflow/examples/depot/prices"
 )
 
 // Config contains the secrets of the service and its connections to other systems.
@@ -29,6 +30,7 @@ func Parts(config Config) []cqrsflow.Part {
 		projection.Part(Addresses),
 		Pricing(config.Tariffs),
 		Label, Status,
+		projection.Part(prices.Projection), cqrsflow.Query(prices.Query), prices.Policy,
 		Tracking(config.LinkSecret), TrackingPolicy,
 		PaymentWebhook(config.WebhookSecret), PaymentPolicy,
 		NightlyDispatch,

@@ -15,7 +15,7 @@ var codeBlock = regexp.MustCompile("(?ms)^ *```(?:go|proto|yaml)\n(.*?)^ *```")
 // Each paragraph of code in these guides is part of this package, so the compiler and the tests have checked it.
 func TestGuidesShowThisCode(t *testing.T) {
 	var sources strings.Builder
-	for _, pattern := range []string{"*.go", "customers/*.go", "*.yaml", "v1/*.proto"} {
+	for _, pattern := range []string{"*.go", "customers/*.go", "prices/*.go", "*.yaml", "v1/*.proto"} {
 		paths, err := filepath.Glob(pattern)
 		require.NoError(t, err)
 

@@ -121,6 +121,15 @@ func TestLabel(t *testing.T) {
 	expect(t, 401, "GET", "/v1/labels/labelled", "")
 }
 
+func TestPricesArePublic(t *testing.T) {
+	testmode.RequireServers(t)
+	booked, err := cqrsflowtest.Client(t, depot.Parcels).Do(t.Context(), "cheap", &depotv1.Book{Zone: "domestic"})
+	require.NoError(t, err)
+
+	got := expect(t, 200, "GET", "/v1/prices", "", "Cqrs-After: "+booked.Position.String())
+	require.JSONEq(t, `{"domestic": 490}`, got)
+}
+
 func TestTracking(t *testing.T) {
 	testmode.RequireServers(t)
 	book(t, "tracked")

@@ -52,6 +52,34 @@ func TestPublicRoutesBehindTheGateway(t *testing.T) {
 	})
 }
 
+// Like a project from init, the depot has accounts and a gateway without a file of routes.
+func TestPublicEndpointsBehindTheDefaultGateway(t *testing.T) {
+	harness.RequirePrograms(t, "curl", "openssl")
+	t.Setenv("WEBHOOK_SECRET", "s3cret")
+	t.Setenv("LINK_SECRET", "links")
+	dev := harness.NewDev(t)
+	target := dev.Start(t)
+	defer dev.Stop(t)
+	s := &system{dir: t.TempDir(), settings: target.Settings}
+
+	t.Run("a webhook", func(t *testing.T) {
+		script := blocks(t, "webhooks", "sh", 1)[0]
+		require.Contains(t, s.run(t, strings.ReplaceAll(script, "localhost:8080", target.API)), "200 OK")
+	})
+
+	t.Run("a secret link", func(t *testing.T) {
+		s.await(t, "curl -s '"+target.API+depot.TrackingLink([]byte("links"), "p-1")+"'", `"status":"paid"`)
+	})
+
+	t.Run("a public query", func(t *testing.T) {
+		s.await(t, "curl -s "+target.API+"/v1/prices", `{"domestic":490}`)
+	})
+
+	t.Run("other queries need a login", func(t *testing.T) {
+		require.Contains(t, s.run(t, "curl -s "+target.API+"/v1/parcels"), `"status":401`)
+	})
+}
+
 func TestCorrectingEvents(t *testing.T) {
 	t.Parallel()
 	harness.RequirePrograms(t, "jq", "zstd")

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
@@ -88,11 +89,23 @@ func (p *Process) startAPI(context.Context) error {
 		return err
 	}
 
+	p.warnOfDeniedPublicQueries()
 	p.Backends[config.RoleAPI] = handler
 	p.reads = func() (*queryservice.Service, error) { return handler.Queries(), nil }
 	p.startDeadlines(p.Store.Pool())
 	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, cfg.Progress) })
 	return nil
+}
+
+// warnOfDeniedPublicQueries logs the public queries that need a login nevertheless. This is not an error, because an
+// operator may remove a policy to close a query.
+func (p *Process) warnOfDeniedPublicQueries() {
+	for path, action := range p.Program.PublicQueries() {
+		if p.Policies == nil || p.Policies.Scope(principal.Principal{}, action).IsNone() {
+			p.Log.Warn("a public query needs a login until an enforced policy permits its action to anonymous callers",
+				"path", path, "action", action)
+		}
+	}
 }
 
 // queryConfig returns the configuration of an API that serves all queries.

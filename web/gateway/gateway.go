@@ -7,8 +7,10 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -118,8 +120,10 @@ func routes(p *app.Program) proxy.Table {
 		features = append(features, f.Routes)
 	}
 
+	publicPaths := slices.Collect(maps.Keys(p.PublicQueries()))
 	return proxy.Defaults(features...).
 		WithQueries(p.Paths()...).
+		WithOptionalLogin(publicPaths...).
 		WithComposites(p.Composites...).
 		WithCustomRoutes(p.Routes...)
 }

@@ -62,6 +62,10 @@ func (r *resolver) addQuery(part Part) error {
 			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
 	}
 
+	if err := checkPublicQuery(resolved); err != nil {
+		return err
+	}
+
 	resolved.SchemaVersions = map[string]int{}
 	for _, projection := range r.set.ReadModels() {
 		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()

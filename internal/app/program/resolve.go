@@ -140,6 +140,9 @@ func (r *resolver) reserveName(owner, kind, name string) error {
 // addList adds the part's list and the list's deadlines, if the part contains a list.
 func (r *resolver) addList(part Part) error {
 	if part.List == nil {
+		if part.Public {
+			return configErrorf("%s have cqrsflow.PublicList, but no list: add cqrsflow.List()", part.Type.Plural)
+		}
 		if len(part.Deadlines) > 0 {
 			return configErrorf("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List()",
 				part.Deadlines[0].Field, part.Type.Plural)
@@ -155,6 +158,10 @@ func (r *resolver) addList(part Part) error {
 
 	list, err := listing.New(part.Type, options)
 	if err != nil {
+		return err
+	}
+
+	if err := checkPublicList(list); err != nil {
 		return err
 	}
 

@@ -163,29 +163,41 @@ func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
 
 	for _, list := range a.cfg.Lists {
 		path := "/v1/" + list.Type.Plural
-		a.add(documents.DescribeList(list), apicore.Route{
+		rows := apicore.Route{
 			Method: http.MethodGet,
 			Path:   path,
 			Query:  queryapi.ListParams(list),
 			Live:   true,
 			Handle: func(call *apicore.Call) error { return queries.ListRows(call, list) },
-		})
-		a.add(documents.DescribeListItem(list), apicore.Route{
+		}
+		item := apicore.Route{
 			Method: http.MethodGet,
 			Path:   path + "/{id}",
 			Live:   true,
 			Handle: func(call *apicore.Call) error { return queries.GetRow(call, list) },
-		})
+		}
+		if list.Public {
+			rows = rows.AsPublic(list.Type.Tenanted)
+			item = item.AsPublic(list.Type.Tenanted)
+		}
+
+		a.add(documents.DescribeList(list), rows)
+		a.add(documents.DescribeListItem(list), item)
 	}
 
 	for _, custom := range a.cfg.CustomQueries {
-		a.add(documents.DescribeCustomQuery(custom), apicore.Route{
+		route := apicore.Route{
 			Method: http.MethodGet,
 			Path:   custom.Path,
 			Query:  apicore.TextParams(custom.Params),
 			Live:   true,
 			Handle: func(call *apicore.Call) error { return queries.RunCustomQuery(call, custom) },
-		})
+		}
+		if custom.Public {
+			route = route.AsPublic(custom.Reads.Tenanted)
+		}
+
+		a.add(documents.DescribeCustomQuery(custom), route)
 	}
 
 	// A gateway in front of the API composes these responses itself, so that parts can come from its other backends.

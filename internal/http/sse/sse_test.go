@@ -120,6 +120,27 @@ func TestATenantGetsHalfOfTheStreams(t *testing.T) {
 	}
 }
 
+func TestAnonymousCallersGetHalfOfTheStreams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Config{Max: 8})
+		defer s.Close()
+		for _, when := range []string{"at first", "after the first streams have ended"} {
+			for n := range 8 {
+				r := request(principal.Principal{})
+				r.RemoteAddr = fmt.Sprintf("192.0.2.%d:1000", n)
+				go func() { _ = s.Serve(httptest.NewRecorder(), r, idle(time.Second)) }()
+			}
+
+			synctest.Wait()
+			if s.Len() != 4 {
+				t.Errorf("%s, %d streams are open, want 4", when, s.Len())
+			}
+
+			<-time.After(maxLifetime + time.Second)
+		}
+	})
+}
+
 func TestBusyTenantsLeaveStreamsToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Config{Max: 16})

@@ -30,10 +30,12 @@ const (
 type stream struct {
 	http.ResponseWriter
 	// tenant and caller are the keys under which the stream counts against the limits.
-	tenant  string
-	caller  string
-	streams *Streams
-	request Request
+	tenant string
+	caller string
+	// isAnonymous is set if the stream counts against the limit of all anonymous callers.
+	isAnonymous bool
+	streams     *Streams
+	request     Request
 	// server is the server that received the request. It is nil if the request did not come through an http.Server.
 	server *http.Server
 	// ctx is the handler's context. cancel ends it, and thereby the stream.

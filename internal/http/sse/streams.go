@@ -46,6 +46,8 @@ type Streams struct {
 	// byCaller and byTenant count the open streams.
 	byCaller map[string]int
 	byTenant map[string]int
+	// anonymous counts the open streams of all anonymous callers.
+	anonymous int
 	// closed records, for each server that a stream has come through, whether the server has been shut down. The key
 	// nil stands for all servers.
 	closed map[*http.Server]bool
@@ -110,6 +112,7 @@ func (s *Streams) Serve(
 	current.ctx, current.cancel = context.WithTimeout(context.WithValue(r.Context(), streamKey{}, current), maxLifetime)
 	defer current.cancel()
 	if r.Caller.Kind == principal.Anonymous {
+		current.isAnonymous = true
 		current.caller = httpserver.Network(s.cfg.Proxies.SourceOf(r.Request)).String()
 	}
 
@@ -165,6 +168,10 @@ func (s *Streams) add(opened *stream) *httpproblem.Problem {
 	case opened.tenant != "" && s.byTenant[opened.tenant] >= s.cfg.Max-len(s.open):
 		// A tenant may hold as many streams as there are free slots. That is half of what the others leave free.
 		return httpproblem.RateLimited("Your tenant has its maximum of live queries.").With("Retry-After", "5")
+	case opened.isAnonymous && s.anonymous >= s.cfg.Max-len(s.open):
+		// Without this limit, callers with many addresses could leave no streams to the users who have logged in.
+		return httpproblem.RateLimited("Callers without a login have their maximum of live queries.").
+			With("Retry-After", "5")
 	case !known && opened.server != nil:
 		// This is the first stream of its server. Without the hook, Shutdown would wait forever for the streams.
 		server := opened.server
@@ -175,6 +182,10 @@ func (s *Streams) add(opened *stream) *httpproblem.Problem {
 	s.open[opened] = struct{}{}
 	s.byCaller[opened.caller]++
 	s.byTenant[opened.tenant]++
+	if opened.isAnonymous {
+		s.anonymous++
+	}
+
 	return nil
 }
 
@@ -182,6 +193,10 @@ func (s *Streams) remove(removed *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.open, removed)
+	if removed.isAnonymous {
+		s.anonymous--
+	}
+
 	s.byTenant[removed.tenant]--
 	if s.byTenant[removed.tenant] == 0 {
 		delete(s.byTenant, removed.tenant)

@@ -29,6 +29,8 @@ type List struct {
 	SearchFields []SearchField
 	// Deadlines are the fields of Options.Deadlines, in the same order. They belong to the state, not to its view.
 	Deadlines []Field
+	// Public is copied from Options.
+	Public bool
 	// equalRanks is true if no search field was named, so that all text fields have the same rank.
 	equalRanks bool
 	// view describes the message that callers see instead of the state (decider.View).
@@ -46,6 +48,8 @@ type Options struct {
 	Search []string
 	// Deadlines are the times in the state at which commands are due.
 	Deadlines []string
+	// Public declares that the list is meant for callers without a login.
+	Public bool
 }
 
 var (
@@ -57,7 +61,7 @@ var (
 
 // New returns the list of an aggregate type. Errors wrap event.ErrConfig.
 func New(typ *aggregates.Type, options Options) (*List, error) {
-	list := &List{Type: typ, view: typ.Viewed().ProtoReflect().Descriptor()}
+	list := &List{Type: typ, Public: options.Public, view: typ.Viewed().ProtoReflect().Descriptor()}
 	if err := list.addFields(options.List); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}

@@ -161,6 +161,39 @@ func (s *Service) EnterTenant(
 	return principal.WithTenant(ctx, requestedTenant), nil
 }
 
+// TenantParam is the parameter of a public query that selects the tenant. It is not a header, because a browser's
+// EventSource cannot send headers.
+const TenantParam = "tenant"
+
+// EnterPublicTenant returns a context in the tenant that a request for a public query selects with TenantParam.
+// requested is empty if the parameter is absent. Users cannot select another tenant, because their IDs and roles would
+// then count in that tenant.
+func (s *Service) EnterPublicTenant(ctx context.Context, origin Origin, requested string) (context.Context, error) {
+	caller := principal.FromContext(ctx)
+	current := principal.Tenant(ctx)
+	mustSelect := caller.Kind == principal.Anonymous && current == ""
+	if requested == "" && mustSelect {
+		return nil, invalidArgument(TenantParam, "it is required without a login; add ?%s=NAME", TenantParam)
+	}
+	if requested == "" || requested == current {
+		return ctx, nil
+	}
+
+	if err := event.CheckTenant(requested); err != nil {
+		return nil, invalidArgument(TenantParam, "%s", strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
+	}
+
+	if mustSelect {
+		return principal.NewContext(ctx, principal.Principal{Tenant: requested}), nil
+	}
+	if caller.MayChooseTenant() && current == "" {
+		return principal.WithTenant(ctx, requested), nil
+	}
+
+	s.LogDenial(ctx, origin, "", codeDenied, "the caller of a public query does not belong to the selected tenant")
+	return nil, &DeniedError{Detail: "You do not belong to this tenant; send the request without credentials."}
+}
+
 // CheckCommand denies a command that the caller may not send in any state. This is only an early check: the processor
 // later checks the permission against the stream's current state.
 func (s *Service) CheckCommand(ctx context.Context, origin Origin, command string) error {

@@ -78,14 +78,23 @@ func isExemptFromQuota(ctx context.Context) bool { return ctx.Value(exemptKey{})
 // acquireQuota waits until the caller and the tenant are within their quotas. Anonymous callers share one quota. They
 // have no limit if the application has no login, because all callers are anonymous then.
 func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) {
-	tenant := principal.Tenant(ctx)
-	caller := principal.FromContext(ctx)
-	callerKey := tenant + "/" + caller.String()
-	if caller.Kind == principal.Anonymous && !s.cfg.HasLogin {
+	callerKey := quotaKey(ctx)
+	if principal.FromContext(ctx).Kind == principal.Anonymous && !s.cfg.HasLogin {
 		callerKey = ""
 	}
 
 	return acquireShares(ctx, s.callerReads, callerKey, s.tenantReads)
+}
+
+// quotaKey identifies the caller in a callerQuota. Anonymous callers have one key for all tenants, because they could
+// otherwise get more quotas by selecting more tenants in a public query.
+func quotaKey(ctx context.Context) string {
+	caller := principal.FromContext(ctx)
+	if caller.Kind == principal.Anonymous {
+		return caller.String()
+	}
+
+	return principal.Tenant(ctx) + "/" + caller.String()
 }
 
 // acquireShares waits for one slot within the quota of a caller, and then for one within the share that the tenant in

@@ -47,7 +47,7 @@ func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 		callers = t.members
 	}
 
-	release, err := acquireShares(ctx, callers, tenant+"/"+principal.FromContext(ctx).String(), t.tenants)
+	release, err := acquireShares(ctx, callers, quotaKey(ctx), t.tenants)
 	if err != nil {
 		return nil, err
 	}

@@ -159,6 +159,11 @@ func (s *Service) waitForPositions(ctx context.Context, req Request, model reads
 	tenant := principal.Tenant(ctx)
 	isCounted := tenant != "" && len(req.After) > 0 && req.Live == nil && !isExemptFromQuota(ctx)
 	if isCounted {
+		// Anonymous callers can select any tenant, so they are counted together, and apart from the tenant's users.
+		if principal.FromContext(ctx).Kind == principal.Anonymous {
+			tenant = ""
+		}
+
 		waiting := s.waits.add(tenant, 1)
 		defer s.waits.add(tenant, -1)
 		if waiting > maxTenantWaits {

@@ -20,11 +20,12 @@ import (
 
 // Operation is a query.Spec with its Go type erased, as the API serves it.
 type Operation struct {
-	// Path, Model, Relations, Owned, Summary and Params are copied from the query.Spec, which documents them.
+	// Path, Model, Relations, Owned, Public, Summary and Params are copied from the query.Spec, which documents them.
 	Path      string
 	Model     string
 	Relations map[string]string
 	Owned     bool
+	Public    bool
 	Summary   string
 	Params    map[string]string
 	// Type is the type of the response.
@@ -42,6 +43,7 @@ func OperationOf[T any](spec query.Spec[T]) Operation {
 		Model:     spec.Model,
 		Relations: spec.Relations,
 		Owned:     spec.Owned,
+		Public:    spec.Public,
 		Summary:   spec.Summary,
 		Params:    spec.Params,
 		Type:      reflect.TypeFor[T](),

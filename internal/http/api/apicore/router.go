@@ -36,11 +36,28 @@ type Route struct {
 	// Anonymous reports whether a request without credentials may reach the handler. If nil, it may, and the handler
 	// must check the policies.
 	Anonymous func() bool
+	// Public queries are meant for callers without a login. The handler still checks the policies.
+	Public bool
+	// SelectsTenant is set if Query contains queryservice.TenantParam to select the tenant. See AsPublic.
+	SelectsTenant bool
 	// Live operations can be live queries. The handler must read a single read model, and must call
 	// queryservice.Service.BeginRead exactly once before it reads.
 	Live bool
 	// Handle writes the response. If it returns an error, the server responds with the corresponding problem.
 	Handle func(*Call) error
+}
+
+// AsPublic returns the route as a public query. hasTenants reports whether its read model belongs to tenants.
+func (rt Route) AsPublic(hasTenants bool) Route {
+	rt.Public = true
+	rt.SelectsTenant = hasTenants
+	if hasTenants {
+		tenant := TextParam(queryservice.TenantParam,
+			"The tenant. It is required without a login. A user can name only the tenant of the login.")
+		rt.Query = append(slices.Clip(rt.Query), tenant)
+	}
+
+	return rt
 }
 
 // Call is the state of one request while a handler serves it.
@@ -52,6 +69,11 @@ type Call struct {
 	NoCredentials bool
 	// anonymous is set if NoCredentials is set, or if Authenticate has returned the anonymous principal.
 	anonymous bool
+	// Authenticated is the principal that the credentials identify. Unlike the principal in the request's context, it
+	// lacks the tenant that an anonymous caller has selected.
+	Authenticated principal.Principal
+	// selectedTenant is the value of queryservice.TenantParam, if Route.SelectsTenant is set.
+	selectedTenant string
 	// proxies are trusted to report the address of the caller.
 	proxies httpserver.Proxies
 
@@ -180,7 +202,16 @@ func (s *Server) Bind(call *Call, route *Route, segments []string) error {
 
 	var err error
 	call.Params, err = parseParams(call.Request.URL.RawQuery, route.Query)
-	return err
+	if err != nil {
+		return err
+	}
+
+	if route.SelectsTenant { // the parameter is for the server, and handlers do not know it
+		call.selectedTenant = call.Params.Values.Get(queryservice.TenantParam)
+		call.Params.Values.Del(queryservice.TenantParam)
+	}
+
+	return nil
 }
 
 func (s *Server) aggregateByPlural(name string) *aggregates.Type {

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
@@ -81,6 +82,17 @@ func (s *Server) serve(call *Call) error {
 	if err := s.Bind(call, route, segments); err != nil {
 		return err
 	}
+
+	call.Authenticated = principal.FromContext(call.Request.Context())
+	if route.SelectsTenant {
+		ctx, err := s.service.EnterPublicTenant(call.Request.Context(), call.Origin(), call.selectedTenant)
+		if err != nil {
+			return err
+		}
+
+		call.Request = call.Request.WithContext(ctx)
+	}
+
 	if sse.Requested(call.Request) && !route.Custom {
 		return s.serveLive(call, route, segments, unauthenticated)
 	}

@@ -350,6 +350,16 @@ func (d *Builder) addQuery(
 	}
 
 	d.addOperation(op, append(problems, apicore.CodeBehind)...)
+	if route.Public {
+		markPublic(op)
+	}
+}
+
+// markPublic makes the login of an operation optional. OpenAPI expresses that by an empty security requirement.
+func markPublic(op *huma.Operation) {
+	op.Security = append([]map[string][]string{{}}, op.Security...)
+	op.Description = strings.TrimSpace(op.Description +
+		"\n\nThis query is public: it needs no login if a policy permits it. An invalid token is rejected.")
 }
 
 // DescribePrincipal describes the operation that returns the caller.

@@ -199,7 +199,8 @@ func statusesOf(op *huma.Operation) []status {
 // curl returns a command line to try the operation with.
 func (d *Builder) curl(op *huma.Operation) string {
 	path := strings.NewReplacer("{id}", "ID", "{commandId}", "COMMAND_ID").Replace(op.Path)
-	if len(op.Security) > 0 {
+	needsToken := len(op.Security) > 0 && len(op.Security[0]) > 0 // see markPublic
+	if needsToken {
 		path += ` -H "Authorization: Bearer $access"`
 	}
 

@@ -85,7 +85,7 @@ func (h *Handler) ServeLive(
 
 	streamRequest := sse.Request{
 		Request: call.Request,
-		Caller:  principal.FromContext(call.Request.Context()),
+		Caller:  call.Authenticated,
 		TraceID: call.Trace.TraceID,
 	}
 	if h.cfg.Authenticate != nil && !call.NoCredentials {

@@ -69,6 +69,18 @@ func (t Table) WithQueries(paths ...string) Table {
 	return t
 }
 
+// WithOptionalLogin returns the table in which the GET routes with these paths admit requests without credentials.
+func (t Table) WithOptionalLogin(paths ...string) Table {
+	t.Routes = slices.Clone(t.Routes)
+	for i, rt := range t.Routes {
+		if slices.Contains(paths, rt.Path) && slices.Equal(rt.Methods, []string{http.MethodGet}) {
+			t.Routes[i].OptionalLogin = true
+		}
+	}
+
+	return t
+}
+
 // WithComposites returns the table with the given composite routes, which have the limits of queries.
 func (t Table) WithComposites(composites ...compose.Route) Table {
 	for _, c := range composites {

@@ -168,7 +168,7 @@ func (rt *Route) composite() compose.Route {
 	return compose.Route{Path: rt.Path, Timeout: rt.Timeout, Parts: rt.Parts}
 }
 
-// auth reads the "auth" key of a route. Its value is "open", "public", "token", or a list of roles.
+// auth reads the "auth" key of a route. Its value is "open", "optional", "public", "token", or a list of roles.
 func (f *fileParser) auth(n *yaml.Node, rt *Route) {
 	switch {
 	case n.Kind == yaml.SequenceNode && len(n.Content) > 0:
@@ -179,11 +179,13 @@ func (f *fileParser) auth(n *yaml.Node, rt *Route) {
 		})
 	case n.Value == "open":
 		rt.Open = true
+	case n.Value == "optional":
+		rt.OptionalLogin = true
 	case n.Value == "public":
 		rt.Open = true
 		rt.Public = true
 	case n.Value != "token":
-		f.errorf(n, "auth must be open, public, token, or a list of roles")
+		f.errorf(n, "auth must be open, optional, public, token, or a list of roles")
 	}
 }
 

@@ -20,10 +20,13 @@ type Route struct {
 	// Parts replace Backend in a GET route whose response is composed of the responses of other routes: see package
 	// compose.
 	Parts []compose.Part
-	// Open routes allow anonymous callers. All other routes require authentication. If Roles is not empty, the caller
-	// needs one of the roles.
+	// Open routes allow anonymous callers. Other routes require authentication, except with OptionalLogin. If Roles is
+	// not empty, the caller needs one of the roles.
 	Open  bool
 	Roles []string
+	// OptionalLogin admits requests without credentials. Unlike on an open route, all other requests are authenticated,
+	// so the gateway rejects an invalid token, and counts a user's requests for that user.
+	OptionalLogin bool
 	// Public is for open routes whose backend authenticates requests without cookies or access tokens, as for a
 	// webhook. The gateway does not check the origin, and passes on more headers (see webhookHeader).
 	Public bool

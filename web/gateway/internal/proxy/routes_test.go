@@ -100,7 +100,7 @@ routes:
 		`routes.yaml:6: timeout is "soon"; it must be a duration`,
 		`routes.yaml:7: max_body is "3 apples"; it must be a size`,
 		`routes.yaml:8: there is no limit "none"`,
-		`routes.yaml:9: auth must be open, public, token, or a list of roles`,
+		`routes.yaml:9: auth must be open, optional, public, token, or a list of roles`,
 		`routes.yaml:10: a route has no key "beckend"; the keys are audit, auth, backend,`,
 		`routes.yaml:11: the route /f needs a backend`,
 		`routes.yaml:12: the route /g needs a backend`,

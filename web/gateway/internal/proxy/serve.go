@@ -211,11 +211,16 @@ func (g *Gateway) authenticate(call *call) error {
 		return nil
 	}
 
+	isVisitor := err == nil && caller.Kind == principal.Anonymous // according to the application's own login
+	if call.route.OptionalLogin && (isVisitor || errors.Is(err, auth.ErrNoCredentials)) {
+		return nil
+	}
+
 	_, token, _ := strings.Cut(call.r.Header.Get("Authorization"), " ")
 	switch {
 	case errors.Is(err, auth.ErrUnauthenticated) && token != "":
 		return tokenRejected().Because(err)
-	case errors.Is(err, auth.ErrUnauthenticated), err == nil && caller.Kind == principal.Anonymous && !call.route.Open:
+	case errors.Is(err, auth.ErrUnauthenticated), isVisitor && !call.route.Open:
 		return httpproblem.Unauthenticated().Because(err)
 	case err != nil: // callers that cannot be identified are rejected
 		return unavailable().Because(err)
