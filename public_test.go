@@ -49,9 +49,9 @@ func publicParts(more ...cqrsflow.Part) []cqrsflow.Part {
 			permit (principal, action in [Action::"orders.read", Action::"orders.history"], resource);`))
 }
 
-// optionalLogin knows an admin of acme, an admin without a tenant, and a service. Requests without a name are
+// tenantLogin knows an admin of acme, an admin without a tenant, and a service. Requests without a name are
 // anonymous.
-func optionalLogin(r *http.Request) (principal.Principal, error) {
+func tenantLogin(r *http.Request) (principal.Principal, error) {
 	switch name, _, _ := r.BasicAuth(); name {
 	case "":
 		return principal.Principal{}, nil
@@ -158,7 +158,7 @@ func TestPublicQueriesWithTenants(t *testing.T) {
 	cfg := cqrsflow.Config{
 		PrincipalKeys: "test:bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU=",
 		Logger:        slog.New(slog.DiscardHandler),
-		Authenticate:  optionalLogin,
+		Authenticate:  tenantLogin,
 	}
 	backend := runUntilCleanup(t, cfg, publicParts(cqrsflow.Tenants(), embedded.Config{Kafka: free}.Part())...)
 	backendServer := httptest.NewServer(backend)
