@@ -23,6 +23,7 @@ type benchCmd struct {
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a table of events with an outbox."`
 	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
 	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
+	States   benchStatesCmd   `cmd:"" help:"Measure the CPU time of a command over HTTP, by the size of the state that it changes."`
 	Chart    benchChartCmd    `cmd:"" help:"Draw cqrsflow beside the table of events as SVG, from the output of shop --json."`
 	kong.Plugins
 }
@@ -37,6 +38,7 @@ func Grammar(plugins ...any) any {
 		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Inbound:  benchInboundCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Personal: benchPersonalCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
+		States:   benchStatesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Plugins:  plugins,
 	}
 }
