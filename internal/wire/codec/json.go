@@ -130,25 +130,31 @@ func appendList(buf []byte, field protoreflect.FieldDescriptor, list protoreflec
 }
 
 func appendMap(buf []byte, field protoreflect.FieldDescriptor, entries protoreflect.Map) ([]byte, error) {
-	keys := make([]protoreflect.MapKey, 0, entries.Len())
-	entries.Range(func(key protoreflect.MapKey, _ protoreflect.Value) bool {
-		keys = append(keys, key)
+	// Each key is formatted once, because formatting takes far longer than comparing.
+	type entry struct {
+		key   string
+		value protoreflect.Value
+	}
+	sorted := make([]entry, 0, entries.Len())
+	entries.Range(func(key protoreflect.MapKey, value protoreflect.Value) bool {
+		sorted = append(sorted, entry{key.String(), value})
 		return true
 	})
-	slices.SortFunc(keys, func(a, b protoreflect.MapKey) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(sorted, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+	valueField := field.MapValue()
 	buf = append(buf, '{')
-	for i, key := range keys {
+	for i, next := range sorted {
 		if i > 0 {
 			buf = append(buf, ',')
 		}
 
 		var err error
-		if buf, err = appendString(buf, key.String()); err != nil {
+		if buf, err = appendString(buf, next.key); err != nil {
 			return buf, err
 		}
 
 		buf = append(buf, ':')
-		if buf, err = appendValue(buf, field.MapValue(), entries.Get(key)); err != nil {
+		if buf, err = appendValue(buf, valueField, next.value); err != nil {
 			return buf, err
 		}
 	}
