@@ -228,7 +228,7 @@ func (d *definition) setMessages() {
 func (d *definition) setFuncs() {
 	typ := &d.typ
 	typ.Funcs.Initial = func() any { return d.state.ProtoReflect().New().Interface() }
-	typ.Funcs.Copy = func(m any) any { return proto.Clone(m.(proto.Message)) }
+	typ.Funcs.Copy = func(m any) any { return codec.Clone(m.(proto.Message)) }
 	typ.Funcs.Apply = func(state, e any) any {
 		apply := d.events[nameOf(e)].apply
 		if apply == nil {
