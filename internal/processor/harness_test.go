@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -35,6 +36,7 @@ import (
 // TestMain runs more tests at a time than there are cores, because they mostly wait for brokers, groups and retries.
 // This does not apply with -short, which is meant for the race detector, where the tests mostly compute.
 func TestMain(m *testing.M) {
+	store.MaxPurgePause = time.Second
 	testmode.SetParallelism(8)
 	m.Run()
 }

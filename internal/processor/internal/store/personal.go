@@ -35,15 +35,16 @@ func (b *Batch) UnmarkForgotten(id event.StreamKey) {
 	b.delete(appendKey(b.key[:0], kindForgotten, id))
 }
 
-// A purge can rewrite the whole store, so a pause follows it. The next purge covers all requests from that time.
-const (
-	// purgePauseFactor is the length of the pause, as a multiple of the duration of the purge.
-	purgePauseFactor = 50
-	maxPurgePause    = time.Hour
-)
+// purgePauseFactor is the pause after a purge, as a multiple of its duration. A purge can rewrite the whole store. The
+// next purge covers all requests from the pause.
+const purgePauseFactor = 50
+
+// MaxPurgePause limits that pause. Only tests change it, before they open a store: on a busy machine, a purge of one
+// second would otherwise delay the next one beyond their deadlines.
+var MaxPurgePause = time.Hour
 
 // Purge removes all values that have been replaced or deleted so far from the store's files, in the background. That
-// begins within maxPurgePause. Close cancels it, so call Purge again after opening a store.
+// begins within MaxPurgePause. Close cancels it, so call Purge again after opening a store.
 func (s *Store) Purge() {
 	if s.purgeRequests == nil {
 		s.purgeRequests = make(chan struct{}, 1)
@@ -67,12 +68,12 @@ func (s *Store) runPurges(ctx context.Context) {
 
 		began := time.Now()
 		for attempt := 0; !s.compactAll(ctx); attempt++ {
-			if backoff.Wait(ctx, time.Second, maxPurgePause, attempt) != nil {
+			if backoff.Wait(ctx, time.Second, MaxPurgePause, attempt) != nil {
 				return
 			}
 		}
 
-		if backoff.Sleep(ctx, min(purgePauseFactor*time.Since(began), maxPurgePause)) != nil {
+		if backoff.Sleep(ctx, min(purgePauseFactor*time.Since(began), MaxPurgePause)) != nil {
 			return
 		}
 	}
