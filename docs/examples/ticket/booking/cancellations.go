@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 
 	bookingv1 "example.com/shop/booking/v1"
@@ -47,10 +48,11 @@ func revokeSome(ctx context.Context, e *event.Recorded, _ *bookingv1.ConcertCanc
 		return nil
 	}
 
+	key := producer.WithIdempotencyKey(e.IdempotencyKey()) // it is combined with the ID of each booking
 	var senders sync.WaitGroup
 	errs := make([]error, len(ids))
 	for i, id := range ids {
-		senders.Go(func() { errs[i] = send(ctx, app, id, &bookingv1.Revoke{}) })
+		senders.Go(func() { errs[i] = send(ctx, app, id, &bookingv1.Revoke{}, key) })
 	}
 
 	senders.Wait()

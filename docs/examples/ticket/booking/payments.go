@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 
 	bookingv1 "example.com/shop/booking/v1"
@@ -37,7 +38,7 @@ func payments(provider Provider) subscriber.Spec {
 			return err
 		}
 		if current.State.Status != Held { // if an earlier call has charged the customer, the webhook reports that
-			return nil
+			return consumers.ErrSkip
 		}
 
 		err = provider.Charge(ctx, "charge/"+e.Address().String(), string(e.Stream), held.Customer, held.Cents)
@@ -76,12 +77,18 @@ func callOf(e *event.Recorded) string {
 }
 
 // send sends a command to a booking. ctx is the context of a subscriber's handler or of a request.
-func send(ctx context.Context, app *cqrsflow.App, booking event.StreamID, command proto.Message) error {
+func send(
+	ctx context.Context,
+	app *cqrsflow.App,
+	booking event.StreamID,
+	command proto.Message,
+	options ...producer.CommandOption,
+) error {
 	client, err := cqrsflow.Client(app, Bookings)
 	if err != nil {
 		return err
 	}
 
-	_, err = client.Do(ctx, booking, command)
+	_, err = client.Do(ctx, booking, command, options...)
 	return err
 }
