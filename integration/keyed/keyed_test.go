@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,7 +41,12 @@ type bank struct {
 }
 
 func startBank(t testing.TB) bank {
-	system := harness.OnContainers(t, fmt.Sprint("CQRSFLOW_LOG_PARTITIONS=bank=", partitions))
+	containers.Require(t)
+	servers := harness.Servers{
+		Brokers:  strings.Join(containers.Kafka(t).Brokers, ","),
+		Postgres: containers.Postgres(t).URL,
+	}
+	system := harness.NewSystem(t, servers, fmt.Sprint("CQRSFLOW_LOG_PARTITIONS=bank=", partitions))
 	system.Serve(t, "api").AwaitReady(t)
 	harness.AwaitBalanced(t, system.Serve(t, "command"), system.Serve(t, "command"))
 	return bank{System: system, kafka: system.Kafka(t)}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -32,7 +33,7 @@ func (w *worker) watch(sessionCtx context.Context, offsets kadm.TopicsSet) {
 			w.stuck.Store(r)
 			w.log.Error("a command is not decided to its end: the aggregate's functions do not return, and the "+
 				"partitions of this worker wait; "+w.rejectHint(r),
-				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", string(r.Key),
+				"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", record.KeyOf(r),
 				"command", typeOf(r))
 		}
 

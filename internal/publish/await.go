@@ -32,6 +32,10 @@ type Until struct {
 	// History periodically, with the outcome of the repeated command as the argument repeat. If History is nil, Await
 	// notices only outcomes that arrive while it waits.
 	History func(ctx context.Context, repeat wire.Outcome, events []string) ([]wire.Outcome, error)
+
+	// mayHaveMissed is set when Visible has refused an outcome without a state. Visible then depends on the history,
+	// which may only have been behind, so Await asks History again.
+	mayHaveMissed bool
 }
 
 // findEvent reports whether o contains an awaited event in a visible stream. If so, it returns the outcome for that
@@ -93,7 +97,12 @@ func hasOwnEvent(o *wire.Outcome, types ...string) bool {
 }
 
 func (u *Until) isVisible(ctx context.Context, o wire.Outcome) bool {
-	return u.Visible == nil || u.Visible(ctx, o)
+	isVisible := u.Visible == nil || u.Visible(ctx, o)
+	if !isVisible && o.State == nil {
+		u.mayHaveMissed = true
+	}
+
+	return isVisible
 }
 
 // findEnd searches the outcomes for one that ends the wait. It considers only outcomes that result from the events in
@@ -185,10 +194,20 @@ func (p *Publisher) Await(
 	slices.Sort(streams)
 	p.waiters.follow(reactions, slices.Compact(streams)...)
 
-	historyTimer := &time.Timer{} // never fires
+	last, err = p.awaitEnd(ctx, first, reactions, &until)
+	return first, last, err
+}
+
+// awaitEnd returns the outcome that ends the wait after the accepted command with the outcome first.
+func (p *Publisher) awaitEnd(
+	ctx context.Context,
+	first wire.Outcome,
+	reactions *follower,
+	until *Until,
+) (last wire.Outcome, err error) {
+	var historyDue <-chan time.Time
 	if first.Replayed && until.History != nil {
-		historyTimer = time.NewTimer(0)
-		defer historyTimer.Stop()
+		historyDue = time.After(0)
 	}
 
 	var historyErr error
@@ -197,22 +216,26 @@ func (p *Publisher) Await(
 		select {
 		case <-reactions.notify:
 			outcomes = p.waiters.take(reactions)
-		case <-historyTimer.C:
+		case <-historyDue:
 			outcomes, historyErr = until.History(ctx, first, until.Events)
-			historyTimer.Reset(historyPollInterval)
+			historyDue = time.After(historyPollInterval)
 		case <-ctx.Done():
 			err = fmt.Errorf("%w: command %s was accepted, but %s did not follow in time: %w",
-				event.ErrOutcomeUnknown, cmd.ID, strings.Join(until.Events, " or "),
+				event.ErrOutcomeUnknown, first.CommandID, strings.Join(until.Events, " or "),
 				errors.Join(ctx.Err(), historyErr))
 			// historyErr may wrap ErrUnavailable, which would wrongly suggest that the command was not accepted.
-			return first, last, wire.OneCategory(err)
+			return last, wire.OneCategory(err)
 		case <-p.lifetime.Done():
-			return first, last, fmt.Errorf("%w: command %s was accepted: %w",
-				event.ErrOutcomeUnknown, cmd.ID, context.Cause(p.lifetime))
+			return last, fmt.Errorf("%w: command %s was accepted: %w",
+				event.ErrOutcomeUnknown, first.CommandID, context.Cause(p.lifetime))
 		}
 
 		if o, ended := until.findEnd(ctx, first, outcomes); ended {
-			return first, o, nil
+			return o, nil
+		}
+
+		if until.mayHaveMissed && until.History != nil && historyDue == nil {
+			historyDue = time.After(historyPollInterval)
 		}
 	}
 }

@@ -1,7 +1,9 @@
 package publish
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -49,4 +51,28 @@ func TestEventsOfAnotherCause(t *testing.T) {
 			assert.Equal(t, test.ends, ended)
 		})
 	}
+}
+
+func TestAwaitAsksAgainIfTheHistoryWasBehind(t *testing.T) {
+	own := wire.Outcome{Kind: event.Accepted, Aggregate: "booking", Stream: "b", Events: []event.Ref{{Version: 1}}}
+	expiry := own
+	expiry.Events = []event.Ref{{Type: "booking.v1.Canceled", Version: 2}}
+	hasCaughtUp := false
+	until := Until{
+		Events:  []string{"booking.v1.Canceled"},
+		Types:   []*aggregates.Type{{Name: "booking", AwaitAnyCause: true}},
+		Visible: func(context.Context, wire.Outcome) bool { return hasCaughtUp },
+		History: func(context.Context, wire.Outcome, []string) ([]wire.Outcome, error) {
+			hasCaughtUp = true
+			return []wire.Outcome{expiry}, nil
+		},
+	}
+	f := &follower{notify: make(chan struct{}, 1)}
+	f.add(expiry)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	last, err := (&Publisher{lifetime: t.Context()}).awaitEnd(ctx, own, f, &until)
+	assert.NoError(t, err)
+	assert.Equal(t, expiry.Events, last.Events)
 }

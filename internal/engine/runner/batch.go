@@ -209,7 +209,7 @@ func (w *worker) addOutcomes(batch *Batch, records []*kgo.Record) {
 		case verdictDeadLetter:
 			batch.addDeadLetter(rejectedLetter(record.KeyOf(rec), rec.Offset, err, firstAttempt))
 			w.log.Error("outcome cannot be decoded; it is dead-lettered",
-				"stream", string(rec.Key), "offset", rec.Offset, "error", err)
+				"stream", record.KeyOf(rec), "offset", rec.Offset, "error", err)
 		default:
 			w.reportForeign(err)
 		}

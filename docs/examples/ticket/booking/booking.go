@@ -26,9 +26,9 @@ var bookings = decider.New[*bookingv1.Booking]("booking", sales,
 	decider.AwaitAnyCause(),
 	decider.Records[*bookingv1.Held](decider.Creates),
 	decider.Records[*bookingv1.Canceled](),
+	decider.Records[*bookingv1.RefundOwed](),
 	decider.Relation("owner", (*bookingv1.Booking).GetCustomer),
 	decider.Handle(recordPayment, decider.Internal),
-	decider.Handle(revoke, decider.Internal),
 	decider.Handle(recordRefund, decider.Internal),
 	decider.Apply(func(s *bookingv1.Booking, e *bookingv1.Held) {
 		s.Status = Held
@@ -84,11 +84,32 @@ func release(tx *decider.Tx, cmd *bookingv1.Release) error {
 		return nil
 	}
 
-	if _, err := bookings.Do(tx, tx.Stream, &bookingv1.Canceled{Reason: cmd.Reason}); err != nil {
+	return cancel(tx, cmd.Reason)
+}
+
+func revoke(tx *decider.Tx, _ *bookingv1.Revoke) error {
+	booking, _ := bookings.Read(tx, tx.Stream)
+	if booking.Status == Canceled {
+		return nil
+	}
+
+	if booking.Status == Confirmed {
+		if _, err := bookings.Do(tx, tx.Stream, &bookingv1.RefundOwed{Payment: booking.Payment}); err != nil {
+			return err
+		}
+	}
+
+	return cancel(tx, "the concert was canceled")
+}
+
+// cancel cancels the transaction's booking, and frees its seats.
+func cancel(tx *decider.Tx, reason string) error {
+	booking, err := bookings.Do(tx, tx.Stream, &bookingv1.Canceled{Reason: reason})
+	if err != nil {
 		return err
 	}
 
-	_, err := Concerts.Do(tx, tx.Stream.PartitionKey(), &bookingv1.SeatsReleased{Seats: booking.Seats})
+	_, err = Concerts.Do(tx, tx.Stream.PartitionKey(), &bookingv1.SeatsReleased{Seats: booking.Seats})
 	return err
 }
 
@@ -103,18 +124,6 @@ func recordPayment(c decider.CommandInfo, s *bookingv1.Booking, cmd *bookingv1.R
 		return decider.Events{&bookingv1.Confirmed{Payment: cmd.Payment}}, nil
 	default: // a late payment, a second payment, or a wrong amount
 		return decider.Events{&bookingv1.RefundOwed{Payment: cmd.Payment}}, nil
-	}
-}
-
-func revoke(_ decider.CommandInfo, s *bookingv1.Booking, _ *bookingv1.Revoke) (decider.Events, error) {
-	canceled := &bookingv1.Canceled{Reason: "the concert was canceled"}
-	switch s.Status {
-	case Held:
-		return decider.Events{canceled}, nil
-	case Confirmed:
-		return decider.Events{canceled, &bookingv1.RefundOwed{Payment: s.Payment}}, nil
-	default:
-		return nil, nil
 	}
 }
 

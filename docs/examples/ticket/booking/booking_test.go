@@ -141,6 +141,9 @@ func TestUnexpectedPayments(t *testing.T) {
 	assert.ErrorContains(t, deliver(t.Context(), url, []byte("guessed"), paid("blues:1")), "401")
 	assert.ErrorContains(t, deliver(t.Context(), url, webhookSecret, paid("blues:unknown")), "409")
 
+	require.NoError(t, provider.Refund(t.Context(), "by hand", "returned"))
+	notify(t, booking.Notice{Booking: "blues:1", Payment: "returned", Cents: price, Status: "paid"})
+
 	tooLittle := booking.Notice{Booking: "blues:1", Payment: "too-little", Cents: 1, Status: "paid"}
 	notify(t, tooLittle)
 	assert.Equal(t, booking.Held, awaitOneRefund(t, tooLittle).Status)

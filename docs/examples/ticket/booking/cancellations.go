@@ -29,6 +29,14 @@ const bookingsPerCall = 100
 
 func revokeSome(ctx context.Context, e *event.Recorded, _ *bookingv1.ConcertCanceled) error {
 	app := cqrsflow.FromContext(ctx)
+	concert, err := cqrsflow.Read(app, Concerts).State(ctx, e.Stream, query.After(e.Position()))
+	if err != nil {
+		return err
+	}
+	if concert.State.TakenSeats == 0 {
+		return nil
+	}
+
 	remaining := cqrsflow.Read(app, Bookings).List(ctx, query.After(e.Position()), query.PageSize(bookingsPerCall),
 		query.Equal("concert", string(e.Stream)), query.In("status", Held, Confirmed))
 
@@ -45,7 +53,7 @@ func revokeSome(ctx context.Context, e *event.Recorded, _ *bookingv1.ConcertCanc
 	}
 
 	if len(ids) == 0 {
-		return nil
+		return errors.New("seats are taken, but no booking is listed: a list is behind, or has dead letters")
 	}
 
 	key := producer.WithIdempotencyKey(e.IdempotencyKey()) // it is combined with the ID of each booking

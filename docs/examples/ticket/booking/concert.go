@@ -21,8 +21,14 @@ var Concerts = decider.New[*bookingv1.Concert]("concert", sales,
 		s.CentsPerSeat = e.CentsPerSeat
 		s.OnSale = true
 	}),
-	decider.Apply(func(s *bookingv1.Concert, e *bookingv1.SeatsTaken) { s.FreeSeats -= e.Seats }),
-	decider.Apply(func(s *bookingv1.Concert, e *bookingv1.SeatsReleased) { s.FreeSeats += e.Seats }),
+	decider.Apply(func(s *bookingv1.Concert, e *bookingv1.SeatsTaken) {
+		s.FreeSeats -= e.Seats
+		s.TakenSeats += e.Seats
+	}),
+	decider.Apply(func(s *bookingv1.Concert, e *bookingv1.SeatsReleased) {
+		s.FreeSeats += e.Seats
+		s.TakenSeats -= e.Seats
+	}),
 	decider.Apply(func(s *bookingv1.Concert, _ *bookingv1.ConcertCanceled) { s.OnSale = false }))
 
 func announce(c decider.CommandInfo, _ *bookingv1.Concert, cmd *bookingv1.Announce) (decider.Events, error) {

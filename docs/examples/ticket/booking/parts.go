@@ -14,6 +14,7 @@ import (
 var Bookings = bookings.With(
 	decider.Transaction(book),
 	decider.Transaction(release, decider.Internal),
+	decider.Transaction(revoke, decider.Internal),
 	decider.Assigns("owner", (*bookingv1.Book).GetCustomer))
 
 // Parts returns all parts of the ticket sale. The provider signs its webhooks with webhookSecret.
@@ -24,7 +25,7 @@ func Parts(provider Provider, webhookSecret []byte) []cqrsflow.Part {
 			cqrsflow.Deadline("pay_by", &bookingv1.Release{Reason: "not paid in time"})),
 		subscriber.Part(payments(provider)),
 		subscriber.Part(cancellations),
-		webhook(webhookSecret),
+		webhook(provider, webhookSecret),
 		cqrsflow.Policies(policies),
 	}
 }

@@ -3,6 +3,7 @@ package booking
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -22,8 +23,10 @@ import (
 type Provider interface {
 	// Charge begins a payment. A webhook reports its result, possibly before Charge returns.
 	Charge(ctx context.Context, idempotencyKey, booking, customer string, cents int64) error
-	// Refund returns a whole payment to the customer.
+	// Refund returns a whole payment to the customer. It succeeds without an effect if that has already happened.
 	Refund(ctx context.Context, idempotencyKey, payment string) error
+	// IsRefunded reports whether a payment has been returned, by Refund or by hand.
+	IsRefunded(ctx context.Context, payment string) (bool, error)
 }
 
 // ErrDeclined is the error of Provider.Charge if the provider has decided not to begin the payment.
@@ -50,11 +53,20 @@ func payments(provider Provider) subscriber.Spec {
 	}
 
 	refund := func(ctx context.Context, e *event.Recorded, owed *bookingv1.RefundOwed) error {
+		app := cqrsflow.FromContext(ctx)
+		current, err := cqrsflow.Read(app, Bookings).State(ctx, e.Stream, query.After(e.Position()))
+		if err != nil {
+			return err
+		}
+		if slices.Contains(current.State.Refunded, owed.Payment) { // the event is repeated, perhaps months later
+			return consumers.ErrSkip
+		}
+
 		if err := provider.Refund(ctx, "refund/"+owed.Payment, owed.Payment); err != nil {
 			return err
 		}
 
-		return send(ctx, cqrsflow.FromContext(ctx), e.Stream, &bookingv1.RecordRefund{Payment: owed.Payment})
+		return send(ctx, app, e.Stream, &bookingv1.RecordRefund{Payment: owed.Payment})
 	}
 
 	return subscriber.Spec{

@@ -60,6 +60,10 @@ func (p *fakeProvider) Refund(_ context.Context, idempotencyKey, payment string)
 	return nil
 }
 
+func (p *fakeProvider) IsRefunded(_ context.Context, payment string) (bool, error) {
+	return p.countRefunds(payment) > 0, nil
+}
+
 func (p *fakeProvider) countRefunds(payment string) (count int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -24,7 +24,7 @@ type Notice struct {
 }
 
 // webhook returns the route at which the provider reports the results of payments.
-func webhook(secret []byte) cqrsflow.Part {
+func webhook(provider Provider, secret []byte) cqrsflow.Part {
 	receive := func(_ http.ResponseWriter, r *http.Request, app *cqrsflow.App) error {
 		notice, err := readSignedNotice(r, secret)
 		if err != nil {
@@ -33,6 +33,12 @@ func webhook(secret []byte) cqrsflow.Part {
 
 		switch notice.Status {
 		case "paid":
+			// A notice can be old. After a restore, the booking may not know that the payment has been returned since.
+			isRefunded, err := provider.IsRefunded(r.Context(), notice.Payment)
+			if err != nil || isRefunded {
+				return err
+			}
+
 			payment := &bookingv1.RecordPayment{Payment: notice.Payment, Cents: notice.Cents}
 			return send(r.Context(), app, notice.Booking, payment)
 		case "declined":

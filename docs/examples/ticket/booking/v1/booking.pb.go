@@ -213,7 +213,7 @@ func (x *SeatsTaken) GetSeats() int32 {
 	return 0
 }
 
-// SeatsReleased: the seats of an unpaid booking are free again.
+// SeatsReleased: the seats of a canceled booking are free again.
 type SeatsReleased struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seats         int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
@@ -301,6 +301,7 @@ type Concert struct {
 	FreeSeats     int32                  `protobuf:"varint,1,opt,name=free_seats,json=freeSeats,proto3" json:"free_seats,omitempty"`
 	CentsPerSeat  int32                  `protobuf:"varint,2,opt,name=cents_per_seat,json=centsPerSeat,proto3" json:"cents_per_seat,omitempty"`
 	OnSale        bool                   `protobuf:"varint,3,opt,name=on_sale,json=onSale,proto3" json:"on_sale,omitempty"`
+	TakenSeats    int32                  `protobuf:"varint,4,opt,name=taken_seats,json=takenSeats,proto3" json:"taken_seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,6 +355,13 @@ func (x *Concert) GetOnSale() bool {
 		return x.OnSale
 	}
 	return false
+}
+
+func (x *Concert) GetTakenSeats() int32 {
+	if x != nil {
+		return x.TakenSeats
+	}
+	return 0
 }
 
 // Book holds seats for 15 minutes, and charges the customer. The booking's ID is the concert's ID, a colon, and a
@@ -981,12 +989,14 @@ const file_booking_v1_booking_proto_rawDesc = "" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\"%\n" +
 	"\rSeatsReleased\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\"\x11\n" +
-	"\x0fConcertCanceled\"g\n" +
+	"\x0fConcertCanceled\"\x88\x01\n" +
 	"\aConcert\x12\x1d\n" +
 	"\n" +
 	"free_seats\x18\x01 \x01(\x05R\tfreeSeats\x12$\n" +
 	"\x0ecents_per_seat\x18\x02 \x01(\x05R\fcentsPerSeat\x12\x17\n" +
-	"\aon_sale\x18\x03 \x01(\bR\x06onSale\"L\n" +
+	"\aon_sale\x18\x03 \x01(\bR\x06onSale\x12\x1f\n" +
+	"\vtaken_seats\x18\x04 \x01(\x05R\n" +
+	"takenSeats\"L\n" +
 	"\x04Book\x12#\n" +
 	"\bcustomer\x18\x01 \x01(\tB\a\xbaH\x04r\x02\x10\x01R\bcustomer\x12\x1f\n" +
 	"\x05seats\x18\x02 \x01(\x05B\t\xbaH\x06\x1a\x04\x18\n" +
