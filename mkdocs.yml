@@ -171,6 +171,7 @@ nav:
           - benchmarks/personal-data.md
           - benchmarks/queries.md
           - benchmarks/soak.md
+          - benchmarks/states.md
       - Formats:
           - format/README.md
           - format/assignment.md
