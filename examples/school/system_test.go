@@ -166,7 +166,7 @@ func TestEnrolment(t *testing.T) {
 
 	const allStates = "Prefer: return=all-states"
 
-	// On request, the response has the states that the student may read: the course and the invoice, but not the counter.
+	// On request, the response has the states that the student may read: the course and the invoice, not the counter.
 	enrolled := call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k", allStates).is(t, 200,
 		`"taken":1`, `"amount":500`, `!"last"`)
 	call(t, ada, `POST /v1/students/ada/enrol {"course": "go"}`, "Idempotency-Key: k", allStates).is(t, 200,
