@@ -157,12 +157,13 @@ func (s *step) attachStreams(
 	keys []event.StreamKey,
 	outcome *wire.Outcome,
 ) error {
-	if !cmd.ReturnsOtherStates() {
-		return nil
-	}
-
 	bytesLeft := part.limits.eventBytes
 	for _, key := range keys {
+		address := key.In(part.typ.Name)
+		if typ := part.typ.Member(address.Aggregate); typ == nil || !cmd.ReturnsOtherState(typ.Appended) {
+			continue
+		}
+
 		stream, err := part.load(key)
 		if err != nil && !isUnreadable(err) {
 			return err
@@ -171,7 +172,6 @@ func (s *step) attachStreams(
 			continue
 		}
 
-		address := key.In(part.typ.Name)
 		state := wire.StreamState{Aggregate: address.Aggregate, Stream: address.Stream, Version: stream.Version}
 		// trimOutcome drops all of these states if they are too large together.
 		if bytesLeft > 0 {

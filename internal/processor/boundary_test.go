@@ -274,6 +274,7 @@ func TestOtherStatesAreReturnedOnRequest(t *testing.T) {
 	for name, tc := range map[string]struct {
 		script             string
 		allStates, awaited bool
+		event              string
 		wantOthers         int
 	}{
 		"accepted":                {script: "draw n"},
@@ -281,11 +282,14 @@ func TestOtherStatesAreReturnedOnRequest(t *testing.T) {
 		"accepted, on request":    {script: "draw n", allStates: true, wantOthers: 1},
 		"rejected, on request":    {script: "draw n; reject", allStates: true, wantOthers: 1},
 		"accepted, while awaited": {script: "draw n", awaited: true, wantOthers: 1},
+		"awaiting its event":      {script: "draw n", awaited: true, event: "school.v1.NumberDrawn", wantOthers: 1},
+		"awaiting another event":  {script: "draw n", awaited: true, event: "school.v1.EmailChanged"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd, data := commandFor("acme/pupil/ada", "", &schoolv1.Enrol{Course: tc.script})
 			cmd.AllStates = tc.allStates
 			cmd.Awaited = tc.awaited
+			cmd.AwaitedEvents = strings.Fields(tc.event)
 			outcome, err := c.pub.Do(c.context(30*time.Second), cmd, cmd.Aggregate, record.Protobuf, data)
 			if err != nil {
 				t.Fatal(err)

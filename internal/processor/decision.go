@@ -31,7 +31,7 @@ func (a *attempt) returnsStateOf(stream *loadedStream) bool {
 		return a.cmd.ReturnState
 	}
 
-	return a.cmd.ReturnsOtherStates()
+	return a.cmd.ReturnsOtherState(stream.typ.Appended)
 }
 
 // decision holds the events that a command would append. They are not yet among the partition's uncommitted changes

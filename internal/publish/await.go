@@ -159,6 +159,7 @@ func (p *Publisher) Await(
 	}
 
 	cmd.Awaited = true
+	cmd.AwaitedEvents = until.Events
 	cmd.Aggregate = aggregate
 
 	// Start following before the command is sent, because the outcomes of reactions can arrive before the command's

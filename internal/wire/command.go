@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -87,6 +88,9 @@ type Command struct {
 	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send in response
 	// to this command's events are also awaited, and their outcomes include the state.
 	Awaited bool
+	// AwaitedEvents are the event types that the sender waits for. They are unknown, and therefore empty, in the commands
+	// that follow from an awaited command.
+	AwaitedEvents []string
 	// Version is the stream's version before this command. The processor sets it.
 	Version event.Version
 }
@@ -94,6 +98,21 @@ type Command struct {
 // Address returns the address of the command's stream.
 func (c *Command) Address() event.Address {
 	return event.Address{Tenant: c.Tenant, Boundary: c.Boundary, Aggregate: c.Aggregate, Stream: c.Stream}
+}
+
+// ReturnsOtherState reports whether the outcome includes the state of another stream of a transaction. eventTypes are
+// the events that the stream's type can append, because an awaited event is returned with the state of its stream.
+func (c *Command) ReturnsOtherState(eventTypes []string) bool {
+	switch {
+	case !c.ReturnState:
+		return false
+	case c.AllStates:
+		return true
+	case len(c.AwaitedEvents) == 0:
+		return c.Awaited
+	default:
+		return slices.ContainsFunc(c.AwaitedEvents, func(name string) bool { return slices.Contains(eventTypes, name) })
+	}
 }
 
 // RecordKey returns the Kafka key of the command's record.
@@ -162,7 +181,3 @@ func CheckCommandID(id string) error {
 // further in the future than this, cqrsflow assumes that a clock was wrong. The wrong time does not affect the recorded
 // times of other streams, and projections order the event by the broker's time instead.
 const MaxClockSkew = time.Minute
-
-// ReturnsOtherStates reports whether the outcome includes the states of a transaction's other streams. An awaited
-// command needs them, because the awaited event can be in any of these streams, and is returned with its state.
-func (c *Command) ReturnsOtherStates() bool { return c.ReturnState && (c.AllStates || c.Awaited) }

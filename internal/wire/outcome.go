@@ -47,7 +47,7 @@ type Outcome struct {
 	// does not exist, or if the state exceeds the processor's EventBytes limit. An empty, non-nil State is a state
 	// whose encoding has zero bytes.
 	State []byte
-	// Streams describes the other existing streams on which a transaction ran a step, if Command.ReturnsOtherStates.
+	// Streams describes the other existing streams on which a transaction ran a step, if Command.ReturnsOtherState.
 	// After a rejection, it contains their unchanged states. For a repeated command, it contains the current states of
 	// the streams in Events.
 	Streams []StreamState

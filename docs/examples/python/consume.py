@@ -62,6 +62,14 @@ def messages(document, channel, pool):
     return classes
 
 
+def stream_of(key, headers):
+    """Returns the stream key. In a consistency boundary, many streams have the same record key."""
+    if "ce_subject" not in headers:
+        return key
+    tenant = key.split("/")[0]
+    return tenant + "/" + headers["ce_subject"]
+
+
 def event_of(record, classes):
     headers = {name: value.decode() for name, value in record.headers() or [] if name.startswith("ce_") or name == "content-type"}
     kind = headers.get("ce_type")
@@ -73,7 +81,7 @@ def event_of(record, classes):
     body = classes[kind].FromString(value)
     return {
         "id": headers["ce_id"],
-        "stream": record.key().decode(),
+        "stream": stream_of(record.key().decode(), headers),
         "sequence": int(headers["ce_streamversion"]),
         "type": kind,
         "time": headers["ce_time"],

@@ -21,7 +21,7 @@ func (e *Encoder) Command(
 	mediaType string,
 	data []byte,
 ) *kgo.Record {
-	const maxHeaders = 24
+	const maxHeaders = 25
 	e.reserve(maxHeaders, 2*maxNumber+2*maxTime)
 	firstHeader := len(e.headers.cur)
 	e.addText(hID, command.ID)
@@ -64,6 +64,7 @@ func (e *Encoder) Command(
 	}
 	if command.Awaited {
 		e.add(hAwaited, one)
+		e.addText(hAwaitedEvents, strings.Join(command.AwaitedEvents, ","))
 	}
 	if data == nil {
 		data = []byte{} // a null value would be a deletion on a compacted topic
@@ -209,6 +210,10 @@ func ParseCommand(
 			command.ReturnState = command.AllStates || unsafeString(hdr.Value) == "state"
 		case hAwaited:
 			command.Awaited = unsafeString(hdr.Value) == "1"
+		case hAwaitedEvents:
+			if len(hdr.Value) <= maxAwaitedEvents { // without the list, the outcome only has more states
+				command.AwaitedEvents = strings.Split(string(hdr.Value), ",")
+			}
 		case hSpecVersion:
 			if unsafeString(hdr.Value) != "1.0" {
 				malformed(hSpecVersion, hdr.Value, "1.0")
@@ -254,6 +259,9 @@ func DefaultCommandID(partition int32, offset int64) string {
 
 // maxText is the maximum length, in bytes, of values that are copied from a command to its events and its outcome.
 const maxText = 256
+
+// maxAwaitedEvents is the length, in bytes, above which a list of awaited events is ignored.
+const maxAwaitedEvents = 1024
 
 // clip shortens a value for an error message.
 func clip(b []byte) string {

@@ -43,6 +43,7 @@ const (
 	hAfter           = "cqrs-after"
 	hDeadline        = "cqrs-deadline"
 	hAwaited         = "cqrs-awaited"
+	hAwaitedEvents   = "cqrs-awaited-events"
 	hMetadata        = "cqrs-metadata"
 	hPrepared        = "cqrs-prepared"
 )

@@ -45,11 +45,13 @@ func TestCommandRoundTrip(t *testing.T) {
 			Reactions:       3,
 			ReturnState:     true,
 			Awaited:         true,
+			AwaitedEvents:   []string{"order.v1.OrderPaid", "order.v1.OrderShipped"},
 		},
 		"little": {ID: "id-2", Type: "order.v1.PayOrder", Stream: "o-1"},
 		"new":    {ID: "id-3", Type: "order.v1.PayOrder", Stream: "o-1", ExpectedVersion: new(event.Version(0))},
 		"tenant": {ID: "id-4", Type: "order.v1.PayOrder", Stream: "o-1", Tenant: "acme"},
 		"member": {ID: "id-5", Type: "order.v1.PayOrder", Stream: "o-1", Boundary: "shop"},
+		"keyed":  {ID: "id-7", Type: "order.v1.PayOrder", Stream: "k:o-1", Boundary: "shop", Keyed: true},
 		"both":   {ID: "id-6", Type: "order.v1.PayOrder", Stream: "o-1", Boundary: "shop", Tenant: "acme"},
 	} {
 		want.Aggregate = "order"

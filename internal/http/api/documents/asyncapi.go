@@ -385,7 +385,8 @@ func headerSchemas() map[string]*huma.Schema {
 					Description: "Requests the aggregate's state in the outcome. `all-states` also requests the " +
 						"states of a transaction's other streams.",
 				},
-				"cqrs-awaited": awaited,
+				"cqrs-awaited":        awaited,
+				"cqrs-awaited-events": text("The awaited event types, separated by commas."),
 			}),
 		"EventHeaders": object("Headers of an event.",
 			[]string{
