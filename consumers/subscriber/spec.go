@@ -31,7 +31,7 @@ type Spec struct {
 	// returned.
 	Timeout time.Duration
 	// Concurrency limits the calls in progress in each partition, from 1 to 1,000. With 0, the limit is 16 or, if there
-	// is a RetryKey, the larger of 64 and KeyConcurrency. Without RetryFor, a partition makes at most 100 calls at once.
+	// is a RetryKey, the larger of 64 and KeyConcurrency. Without RetryFor, it is at most 100, the size of a batch.
 	Concurrency int
 
 	// RetryFor makes a failing event wait for at most this time, while other streams continue. Set it if the
@@ -50,7 +50,7 @@ type Spec struct {
 	// bytes, so it must not be personal data. Each tenant has separate keys. If RetryKey is nil or returns "", the key
 	// is the event's stream.
 	RetryKey func(*event.Recorded) string
-	// KeyConcurrency limits the calls in progress for one key in each partition, from 1 to 1,000. With 0, the limit is 4.
+	// KeyConcurrency limits the calls in progress for one key in each partition, from 1 to 1,000. The default is 4.
 	// It needs RetryKey, and must not exceed a Concurrency that is set. Keep it well below Concurrency if there are
 	// several keys, so that an endpoint that hangs leaves room for the others.
 	KeyConcurrency int

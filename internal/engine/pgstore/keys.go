@@ -45,7 +45,7 @@ const (
 		WHERE` + inPartition + `AND key = $6 AND due_at = '-infinity' AND attempts = 0
 			AND EXISTS (SELECT FROM {meta}.key_failures WHERE` + inPartition + `AND key = $6 AND failing AND probes = 0)`
 
-	// releaseKeys deletes the failures of the keys in $6, and makes their blocked events due. Untried events come first.
+	// releaseKeys deletes the failures of the keys in $6, and makes their blocked events due, untried ones first.
 	releaseKeys = `WITH released AS (
 			DELETE FROM {meta}.key_failures WHERE` + inPartition + `AND key = ANY ($6::text[]) RETURNING key, failing
 		)

@@ -313,13 +313,10 @@ func TestConcurrency(t *testing.T) {
 			f.log.Append(t, "order", shipped...) // Without RetryFor, only the events of one batch are concurrent.
 
 			begun := make(chan struct{}, events)
-			tc.recorder.hangs = func(ctx context.Context, _ string) error {
-				if ctx.Err() == nil {
-					begun <- struct{}{}
-				}
-
-				<-ctx.Done()
-				return ctx.Err()
+			tc.recorder.hangs = func(context.Context, string) error {
+				begun <- struct{}{}
+				<-t.Context().Done()
+				return nil
 			}
 			f.start(tc.recorder, consumers.Start)
 			logtest.Until(t, "the calls begin", func() bool { return len(begun) >= tc.want })
