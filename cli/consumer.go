@@ -83,6 +83,7 @@ func (c *consumerListCmd) Run(env *subcommand.Env) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%s\n", status.Name, status.Kind, status.State, status.Lag,
 				status.Waiting, status.DeadLettered, oneLine(remarkOn(status)))
 			if c.Name != "" {
+				printFailingKeys(w, status.FailingKeys)
 				printStreams(w, status.Streams)
 				printRecords(w, status.Inbound)
 			}
@@ -99,6 +100,10 @@ func remarkOn(status pipelineapi.Consumer) string {
 		return strings.TrimSuffix(describePause(*status.Pause)+"; "+status.Problem, "; ")
 	case status.State == pipelineapi.StateStopped:
 		return "no process runs it"
+	case status.Problem == "" && len(status.FailingKeys) > 0:
+		key := status.FailingKeys[0]
+		return fmt.Sprintf("the key %s is failing; the call for %s has failed: %s",
+			key.Key, event.StreamKey(key.Stream).In(key.Aggregate), key.Reason)
 	case status.Problem == "" && status.Waiting > 0:
 		return "`consumer list " + status.Name + "` shows why events wait"
 	}
@@ -119,6 +124,18 @@ func describePause(pause consumerstate.Pause) string {
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
+
+func printFailingKeys(w io.Writer, keys []pipelineapi.FailingKey) {
+	if len(keys) == 0 {
+		return
+	}
+
+	fmt.Fprintln(w, "\nFAILING KEY\tSINCE\tPROBES\tFAILED STREAM\tREASON")
+	for _, key := range keys {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", oneLine(key.Key), key.Since.Format(time.RFC3339), key.Probes,
+			event.StreamKey(key.Stream).In(key.Aggregate), oneLine(key.Reason))
+	}
+}
 
 func printStreams(w io.Writer, streams []pipelineapi.BlockedStream) {
 	if len(streams) == 0 {

@@ -82,6 +82,8 @@ var labelMeanings = map[string]string{
 	"consumer":  "The name of the consumer, as `cqrsflow consumer list` shows it.",
 	"factor":    "`password`, `totp` or `recovery_code`.",
 	"from":      "`cache` or `store`.",
+	"key":       "The retry key of a subscriber, after its tenant if it has one.",
+	"stream":    "A stream, with its aggregate type.",
 	"kind": "For a command, the outcome: `accepted`, `rejected`, `conflict`, `invalid` or `denied`. For a " +
 		"consumer: `projection`, `index`, `subscriber`, `reactor`, `outbound`, `inbound`, `deadline` or `schedule`.",
 	"method":    "The HTTP method.",

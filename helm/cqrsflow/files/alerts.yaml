@@ -80,6 +80,16 @@ CqrsflowConsumerWaiting:
   severity: warning
   summary: '{{ "{{ $value }} events, records or streams of {{ $labels.consumer }} wait for a call or a retry" }}'
   runbook: projection-behind
+# A key can fail in several partitions, each with another stream. The alert names that of the oldest failure.
+CqrsflowKeyFailing:
+  expr: >-
+    topk by (namespace, consumer, key) (1,
+    time() - min by (namespace, consumer, kind, key, stream) (cqrsflow_consumer_key_failing_since_seconds)) > 600
+  for: 1m
+  severity: warning
+  summary: >-
+    {{ "The key {{ $labels.key }} of {{ $labels.consumer }} is failing; the call for {{ $labels.stream }} has failed" }}
+  runbook: key-fails
 CqrsflowDeadLetters:
   expr: sum by (namespace, consumer, kind) (cqrsflow_consumer_dead_letters) > 0
   for: 5m

@@ -205,3 +205,16 @@ tests:
       - expr: 'count by (consumer) (ALERTS{alertname="CqrsflowConsumerWaiting",alertstate="firing"})'
         eval_time: 65m
         exp_samples: [{labels: '{consumer="a"}', value: 1}]
+  - name: a key that has been failing for ten minutes has one alert, which names a stream
+    interval: 1m
+    input_series:
+      - series: 'cqrsflow_consumer_key_failing_since_seconds{namespace="n",consumer="a",key="old",stream="order/1"}'
+        values: '0x20'
+      - series: 'cqrsflow_consumer_key_failing_since_seconds{namespace="n",consumer="a",key="old",stream="order/2"}'
+        values: '_ 60x19'
+      - series: 'cqrsflow_consumer_key_failing_since_seconds{namespace="n",consumer="a",key="new",stream="order/3"}'
+        values: '_x10 600x10'
+    promql_expr_test:
+      - expr: 'count by (key, stream) (ALERTS{alertname="CqrsflowKeyFailing",alertstate="firing"})'
+        eval_time: 15m
+        exp_samples: [{labels: '{key="old",stream="order/1"}', value: 1}]

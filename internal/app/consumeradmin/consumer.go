@@ -70,6 +70,8 @@ type Report struct {
 	// DeadLetters counts the dead-lettered streams, commands and records. Waiting counts the waiting events and
 	// records.
 	DeadLetters, Waiting int
+	// FailingKeys contains the oldest failing keys of each partition of a subscriber.
+	FailingKeys []runner.FailingKey
 	// Foreign counts the skipped records that cqrsflow did not write.
 	Foreign int64
 	// Ordered is true if all partitions wait for the slowest one.

@@ -107,7 +107,23 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consum
 		})
 	}
 
-	return status, nil
+	if status.Waiting == 0 || m.Stream != "" {
+		return status, nil
+	}
+
+	keys, err := s.admin.Store.FailingKeys(ctx, s.Name(), maxListedStreams)
+	for _, key := range keys {
+		status.FailingKeys = append(status.FailingKeys, pipelineapi.FailingKey{
+			Key:       key.Key,
+			Aggregate: key.Aggregate,
+			Stream:    string(key.Stream),
+			Reason:    key.Reason,
+			Since:     key.Since.UTC(),
+			Probes:    key.Probes,
+		})
+	}
+
+	return status, err
 }
 
 // addProgress sets the fields Running, Reads, Rebuild and Problem.
@@ -199,6 +215,7 @@ func (s *Stored) Report() Report {
 		for _, status := range running.Status().Partitions {
 			report.DeadLetters += status.DeadLetteredStreams
 			report.Waiting += status.Backlog.Events
+			report.FailingKeys = append(report.FailingKeys, status.Backlog.FailingKeys...)
 			report.Foreign += status.Foreign
 			if status.Lag < 0 {
 				continue

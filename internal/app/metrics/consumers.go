@@ -24,6 +24,10 @@ var (
 	waitingDesc = prometheus.NewDesc("cqrsflow_consumer_waiting",
 		"Events, foreign records and due streams that have been read, but wait for a call or a retry.",
 		consumerLabels, nil)
+	failingKeyDesc = prometheus.NewDesc("cqrsflow_consumer_key_failing_since_seconds",
+		"Unix time since which a retry key gets only probes, with a stream whose call has failed. "+
+			"Each partition reports at most ten keys.",
+		[]string{"consumer", "kind", "key", "stream"}, nil)
 	foreignRecordsDesc = prometheus.NewDesc("cqrsflow_consumer_foreign_records",
 		"Skipped records in the log that cqrsflow did not write.", consumerLabels, nil)
 	orderedDesc = prometheus.NewDesc("cqrsflow_consumer_ordered",
@@ -53,7 +57,7 @@ type consumerCollector struct {
 // Describe implements prometheus.Collector.
 func (c *consumerCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
-		pausedDesc, failingDesc, deadLettersDesc, waitingDesc, foreignRecordsDesc, orderedDesc,
+		pausedDesc, failingDesc, deadLettersDesc, waitingDesc, failingKeyDesc, foreignRecordsDesc, orderedDesc,
 		lagDesc, appliedThroughDesc, checkpointDesc,
 	} {
 		out <- desc
@@ -82,6 +86,11 @@ func collectReport(out chan<- prometheus.Metric, report consumeradmin.Report, la
 	out <- gauge(waitingDesc, float64(report.Waiting), labels...)
 	out <- gauge(foreignRecordsDesc, float64(report.Foreign), labels...)
 	out <- gauge(orderedDesc, numberOf(report.Ordered), labels...)
+
+	for _, key := range report.FailingKeys {
+		ofKey := slices.Concat(labels, []string{key.Key, key.Stream.In(key.Aggregate).String()})
+		out <- gauge(failingKeyDesc, float64(key.Since.UnixMilli())/1000, ofKey...)
+	}
 
 	for _, partition := range report.Partitions {
 		version := ""

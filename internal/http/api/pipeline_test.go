@@ -27,6 +27,9 @@ func (*fakePipeline) Status(context.Context) (*pipelineapi.PipelineStatus, error
 		Consumers: []pipelineapi.Consumer{{
 			Name:    "payments",
 			Inbound: &pipelineapi.InboundTopic{Records: []pipelineapi.InboundRecord{{Key: "iban"}}},
+		}, {
+			Name:        "mails",
+			FailingKeys: []pipelineapi.FailingKey{{Key: "smtp", Aggregate: "user"}, {Key: "dhl", Aggregate: "order"}},
 		}},
 	}, nil
 }
@@ -72,6 +75,8 @@ func TestPipeline(t *testing.T) {
 		{"a/admin", http.MethodPost, "/v1/pipeline/payments/retry?record=0", 400, "ID of a record"},
 		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"key":"iban"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"records":[]`},
+		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"smtp"`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"dhl"`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?aggregate=order&stream=o1", 200, `"events":3`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?stream=o1", 400, "together"},
 	} {

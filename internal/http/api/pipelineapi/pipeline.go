@@ -93,6 +93,7 @@ type Consumer struct {
 	Waiting      int                  `json:"waiting" doc:"Number of events, foreign records, due streams or occurrences that wait for a call or a retry."`
 	DeadLettered int                  `json:"deadLetters" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
 	Streams      []BlockedStream      `json:"streams" doc:"The first streams that are dead-lettered, and the first that wait for a retry." nullable:"false"`
+	FailingKeys  []FailingKey         `json:"failingKeys,omitempty" doc:"The first retry keys of a subscriber that get only probes, once for each partition in which they fail."`
 	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
 	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
 	Inbound      *InboundTopic        `json:"inbound,omitempty" doc:"The progress in the foreign topic. Absent unless the kind is inbound."`
@@ -118,9 +119,19 @@ type BlockedStream struct {
 
 // Wait describes the automatic retries of a subscriber for a stream.
 type Wait struct {
-	Key      string     `json:"key" doc:"The key whose events wait together."`
-	Attempts int        `json:"attempts" doc:"Number of failed calls for the stream's first waiting event."`
-	RetryAt  *time.Time `json:"retryAt,omitempty" doc:"When the next call is made. Absent if that call is due, or waits for another event of the key."`
+	Key      string     `json:"key" doc:"The retry key of the event."`
+	Attempts int        `json:"attempts" doc:"Number of failed calls for the stream's first waiting event, without probes."`
+	RetryAt  *time.Time `json:"retryAt,omitempty" doc:"When the next call is made. Absent if that call is due, or if the key is failing."`
+}
+
+// FailingKey is a retry key of a subscriber whose events in one partition wait until a probe succeeds.
+type FailingKey struct {
+	Key       string    `json:"key"`
+	Aggregate string    `json:"aggregate"`
+	Stream    string    `json:"stream" doc:"A stream whose call has failed."`
+	Reason    string    `json:"reason" doc:"The error of that call."`
+	Since     time.Time `json:"since"`
+	Probes    int       `json:"probes" doc:"Number of probes that have failed."`
 }
 
 // Rebuild is a version of a read model that is being built.
@@ -175,9 +186,11 @@ func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *P
 	// A foreign record or a problem can concern any aggregate type and any tenant.
 	seesAll := !slices.Contains(slices.Collect(maps.Values(visible)), false)
 	isHidden := func(stream BlockedStream) bool { return !visible[stream.Aggregate] }
+	isKeyHidden := func(key FailingKey) bool { return !visible[key.Aggregate] }
 	for i := range out.Consumers {
 		consumer := &out.Consumers[i]
 		consumer.Streams = slices.DeleteFunc(slices.Clone(consumer.Streams), isHidden)
+		consumer.FailingKeys = slices.DeleteFunc(slices.Clone(consumer.FailingKeys), isKeyHidden)
 		if !seesAll {
 			consumer.hideDetails()
 		}

@@ -12,6 +12,7 @@ const (
 	denied = `403 {"status":403,"code":"permission_denied","title":"Permission denied","detail":"You may not do this."}`
 
 	webhooks = `{"name":"webhooks","kind":"subscriber","state":"running","running":true,"waiting":1200,"deadLetters":1,
+		"failingKeys":[{"key":"<pay>","aggregate":"order","stream":"o-9","reason":"no route","probes":3}],
 		"streams":[{"aggregate":"order","stream":"o-2","reason":"no such customer","events":1},
 		{"aggregate":"order","stream":"o-1","reason":"<503>","events":2,
 			"waiting":{"key":"acme","attempts":17,"retryAt":"2026-05-01T10:05:00Z"}}]}`
@@ -68,6 +69,14 @@ func expectPosts(t *testing.T, b *fixture, want string) {
 	if got := strings.Join(paths, " "); got != want {
 		t.Errorf("the API got the POST requests %q, want %q", got, want)
 	}
+}
+
+func TestAFailingKeyIsShown(t *testing.T) {
+	b := newConsumersFixture(t)
+	expectPage(t, b.get("/console/"), http.StatusOK, "its key &lt;pay&gt; is failing")
+	expectPage(t, b.get("/console/consumers"), http.StatusOK, "&lt;pay&gt;")
+	expectPage(t, b.get("/console/pipeline/webhooks"), http.StatusOK,
+		"&lt;pay&gt;", "/console/streams/order/o-9", "no route", "key-fails.md")
 }
 
 func TestConsumersOfAllKinds(t *testing.T) {

@@ -191,6 +191,10 @@ func (d *homeData) addLanes(status *pipeline) {
 			continue
 		}
 
+		if len(reader.FailingKeys) > 0 {
+			text += "; its key " + reader.FailingKeys[0].Key + " is failing"
+		}
+
 		d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
 	}
 }
