@@ -96,6 +96,29 @@ func TestSkip(t *testing.T) {
 	})
 }
 
+// Only a subscriber with RetryFor can continue. No other consumer takes that result for a success.
+func TestContinue(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("long", continues)
+	s.feed("long")
+
+	forEach(t, withoutFunctions(exemptions{reactor: "its function returns no error"}), func(t *testing.T, c consumer) {
+		want := "valid only in a subscriber with RetryFor"
+		switch c {
+		case retrying:
+			s.awaitCalls(t, c, "long", 3)
+			want = "its handler has more work"
+		case schedule:
+			s.awaitStatus(t, c.name, "it fails", isFailing)
+		default:
+			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+		}
+
+		assert.Contains(t, s.must(t, "consumer", "list", c.name), want)
+		s.requireNoEffect(t, c, "long")
+	})
+}
+
 func (s *system) awaitCalls(t *testing.T, c consumer, input string, atLeast int) {
 	t.Helper()
 	harness.Eventually(t, harness.Timeout, fmt.Sprintf("%s is called %d times", c.name, atLeast), func() error {

@@ -17,6 +17,7 @@ const (
 	unavailable = "unavailable"
 	deadLetter  = "dead letter"
 	skip        = "skip"
+	continues   = "continue"
 )
 
 // call identifies the calls of a consumer's function for an input.
@@ -93,7 +94,7 @@ func (f *functions) begin(c call) (behavior string, changed <-chan struct{}) {
 
 	behavior = cmp.Or(f.behaviors[c.consumer], f.behaviors[c.input], succeed)
 	switch behavior {
-	case panics, hang, unavailable, deadLetter, skip:
+	case panics, hang, unavailable, deadLetter, skip, continues:
 	default:
 		f.successes[c]++
 		if f.onSuccess != nil {

@@ -178,3 +178,67 @@ func BenchmarkOneEndpointHangs(b *testing.B) {
 		b.ReportMetric((s.liveHeap()-firstHeap[s])/1e6, name+"-heap-growth-MB")
 	}
 }
+
+func TestAnOperatorSeesAFailingKey(t *testing.T) {
+	t.Parallel()
+	const series = `cqrsflow_consumer_key_failing_since_seconds` +
+		`{consumer="webhooks",key="broken",kind="subscriber",stream="booking/broken0"}`
+
+	s := newWebhookSystem(t)
+	s.functions.behave(brokenEndpoint, unavailable)
+	require.NoError(t, s.book("broken", 0, 1))
+	require.NoError(t, s.book("broken", 1, 3))
+	harness.Eventually(t, harness.Timeout, "the metric names the key and the stream", func() error {
+		_, err := s.readMetric(series)
+		return err
+	})
+	assert.Contains(t, s.must(t, "consumer", "list"), "the key broken is failing; the call for booking/broken0")
+	assert.Regexp(t, `FAILING KEY.*\nbroken .*booking/broken0 .*is down`, s.must(t, "consumer", "list", webhooks.name))
+
+	s.functions.behave(brokenEndpoint, succeed)
+	s.awaitWaiting(0)
+	harness.Eventually(t, harness.Timeout, "the series ends", func() error {
+		if since, err := s.readMetric(series); err == nil {
+			return fmt.Errorf("the key has been failing since %v", since)
+		}
+
+		return nil
+	})
+}
+
+// BenchmarkOneEventFails compares the time of an endpoint's deliveries with and without an event of the same key that
+// always fails. The system with that event also has an endpoint that is down, whose calls are reported.
+// Run it with -benchtime=1x.
+func BenchmarkOneEventFails(b *testing.B) {
+	const deliveries, brokenStreams = 1000, 100
+	usual, failing := newWebhookSystem(b), newWebhookSystem(b)
+	failing.functions.behave("refused/1", unavailable)
+	failing.post(b, "/v1/bookings/refused/book", `{"guestId": "healthy"}`)
+	failing.awaitWaiting(1)
+
+	failing.functions.behave(brokenEndpoint, unavailable)
+	began := time.Now()
+	require.NoError(b, failing.book("broken", 0, brokenStreams))
+
+	var usualTimes, failingTimes []time.Duration
+	for range deliveries {
+		usualTimes = append(usualTimes, usual.deliverOne())
+		failingTimes = append(failingTimes, failing.deliverOne())
+	}
+
+	slices.Sort(usualTimes)
+	slices.Sort(failingTimes)
+	for name, rank := range map[string]int{"p50": deliveries / 2, "p99": deliveries * 99 / 100} {
+		b.ReportMetric(usualTimes[rank].Seconds()*1000, "usual-"+name+"-ms")
+		b.ReportMetric(failingTimes[rank].Seconds()/usualTimes[rank].Seconds(), name+"-ratio")
+	}
+
+	var outageCalls int
+	for stream := range brokenStreams {
+		calls, _ := failing.functions.count(call{brokenEndpoint, fmt.Sprintf("broken%d/1", stream)})
+		outageCalls += calls
+	}
+
+	b.ReportMetric(float64(outageCalls), "outage-calls")
+	b.ReportMetric(time.Since(began).Seconds(), "outage-s")
+}

@@ -30,6 +30,8 @@ func ask(consumer, input string) (string, error) {
 		return "", fmt.Errorf("%w: the other system is down", event.ErrUnavailable)
 	case "dead letter":
 		return "", consumers.DeadLetter(errors.New("the input is wrong"))
+	case "continue":
+		return "", consumers.Continue
 	case "skip":
 		return "", consumers.ErrSkip
 	}

@@ -22,6 +22,10 @@ func has(name string) bool {
 }
 
 func main() {
+	if os.Getenv("CONTRACT_REFUNDS") != "" {
+		cli.Main(refundParts()...)
+	}
+
 	var options []cqrsflow.AggregateOption
 	if has("bookings") {
 		options = append(options, cqrsflow.List(), cqrsflow.Search("contact.name"),
