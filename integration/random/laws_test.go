@@ -29,6 +29,8 @@ const (
 	lawErasure law = "erasure"
 	// A receipt tells the truth, and only genuine work delays it.
 	lawReceipts law = "receipts"
+	// One failing event holds up only its stream.
+	lawStreams law = "streams"
 	// After the faults have ended, everything catches up, or names what an operator must do.
 	lawRecovery law = "recovery"
 )

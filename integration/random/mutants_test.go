@@ -150,6 +150,17 @@ var mutants = []mutant{
 		}},
 		needs: func(p plan) bool { return p.has("endpoint", "restore") || p.has("pause", "restore") },
 	},
+	{
+		name: "a failing event blocks its key",
+		laws: []law{lawStreams},
+		edits: []edit{{
+			file: "internal/engine/pgstore/waiting.go",
+			old:  "q.queueAttempts(statements, attempts)",
+			new: "q.queueAttempts(statements, attempts); if MUTANT { q.session.queue(statements, " +
+				"`UPDATE {meta}.waiting SET due_at = now() + interval '5 seconds' WHERE`+inPartition+`AND " +
+				"due_at IS NOT NULL AND reason = '' AND key IN (SELECT key FROM {meta}.waiting WHERE reason <> '')`) }",
+		}},
+	},
 }
 
 // aimsAt selects the plans with a fault at a step of a commit.

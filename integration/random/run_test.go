@@ -101,7 +101,11 @@ func (r *run) performAll(p plan) error {
 		timeout /= 3 // a missing effect is expected, and the plans for mutants recover within seconds
 	}
 
-	return r.awaitLaws(timeout, answered)
+	if err := r.awaitLaws(timeout, answered); err != nil {
+		return err
+	}
+
+	return r.failOneEvent(p)
 }
 
 func (r *run) perform(a action, s step) {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -31,7 +33,17 @@ func webhooks() cqrsflow.Part {
 	})
 }
 
+// callWebhook needs two calls for every fourth event: the first announces the credit, and the second delivers it.
 func callWebhook(ctx context.Context, e *event.Recorded, body *bankv1.Credited) error {
+	announcement := filepath.Join(os.Getenv(bank.DefectsEnv), "announced."+url.PathEscape(body.Ref))
+	if _, err := os.Stat(announcement); err != nil && e.Version%4 == 0 {
+		if err := callOtherSystem(ctx, e, announcement, body.Ref); err != nil {
+			return err
+		}
+
+		return consumers.Continue
+	}
+
 	line := fmt.Sprintf("%s/%s %s", e.Tenant, e.Stream, body.Ref)
 	return callOtherSystem(ctx, e, bank.DeliveriesFile(os.Getenv(bank.DefectsEnv)), line)
 }
