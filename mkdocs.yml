@@ -121,6 +121,7 @@ nav:
           - runbook/README.md
           - runbook/caused-commands-rejected.md
           - runbook/commands-timed-out.md
+          - runbook/key-fails.md
           - runbook/dead-letters.md
           - runbook/decider-panics.md
           - runbook/disk-full.md
@@ -171,6 +172,7 @@ nav:
           - benchmarks/personal-data.md
           - benchmarks/queries.md
           - benchmarks/soak.md
+          - benchmarks/subscribers.md
       - Formats:
           - format/README.md
           - format/assignment.md
