@@ -83,7 +83,6 @@ var labelMeanings = map[string]string{
 	"factor":    "`password`, `totp` or `recovery_code`.",
 	"from":      "`cache` or `store`.",
 	"key":       "The retry key of a subscriber, after its tenant if it has one.",
-	"stream":    "A stream, with its aggregate type.",
 	"kind": "For a command, the outcome: `accepted`, `rejected`, `conflict`, `invalid` or `denied`. For a " +
 		"consumer: `projection`, `index`, `subscriber`, `reactor`, `outbound`, `inbound`, `deadline` or `schedule`.",
 	"method":    "The HTTP method.",
@@ -97,6 +96,7 @@ var labelMeanings = map[string]string{
 	"setting":   "The name of a topic setting in Kafka, such as `retention.ms`.",
 	"source":    "The topic that is read: `events`, `outcomes`, or `records` for an inbound topic.",
 	"status":    "The HTTP status code.",
+	"stream":    "A stream, with its aggregate type.",
 	"topic":     "The name of the topic in Kafka.",
 	"used":      "`true` if the new policies are used, and `false` if the process keeps the previous policies.",
 	"version":   "The version of the consumer, or empty if it has none. During a rebuild, a projection has two.",
