@@ -122,6 +122,7 @@ nav:
           - runbook/README.md
           - runbook/caused-commands-rejected.md
           - runbook/commands-timed-out.md
+          - runbook/key-fails.md
           - runbook/dead-letters.md
           - runbook/decider-panics.md
           - runbook/disk-full.md
@@ -173,6 +174,7 @@ nav:
           - benchmarks/queries.md
           - benchmarks/soak.md
           - benchmarks/states.md
+          - benchmarks/subscribers.md
       - Formats:
           - format/README.md
           - format/assignment.md
