@@ -292,18 +292,22 @@ func (q Queue) Exchange(ctx context.Context, attempts []Attempt, demand Demand) 
 // queueAttempts queues the statements that store what becomes of the events of attempts.
 func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 	var handled []int64
-	var handledStreams, deadStreams, deadKeys []string
+	var handledStreams, deadStreams []string
+	var reviewedKeys []string // may have lost their last failed event without a success
 	for _, attempt := range attempts {
 		switch {
 		case attempt.Reason == "" && attempt.RetryAt.IsZero():
 			handled = append(handled, attempt.Offset)
 			handledStreams = append(handledStreams, string(attempt.Stream))
+			if attempt.HasFailed && attempt.KeyResult != KeyWorked {
+				reviewedKeys = append(reviewedKeys, attempt.Key)
+			}
 		case attempt.Reason == "":
 			q.queueContinuation(statements, attempt)
 		case attempt.RetryAt.IsZero():
 			q.queueFailure(statements, attempt)
 			deadStreams = append(deadStreams, string(attempt.Stream))
-			deadKeys = append(deadKeys, attempt.Key)
+			reviewedKeys = append(reviewedKeys, attempt.Key)
 		default:
 			q.queueFailure(statements, attempt)
 		}
@@ -320,7 +324,9 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 		// The rest of an operator's retry must not go on, or the stream would be retried for ever.
 		q.session.queue(statements,
 			`UPDATE {meta}.dead_letters SET retry = false WHERE`+inPartition+`AND stream = ANY ($6)`, deadStreams)
-		q.queueReview(statements, deadKeys)
+	}
+	if len(reviewedKeys) > 0 {
+		q.queueReview(statements, reviewedKeys)
 	}
 }
 

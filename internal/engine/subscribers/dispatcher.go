@@ -263,7 +263,7 @@ func (d *dispatcher) drain(callsCtx context.Context, cancelCalls context.CancelF
 // call handles a waiting event, and sends the result to d.ended. It runs in the goroutine of the call.
 func (d *dispatcher) call(ctx context.Context, waiting pgstore.Call) {
 	err := d.decodeAndHandle(ctx, waiting)
-	if err != nil && ctx.Err() != nil { // The call was interrupted, which says nothing about the event.
+	if !isDone(err) && ctx.Err() != nil { // The call was interrupted, which says nothing about the event.
 		d.ended <- callResult{offset: waiting.Offset}
 		return
 	}
@@ -331,7 +331,7 @@ func (d *dispatcher) attemptOf(waiting pgstore.Call, err error) *pgstore.Attempt
 	now := d.now()
 	attempt := &pgstore.Attempt{Call: waiting, EndedAt: now, KeyResult: keyResultOf(err)}
 	attempt.Record = nil
-	if err == nil {
+	if isDone(err) {
 		return attempt
 	}
 	if errors.Is(err, errContinues) {
@@ -372,7 +372,7 @@ func keyResultOf(err error) pgstore.KeyResult {
 	switch {
 	case err == nil, errors.Is(err, errContinues), errors.Is(err, errNoProgress):
 		return pgstore.KeyWorked
-	case usercode.ResultOf(err) == usercode.DeadLetter:
+	case errors.Is(err, errSkipped), usercode.ResultOf(err) == usercode.DeadLetter:
 		return 0
 	default:
 		return pgstore.KeyFailed

@@ -44,8 +44,16 @@ type Subscriber struct {
 // errErased dead-letters an event whose personal fields have been erased.
 var errErased = consumers.DeadLetter(personal.ErrErased)
 
+// errSkipped is the result of a call whose handlers have all returned consumers.ErrSkip. The event is done, but unlike
+// a success, the call does not show that its key works.
+var errSkipped = errors.New("the handlers have skipped the event")
+
+// isDone reports whether the result of a call completes its event.
+func isDone(err error) bool { return err == nil || errors.Is(err, errSkipped) }
+
 // handle calls the handlers for an event of the partition with the given queue and last seek. usercode.ResultOf gives
-// the meaning of the error, which is nil for a skipped event. With RetryFor, the error can also be errContinues.
+// the meaning of the error. Only with RetryFor, the error can be errContinues or errSkipped. Otherwise, it is nil for
+// a skipped event.
 func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topology.Seek, e *event.Recorded) error {
 	if mark := seek.Replay(e.Offset); mark != 0 {
 		return s.replay(ctx, queue, e, mark)
@@ -73,7 +81,7 @@ func (s *Subscriber) call(
 	caused.CanWait = s.RetryFor > 0
 	caused.Rejections.Store = queue.Rejections(recorded.Offset)
 
-	callHandlers := func(ctx context.Context) (struct{}, error) {
+	callHandlers := func(ctx context.Context) (isHandled bool, _ error) {
 		for _, handler := range s.On {
 			if handler.Event != codec.Name(body) {
 				continue
@@ -81,17 +89,20 @@ func (s *Subscriber) call(
 
 			err := handler.Call(ctx, &copied)
 			if s.RetryFor > 0 && asksToContinue(err) {
-				return struct{}{}, errContinues
+				return false, errContinues
 			}
 			if err != nil && usercode.ResultOf(err) != usercode.Skipped {
-				return struct{}{}, err
+				return false, err
 			}
+
+			isHandled = isHandled || err == nil
 		}
 
-		return struct{}{}, nil
+		return isHandled, nil
 	}
 
-	_, err := usercode.Call(s.contextFor(ctx, &copied, caused), cmp.Or(s.Timeout, defaultTimeout), callHandlers)
+	timeout := cmp.Or(s.Timeout, defaultTimeout)
+	isHandled, err := usercode.Call(s.contextFor(ctx, &copied, caused), timeout, callHandlers)
 	if usercode.IsPanic(err) {
 		s.Log.Error("a subscriber panicked", "consumer", s.Name, "event", copied.ID(), "error", err,
 			usercode.Stack(err))
@@ -113,6 +124,10 @@ func (s *Subscriber) call(
 	isStuck, err := caused.Rejections.End(ctx, err)
 	if errors.Is(err, personal.ErrErased) { // the handler has read a state that a retry cannot bring back
 		return errErased
+	}
+
+	if err == nil && !isHandled && s.RetryFor > 0 {
+		return errSkipped
 	}
 
 	result := usercode.ResultOf(err)

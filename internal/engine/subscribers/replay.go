@@ -40,7 +40,7 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 	switch {
 	case held.Hold != 0 && held.Hold == verdict.Dismissed:
 		return unavailable(dismiss(ctx, queue, e, held.Hold))
-	case callErr == nil && (verdict.HasHoldState || verdict.IsDropped):
+	case isDone(callErr) && (verdict.HasHoldState || verdict.IsDropped):
 		return unavailable(queue.ClearVerdict(ctx, e.Offset))
 	case held.Hold != 0 || verdict.Hold != 0:
 		if err := queue.SetHold(ctx, &e.Envelope, held); err != nil {
