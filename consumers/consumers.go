@@ -46,7 +46,8 @@ var ErrSkip = errors.New("there is nothing to do")
 // refund. Otherwise, the event becomes a dead letter. If the call has sent commands, and all of them repeat earlier
 // ones, it has made no progress: the event waits as after [Later], and RetryFor does not begin anew.
 //
-// In any other consumer, or combined with another error, Continue is a mistake, and has the effect of [DeadLetter].
+// Continue is a mistake, and has the effect of [DeadLetter], in any other consumer, combined with another error, and
+// after another handler of the subscriber has succeeded for the same event.
 //
 //nolint:revive,staticcheck // it is no failure, like fs.SkipDir
 var Continue = errors.New("consumers.Continue is valid only in a subscriber with RetryFor, and without another error")

@@ -88,8 +88,8 @@ type Command struct {
 	// Awaited is true if the sender waits for the reactions to the command. The commands that reactors send in response
 	// to this command's events are also awaited, and their outcomes include the state.
 	Awaited bool
-	// AwaitedEvents are the event types that the sender waits for. They are unknown, and therefore empty, in the commands
-	// that follow from an awaited command.
+	// AwaitedEvents are the event types that the sender waits for. They are unknown, and therefore empty, in the
+	// commands that follow from an awaited command.
 	AwaitedEvents []string
 	// Version is the stream's version before this command. The processor sets it.
 	Version event.Version

@@ -71,14 +71,16 @@ func (s *Store) DeadLetters(ctx context.Context, selection Selection) ([]DeadLet
 }
 
 // Retry marks dead letters, so that the workers of their partitions retry them in order. It also makes the waiting
-// events that have failed due. It returns the number of these events.
+// events that have failed due, and the event of a selected stream whose key is failing. It returns the number of
+// these events.
 func (s *Store) Retry(ctx context.Context, selection Selection) (int, error) {
 	marked, err := s.pool.Exec(ctx, markSelected, selection.args()...)
 	if err != nil {
 		return 0, s.wrapError("mark dead letters", err)
 	}
 
-	due, err := s.pool.Exec(ctx, `UPDATE {meta}.waiting SET due_at = '-infinity'`+whereSelected+` AND reason <> ''`,
+	due, err := s.pool.Exec(ctx, `UPDATE {meta}.waiting SET due_at = '-infinity'`+whereSelected+`
+		AND (reason <> '' OR (due_at = 'infinity' AND $4 <> ''))`,
 		selection.args()...)
 	if err != nil {
 		return 0, s.wrapError("mark waiting events", err)

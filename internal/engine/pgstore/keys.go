@@ -11,7 +11,8 @@ import (
 
 // This file decides which keys of a subscriber are failing, and which of their events are probed (docs/adr/0081).
 //
-//  1. An event is untried until a call for it fails. That first failure adds its stream to the key's failures.
+//  1. An event is untried until a call for it fails. That first failure adds its stream to the key's failures. If
+//     that call was a probe, so does the failure of the event's first attempt.
 //  2. With three streams, the key is failing. Its events then wait, except for one probe after each pause.
 //  3. A success deletes the key's failures. So does the removal of the key's last failed event.
 
@@ -82,7 +83,8 @@ func (q Queue) queueKeyResults(statements *pgx.Batch, attempts []Attempt) {
 	}
 
 	for _, failure := range failures {
-		if !failure.HasFailed {
+		isFirstAttempt := !failure.IsProbe && failure.Attempts == 0
+		if !failure.HasFailed || isFirstAttempt {
 			q.session.queue(statements, addFailedStream, failure.Key, string(failure.Stream), failure.EndedAt)
 			q.session.queue(statements, blockKey, failure.Key)
 		}

@@ -35,7 +35,7 @@ func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
 	}
 
 	s.queue(statements, promoteStreams, nil)
-	s.queue(statements, releaseKeys, nil)
+	Queue{session: s}.queueReview(statements, nil)
 }
 
 // queueSeek queues the statement that stores the fields of a seek that the SQL function "advance" does not store.

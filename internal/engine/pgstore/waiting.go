@@ -139,6 +139,7 @@ func (q Queue) change(ctx context.Context, operation string, fill func(*pgx.Batc
 func (q Queue) Dissolve(ctx context.Context) error {
 	return q.change(ctx, "take over the waiting events", func(statements *pgx.Batch) {
 		q.session.queue(statements, deadLetterStreams, nil, true)
+		q.queueReview(statements, nil)
 	})
 }
 
@@ -240,15 +241,21 @@ type Demand struct {
 	ReviewsKeys bool
 }
 
-// selectCalls selects the calls for a Demand, whose fields are the parameters from $6 on. Its three parts are the
-// ordinary calls, the probes of untried events, and the probes of keys that have no untried event. The newest untried
-// event is probed, because it has the least in common with the events that have failed.
+// selectCalls selects the calls for a Demand, whose fields are the parameters from $6 on. Its four parts are the
+// ordinary calls, the continued work, the probes of untried events, and the probes of keys that have no untried event.
+// Continued work and probes do not wait behind a backlog of new events. The newest untried event is probed, because it
+// has the least in common with the events that have failed.
 const (
 	selectCalls = `SELECT "offset", stream, key, record, waiting_since, attempts, failed_at IS NOT NULL, is_probe FROM (
 			(SELECT w.*, false AS is_probe, due_at AS call_at FROM {meta}.waiting w
 				WHERE` + inPartition + `AND due_at <= $6 AND ` + isIdle + ` AND ` + keyHasRoom + `
-					AND (failed_at IS NULL OR (NOT $11 AND ` + keyMayRetry + `))
+					AND (failed_at IS NULL OR (NOT $11 AND ` + keyMayRetry + `)) AND NOT ` + isContinued + `
 					AND (due_at = '-infinity' OR NOT ` + keyIsFailing + `)
+				ORDER BY due_at, "offset" LIMIT $7)
+			UNION ALL
+			(SELECT w.*, false, '-infinity' FROM {meta}.waiting w
+				WHERE` + inPartition + `AND due_at <= $6 AND ` + isIdle + ` AND ` + keyHasRoom + `
+					AND ` + isContinued + ` AND NOT ` + keyIsFailing + `
 				ORDER BY due_at, "offset" LIMIT $7)
 			UNION ALL
 			SELECT probe.*, true, ` + untriedProbeAt + `
@@ -259,8 +266,9 @@ const (
 				FROM (` + keysToProbe + ` AND ` + failedProbeAt + ` <= $6 AND ` + keyMayRetry + `
 						AND NOT EXISTS (SELECT` + untriedOfKey + `AND ` + isIdle + `)) k,
 					LATERAL (SELECT *` + failedOfKey + nextProbe + `) probe
-		) calls ORDER BY call_at, "offset" LIMIT $7`
+		) calls ORDER BY is_probe DESC, call_at, "offset" LIMIT $7`
 
+	isContinued = `(due_at > '-infinity' AND failed_at IS NULL)`
 	isIdle      = `"offset" <> ALL (coalesce($8::bigint[], '{}'))`
 	keyHasRoom  = `key <> ALL (coalesce($9::text[], '{}'))`
 	keyMayRetry = `key <> ALL (coalesce($10::text[], '{}'))`

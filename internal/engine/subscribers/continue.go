@@ -16,6 +16,8 @@ var (
 	// for a repetition, and would be lost without an error.
 	errContinuesWithoutKeys = consumers.DeadLetter(errors.New("a handler that returns consumers.Continue must give " +
 		"each command a producer.WithIdempotencyKey that names its item of work, such as the order to refund"))
+	errContinuesAfterHandler = consumers.DeadLetter(errors.New("a handler that returns consumers.Continue must be " +
+		"the subscriber's first handler for its event type, because each call would repeat the earlier handlers"))
 )
 
 // asksToContinue reports whether a handler's error is consumers.Continue, and has no other meaning.

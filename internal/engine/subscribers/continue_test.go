@@ -13,7 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -128,4 +130,36 @@ func TestAnOperatorSeesAndDropsAnEventThatNeverEnds(t *testing.T) {
 	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
 	require.NoError(t, err)
 	logtest.Until(t, "the next event is handled", w.handledInOrder("a/2"))
+}
+
+func TestContinueDoesNotRepeatAnEarlierHandler(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	mails := &recorder{}
+	w := calling(func(context.Context, int32) error { return consumers.Continue })
+	w.retryFor = time.Hour
+	w.earlier = []subscriber.Handler{subscriber.On(mails.handle)}
+	f.ship("a")
+	f.run(w, consumers.Start)
+	assert.Contains(t, f.awaitDeadLetter().Reason, "first handler")
+	assert.True(t, mails.handledExactly("a/1")())
+}
+
+func TestContinuedWorkDoesNotWaitForABacklog(t *testing.T) {
+	t.Parallel()
+	f := newPartitionedFixture(t, 1)
+	var calls atomic.Int64
+	w := &recorder{retryFor: time.Hour, concurrency: 1}
+	w.now = func() time.Time { return time.Unix(calls.Load(), 0) } // each call takes a second
+	w.hangs = func(context.Context, string) error {
+		if calls.Add(1) == 1 {
+			return consumers.Continue
+		}
+
+		return nil
+	}
+	shipped := &orderv1.OrderShipped{}
+	f.log.Append(t, "order", logtest.One("long", shipped), logtest.One("a", shipped), logtest.One("b", shipped))
+	f.run(w, consumers.Start)
+	logtest.Until(t, "the work continues after one other call", w.handledInOrder("a/1", "long/1", "b/1"))
 }

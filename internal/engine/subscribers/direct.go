@@ -117,6 +117,10 @@ func (s *directSession) handleAll(ctx context.Context, batch *runner.Batch, even
 		}
 
 		err := s.subscriber.handle(ctx, pgstore.QueueOf(s.Session), batch.From.Seek, e)
+		if isDone(err) {
+			err = nil
+		}
+
 		if usercode.ResultOf(err) == usercode.DeadLetter {
 			// That includes a handler that hangs, because each retry would leave another goroutine behind.
 			return runner.Reject(e, err)

@@ -275,6 +275,16 @@ func TestAnOperatorNeedNotWaitForAProbe(t *testing.T) {
 		p.awaitHandled("d/1")
 	})
 
+	t.Run("retry of an untried stream", func(t *testing.T) {
+		p := newProvider(t)
+		p.failKey("bad1", "bad2", "bad3")
+		p.ship("a")
+		require.Empty(t, p.takeCalls())
+		_, err := p.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
+		require.NoError(t, err)
+		p.awaitHandled("a/1")
+	})
+
 	t.Run("drop", func(t *testing.T) {
 		p := newProvider(t)
 		p.failKey("bad1", "bad2", "bad3")
@@ -323,4 +333,37 @@ func TestConcurrency(t *testing.T) {
 			assert.Len(t, begun, tc.want)
 		})
 	}
+}
+
+func TestASkippedEventDoesNotReleaseItsKey(t *testing.T) {
+	p := newProvider(t)
+	p.failKey("bad1", "bad2", "bad3")
+	p.change(func() { p.outage = consumers.ErrSkip })
+	p.ship("expired")
+	p.takeCalls()
+
+	p.advance(time.Minute)
+	require.Contains(t, p.takeCalls(), "expired")
+	assert.Len(t, p.failingKeys(), 1)
+
+	p.advance(time.Minute)
+	assert.NotContains(t, p.takeCalls(), "expired", "the skipped event is done")
+}
+
+func TestAKeyFailsAgainIfOnlyOneProbeSucceeds(t *testing.T) {
+	p := newProvider(t)
+	p.failKey("bad1", "bad2", "bad3")
+	p.ship("a", "bad4", "bad5", "bad6")
+	require.Empty(t, p.takeCalls())
+	for _, probed := range []string{"bad6", "bad5", "bad4"} {
+		p.advance(time.Minute)
+		require.Equal(t, []string{probed}, p.takeCalls())
+	}
+
+	p.advance(time.Minute)
+	p.awaitHandled("a/1")
+	logtest.Until(t, "the key fails anew", func() bool {
+		keys := p.failingKeys()
+		return len(keys) == 1 && keys[0].Probes == 0
+	})
 }

@@ -44,16 +44,15 @@ type Subscriber struct {
 // errErased dead-letters an event whose personal fields have been erased.
 var errErased = consumers.DeadLetter(personal.ErrErased)
 
-// errSkipped is the result of a call whose handlers have all returned consumers.ErrSkip. The event is done, but unlike
-// a success, the call does not show that its key works.
+// errSkipped is the result for an event that needs no call, or whose handlers have all returned consumers.ErrSkip. The
+// event is done, but unlike a success, that does not show that its key works.
 var errSkipped = errors.New("the handlers have skipped the event")
 
 // isDone reports whether the result of a call completes its event.
 func isDone(err error) bool { return err == nil || errors.Is(err, errSkipped) }
 
 // handle calls the handlers for an event of the partition with the given queue and last seek. usercode.ResultOf gives
-// the meaning of the error. Only with RetryFor, the error can be errContinues or errSkipped. Otherwise, it is nil for
-// a skipped event.
+// the meaning of the error, unless it is errSkipped or, with RetryFor, errContinues.
 func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topology.Seek, e *event.Recorded) error {
 	if mark := seek.Replay(e.Offset); mark != 0 {
 		return s.replay(ctx, queue, e, mark)
@@ -68,7 +67,7 @@ func (s *Subscriber) call(
 ) error {
 	body, ok := recorded.Body.(proto.Message)
 	if !ok { // The application no longer uses the event's type.
-		return nil
+		return errSkipped
 	}
 	if recorded.Erased && !s.AcceptErased {
 		return errErased
@@ -88,10 +87,12 @@ func (s *Subscriber) call(
 			}
 
 			err := handler.Call(ctx, &copied)
-			if s.RetryFor > 0 && asksToContinue(err) {
+			switch continues := s.RetryFor > 0 && asksToContinue(err); {
+			case continues && isHandled:
+				return false, errContinuesAfterHandler
+			case continues:
 				return false, errContinues
-			}
-			if err != nil && usercode.ResultOf(err) != usercode.Skipped {
+			case err != nil && usercode.ResultOf(err) != usercode.Skipped:
 				return false, err
 			}
 
@@ -126,7 +127,7 @@ func (s *Subscriber) call(
 		return errErased
 	}
 
-	if err == nil && !isHandled && s.RetryFor > 0 {
+	if err == nil && !isHandled {
 		return errSkipped
 	}
 

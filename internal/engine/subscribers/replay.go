@@ -1,6 +1,7 @@
 package subscribers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -21,7 +22,7 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 
 	// A dropped event stays dropped. An erasure is the exception, because only its handling can complete its receipt.
 	if verdict.IsDropped && e.Type != personal.ForgottenType {
-		return nil
+		return errSkipped
 	}
 
 	// Without the erased fields, an unchanged command looks like a correction. So such an event releases no hold.
@@ -41,7 +42,7 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 	case held.Hold != 0 && held.Hold == verdict.Dismissed:
 		return unavailable(dismiss(ctx, queue, e, held.Hold))
 	case isDone(callErr) && (verdict.HasHoldState || verdict.IsDropped):
-		return unavailable(queue.ClearVerdict(ctx, e.Offset))
+		return cmp.Or(unavailable(queue.ClearVerdict(ctx, e.Offset)), callErr)
 	case held.Hold != 0 || verdict.Hold != 0:
 		if err := queue.SetHold(ctx, &e.Envelope, held); err != nil {
 			return unavailable(err)

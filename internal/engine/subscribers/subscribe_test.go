@@ -41,6 +41,8 @@ type recorder struct {
 	// hangs is called first, if it is set.
 	hangs   func(ctx context.Context, id string) error
 	timeout time.Duration
+	// earlier are further handlers, which precede the recorder.
+	earlier []subscriber.Handler
 	// The following five fields are those of subscriber.Spec.
 	retryFor       time.Duration
 	maxWaiting     int
@@ -153,7 +155,7 @@ func (f *fixture) subscriber(w *recorder, first consumers.InitialPosition) (subs
 		RetryKey:       w.retryKey,
 		Concurrency:    w.concurrency,
 		KeyConcurrency: w.keyConcurrency,
-		On:             []subscriber.Handler{subscriber.On(w.handle)},
+		On:             append(slices.Clip(w.earlier), subscriber.On(w.handle)),
 	}
 	stored, err := f.store.Versions(subscribers.Model(spec))
 	require.NoError(f.t, err)
