@@ -104,12 +104,13 @@ func revoke(tx *decider.Tx, _ *bookingv1.Revoke) error {
 
 // cancel cancels the transaction's booking, and frees its seats.
 func cancel(tx *decider.Tx, reason string) error {
-	booking, err := bookings.Do(tx, tx.Stream, &bookingv1.Canceled{Reason: reason})
-	if err != nil {
+	booking, _ := bookings.Read(tx, tx.Stream)
+	canceled := &bookingv1.Canceled{Reason: reason, WasPaid: booking.Status == Confirmed}
+	if _, err := bookings.Do(tx, tx.Stream, canceled); err != nil {
 		return err
 	}
 
-	_, err = Concerts.Do(tx, tx.Stream.PartitionKey(), &bookingv1.SeatsReleased{Seats: booking.Seats})
+	_, err := Concerts.Do(tx, tx.Stream.PartitionKey(), &bookingv1.SeatsReleased{Seats: booking.Seats})
 	return err
 }
 

@@ -134,6 +134,14 @@ func TestALatePaymentIsRefunded(t *testing.T) {
 	assert.Equal(t, booking.Canceled, awaitOneRefund(t, paid("opera:1")).Status)
 }
 
+func TestAPaymentWithoutAWebhookIsRefunded(t *testing.T) {
+	announce(t, "soul", 1)
+	provider.unreported.Store("soul:1", paid("soul:1").Payment)
+	defer whenCharged(t, "soul:1", func() { cqrsflowtest.Advance(t, booking.TimeToPay) })()
+	assert.Equal(t, booking.Canceled, bookAndAwait(t, "soul:1", "ada"))
+	awaitOneRefund(t, paid("soul:1"))
+}
+
 func TestUnexpectedPayments(t *testing.T) {
 	announce(t, "blues", 1)
 	require.NoError(t, hold(t, "blues:1", "ada"))

@@ -23,6 +23,9 @@ import (
 type Provider interface {
 	// Charge begins a payment. A webhook reports its result, possibly before Charge returns.
 	Charge(ctx context.Context, idempotencyKey, booking, customer string, cents int64) error
+	// Void ensures that no payment for the booking succeeds from now on, even if its Charge is still on its way. If a
+	// payment has already succeeded, Void returns its ID, and otherwise "". It may be called without a Charge.
+	Void(ctx context.Context, booking string) (payment string, err error)
 	// Refund returns a whole payment to the customer. It succeeds without an effect if that has already happened.
 	Refund(ctx context.Context, idempotencyKey, payment string) error
 	// IsRefunded reports whether a payment has been returned, by Refund or by hand.
@@ -40,7 +43,7 @@ func payments(provider Provider) subscriber.Spec {
 		if err != nil {
 			return err
 		}
-		if current.State.Status != Held { // if an earlier call has charged the customer, the webhook reports that
+		if current.State.Status != Held { // if an earlier call has charged the customer, void finds that payment
 			return consumers.ErrSkip
 		}
 
@@ -50,6 +53,19 @@ func payments(provider Provider) subscriber.Spec {
 		}
 
 		return err // after an error, the call is repeated
+	}
+
+	void := func(ctx context.Context, e *event.Recorded, canceled *bookingv1.Canceled) error {
+		if canceled.WasPaid {
+			return consumers.ErrSkip
+		}
+
+		payment, err := provider.Void(ctx, string(e.Stream))
+		if err != nil || payment == "" {
+			return err
+		}
+
+		return send(ctx, cqrsflow.FromContext(ctx), e.Stream, &bookingv1.RecordPayment{Payment: payment})
 	}
 
 	refund := func(ctx context.Context, e *event.Recorded, owed *bookingv1.RefundOwed) error {
@@ -73,19 +89,10 @@ func payments(provider Provider) subscriber.Spec {
 		Name:           "payments",
 		BeginAt:        consumers.Start,
 		RetryFor:       24 * time.Hour,
-		RetryKey:       callOf,
-		KeyConcurrency: 32,
-		On:             []subscriber.Handler{subscriber.On(charge), subscriber.On(refund)},
+		RetryKey:       func(e *event.Recorded) string { return e.Type }, // many refunds do not delay the charges
+		KeyConcurrency: 24,
+		On:             []subscriber.Handler{subscriber.On(charge), subscriber.On(void), subscriber.On(refund)},
 	}
-}
-
-// callOf gives charges and refunds separate keys, so that the refunds for a whole concert do not delay new charges.
-func callOf(e *event.Recorded) string {
-	if _, isRefund := e.Body.(*bookingv1.RefundOwed); isRefund {
-		return "refunds"
-	}
-
-	return "charges"
 }
 
 // send sends a command to a booking. ctx is the context of a subscriber's handler or of a request.

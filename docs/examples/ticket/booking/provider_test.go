@@ -26,6 +26,8 @@ type fakeProvider struct {
 	charges, refunds map[string]string
 	// charged contains a channel for each booking, which is closed at its first charge.
 	charged sync.Map
+	// unreported contains the successful payments without a webhook, by booking.
+	unreported sync.Map
 }
 
 var provider = &fakeProvider{charges: map[string]string{}, refunds: map[string]string{}}
@@ -51,6 +53,11 @@ func (p *fakeProvider) Charge(_ context.Context, idempotencyKey, id, customer st
 func (p *fakeProvider) chargeOf(id event.StreamID) chan struct{} {
 	charged, _ := p.charged.LoadOrStore(id, make(chan struct{}))
 	return charged.(chan struct{})
+}
+
+func (p *fakeProvider) Void(_ context.Context, id string) (string, error) {
+	payment, _ := p.unreported.LoadOrStore(id, "")
+	return payment.(string), nil
 }
 
 func (p *fakeProvider) Refund(_ context.Context, idempotencyKey, payment string) error {

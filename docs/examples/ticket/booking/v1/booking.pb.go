@@ -726,6 +726,7 @@ func (x *Confirmed) GetPayment() string {
 type Canceled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	WasPaid       bool                   `protobuf:"varint,2,opt,name=was_paid,json=wasPaid,proto3" json:"was_paid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,6 +766,13 @@ func (x *Canceled) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Canceled) GetWasPaid() bool {
+	if x != nil {
+		return x.WasPaid
+	}
+	return false
 }
 
 // RefundOwed: the customer must get a payment back.
@@ -1016,9 +1024,10 @@ const file_booking_v1_booking_proto_rawDesc = "" +
 	"\x05cents\x18\x04 \x01(\x03R\x05cents\x121\n" +
 	"\x06pay_by\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05payBy\"%\n" +
 	"\tConfirmed\x12\x18\n" +
-	"\apayment\x18\x01 \x01(\tR\apayment\"\"\n" +
+	"\apayment\x18\x01 \x01(\tR\apayment\"=\n" +
 	"\bCanceled\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"&\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x19\n" +
+	"\bwas_paid\x18\x02 \x01(\bR\awasPaid\"&\n" +
 	"\n" +
 	"RefundOwed\x12\x18\n" +
 	"\apayment\x18\x01 \x01(\tR\apayment\"$\n" +
