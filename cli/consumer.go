@@ -104,6 +104,8 @@ func remarkOn(status pipelineapi.Consumer) string {
 		key := status.FailingKeys[0]
 		return fmt.Sprintf("the key %s is failing; the call for %s has failed: %s",
 			key.Key, event.StreamKey(key.Stream).In(key.Aggregate), key.Reason)
+	case status.Problem == "" && status.Waiting > 0 && status.Kind == "deadline":
+		return "the waiting streams are due; the log has the rejections of their commands"
 	case status.Problem == "" && status.Waiting > 0:
 		return "`consumer list " + status.Name + "` shows why events wait"
 	}

@@ -126,7 +126,8 @@ func (a *attempt) pendingDeliveries() (pending []Pending) {
 			Kind:     pendingDelivery,
 			Consumer: name,
 			Description: fmt.Sprintf("%s has not handled some events with the data, and will still get that data. No "+
-				"query returns it. Check the consumer and its dead letters, and repeat the erasure.", name),
+				"query returns it. `consumer list %[1]s` shows its waiting streams and its dead letters. Let them "+
+				"finish, and repeat the erasure.", name),
 		})
 	}
 

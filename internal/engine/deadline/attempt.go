@@ -38,6 +38,8 @@ type attemptState struct {
 	// exhausted is true if the command has appended events and has left the deadline as it was. Another command could
 	// repeat the effect, such as a fee, so none is sent until the deadline changes.
 	exhausted bool
+	// hasFailed is true if the last command has failed because of a bug, which further attempts do not correct.
+	hasFailed bool
 	// reported is true if the stream has been logged as stuck.
 	reported bool
 }
@@ -90,11 +92,12 @@ func (a *attemptState) addOutcome(outcome *wire.Outcome, now time.Time) {
 	}
 
 	a.next = now.Add(min(sweepInterval<<min(a.repeats, maxDoublings), maxResendDelay))
+	a.hasFailed = outcome.Code == wire.CodeInternal || outcome.Code == wire.CodeOutsideKey
 	a.decided++
 	a.repeats++
 }
 
 // needsReport reports whether the stream is stuck, and has not been logged yet.
 func (a *attemptState) needsReport() bool {
-	return !a.reported && (a.exhausted || a.repeats >= reportAfter || a.catchUps >= reportCatchUpAfter)
+	return !a.reported && (a.exhausted || a.hasFailed || a.repeats >= reportAfter || a.catchUps >= reportCatchUpAfter)
 }

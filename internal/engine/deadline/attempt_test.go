@@ -122,3 +122,13 @@ func TestCommandThatLeavesItsDeadline(t *testing.T) {
 		require.Empty(t, stream.logs.String())
 	})
 }
+
+func TestAFailedCommandIsReportedAtOnce(t *testing.T) {
+	stream := &appendingStream{version: 1, due: now, now: now}
+	process := stream.newProcess(t)
+	process.Do = func(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
+		return wire.Outcome{Kind: event.Rejected, Code: wire.CodeInternal}, nil
+	}
+	stream.run(t, 2, process)
+	require.Contains(t, stream.logs.String(), "streams stay due")
+}

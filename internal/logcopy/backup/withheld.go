@@ -46,7 +46,8 @@ func (t *incrementWriter) warnOfWithheldKeys(ctx context.Context) error {
 		if count > 0 {
 			t.Warnings = append(t.Warnings, fmt.Sprintf("%s had not finished %d events of deleted or erased streams, "+
 				"such as %s. The key file omits their keys, so after a restore %[1]s does not get their personal "+
-				"data. Let it finish, or drop these events, and repeat the backup.", consumer.Name, count, example))
+				"data. Let it finish, and repeat the backup. Drop these events only if their effects are no longer "+
+				"wanted.", consumer.Name, count, example))
 		}
 	}
 
