@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -104,7 +105,7 @@ func remarkOn(status pipelineapi.Consumer) string {
 		key := status.FailingKeys[0]
 		return fmt.Sprintf("the key %s is failing; the call for %s has failed: %s",
 			key.Key, event.StreamKey(key.Stream).In(key.Aggregate), key.Reason)
-	case status.Problem == "" && status.Waiting > 0 && status.Kind == "deadline":
+	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(contract.Deadline):
 		return "the waiting streams are due; the log has the rejections of their commands"
 	case status.Problem == "" && status.Waiting > 0:
 		return "`consumer list " + status.Name + "` shows why events wait"

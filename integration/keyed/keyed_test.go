@@ -30,8 +30,9 @@ func TestMain(m *testing.M) {
 }
 
 const (
-	partitions = 8
-	keyCount   = 64
+	partitions  = 8
+	keyCount    = 64
+	backlogSize = 150_000
 )
 
 // bank is a system with two processors.
@@ -128,6 +129,9 @@ func BenchmarkBacklogOnOneKey(b *testing.B) {
 		allBusy = append(allBusy, busy...)
 	}
 
+	var busyWallet struct{ Version int }
+	system.transfer(b, busyKey, busyKey).Decode(b, &busyWallet)
+	require.Greater(b, busyWallet.Version, b.N*backlogSize, "the commands of the backlog must be accepted")
 	require.NotEmpty(b, allBusy, "the backlog has ended too early")
 	b.ReportMetric(medianMillis(allIdle), "idle-ms")
 	b.ReportMetric(medianMillis(allBusy), "backlog-ms")
@@ -141,7 +145,7 @@ func medianMillis(latencies []time.Duration) float64 {
 
 // addBacklog publishes many transfers within a key, and returns the offset after the last one.
 func (b bank) addBacklog(t testing.TB, key string) (end int64) {
-	records := make([]*kgo.Record, 150_000)
+	records := make([]*kgo.Record, backlogSize)
 	headers := []kgo.RecordHeader{
 		{Key: "ce_type", Value: []byte("school.v1.Transfer")},
 		{Key: "ce_subject", Value: []byte("wallet/" + key + ":a")},
