@@ -44,6 +44,7 @@ func publicParts(more ...cqrsflow.Part) []cqrsflow.Part {
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List(), cqrsflow.PublicList()),
 		cqrsflow.Aggregate(customer.Aggregate, cqrsflow.List(), cqrsflow.PublicList()),
 		cqrsflow.Query(orderIDs("/v1/public-ids", true)),
+		cqrsflow.Query(orderIDs("/v1/ids-of/{name}", true)),
 		cqrsflow.Query(orderIDs("/v1/private-ids", false)),
 		cqrsflow.Policies(`@id("everybody")
 			permit (principal, action in [Action::"orders.read", Action::"orders.history"], resource);`))
@@ -96,6 +97,8 @@ func TestPublicQueriesThroughTheDefaultGateway(t *testing.T) {
 		"/v1/orders/o-1":         200,
 		"/v1/public-ids":         200,
 		"/v1/orders?tenant=acme": 400,
+		"/v1/ids-of/ada":         200,
+		"/v1/ids-of/%ff":         400,
 		"/v1/customers":          401,
 		"/v1/private-ids":        401,
 		"/v1/orders/o-1/events":  401,

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
@@ -77,6 +79,7 @@ func TestPipeline(t *testing.T) {
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"records":[]`},
 		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"smtp"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"dhl"`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"hiddenKeys":1`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?aggregate=order&stream=o1", 200, `"events":3`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?stream=o1", 400, "together"},
 	} {
@@ -105,4 +108,48 @@ func TestPipeline(t *testing.T) {
 	}
 
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)
+}
+
+func (f *fakePipeline) Consumers(_ context.Context, log string, key event.StreamKey) ([]pipelineapi.Consumer, error) {
+	f.requested = fmt.Sprintf("%s %s", log, key)
+	return nil, nil
+}
+
+// A stream that is named in the wrong way must not seem to wait nowhere.
+func TestConsumersOfATenantsStreamInABoundary(t *testing.T) {
+	p := &fakePipeline{}
+	f := newFixture(t, func(c *Config) {
+		bookings := *c.Aggregates[0]
+		bookings.Name = "booking"
+		bookings.Plural = "bookings"
+		bookings.Boundary = "sales"
+		bookings.Tenanted = true
+		c.Aggregates = append(slices.Clip(c.Aggregates), &bookings)
+		c.Pipeline = p
+		c.Authenticate = func(r *http.Request) (context.Context, error) {
+			caller := principal.Principal{Kind: principal.Service, ID: "cli"}
+			if r.Header.Get("Authorization") != "" {
+				caller.Kind = principal.User
+			}
+
+			return principal.NewContext(r.Context(), caller), nil
+		}
+	})
+
+	const path = "/v1/pipeline/consumers?"
+	for query, headers := range map[string][]string{
+		"aggregate=booking&stream=acme/c1:b":       nil,
+		"aggregate=booking&stream=c1:b":            {"Cqrs-Tenant", "acme"},
+		"aggregate=sales&stream=acme/booking/c1:b": nil,
+	} {
+		p.requested = ""
+		f.do(http.MethodGet, path+query, "", headers...).want(200)
+		if want := "sales acme/booking/c1:b"; p.requested != want {
+			t.Errorf("%s selects %q, want %q", query, p.requested, want)
+		}
+	}
+
+	f.do(http.MethodGet, path+"aggregate=booking&stream=c1:b", "").want(400)
+	f.do(http.MethodGet, path+"aggregate=sales&stream=acme/c1:b", "").want(400)
+	f.do(http.MethodGet, path+"aggregate=booking&stream=acme/c1:b", "", "Authorization", "Bearer user").want(403)
 }

@@ -77,6 +77,12 @@ func (s *Service) RunCustomQuery(
 		Principal: s.callerFor(ctx, custom.Action),
 		Tenant:    principal.Tenant(ctx),
 	}
+	for _, name := range slices.Sorted(maps.Keys(args.Path)) {
+		if err := CheckText(args.Path[name]); err != nil {
+			return nil, invalidArgument(name, "%v", err)
+		}
+	}
+
 	for _, name := range slices.Sorted(maps.Keys(args.Params)) {
 		if err := custom.checkParam(name, args.Params[name]); err != nil {
 			return nil, invalidArgument(name, "%v", err)

@@ -30,7 +30,8 @@ func (h *Handler) parseAwait(call *apicore.Call) (*publish.Until, error) {
 	for _, name := range events {
 		if _, err := aggregates.FindAppender(readable, name); err != nil {
 			return nil, apicore.Malformed("Cqrs-Await",
-				strings.TrimPrefix(err.Error(), event.ErrUnknownType.Error()+": "))
+				strings.TrimPrefix(err.Error(), event.ErrUnknownType.Error()+": ")+
+					" (only the aggregate types that you may read count)")
 		}
 	}
 

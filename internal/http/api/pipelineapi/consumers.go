@@ -1,6 +1,7 @@
 package pipelineapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
@@ -42,8 +44,8 @@ type Changed struct {
 var (
 	ConsumersParams = []apicore.QueryParam{
 		apicore.TextParam("aggregate", "The aggregate type or boundary of the stream."),
-		apicore.TextParam("stream", "Only the consumers of this stream, as the status of the pipeline names it. Their "+
-			"field streams then contains only this stream. This requires the parameter aggregate."),
+		apicore.TextParam("stream", "Only the consumers of this stream: ID, TENANT/ID, or its name in the status of "+
+			"the pipeline. Their field streams then contains only this stream. This requires the parameter aggregate."),
 	}
 	PauseParams = []apicore.QueryParam{
 		apicore.TextParam("reason", "Why the consumer is paused, for other operators."),
@@ -69,9 +71,16 @@ func (h *Handler) Consumers(call *apicore.Call) error {
 		return err
 	}
 
-	aggregate, stream := streamParams(call)
+	aggregate, stream := h.streamParams(call)
 	if err := call.Params.Err(); err != nil {
 		return err
+	}
+
+	// An empty result would wrongly say that the stream waits nowhere.
+	visible := h.visibleAggregates(principal.FromContext(call.Request.Context()), &PipelineStatus{})
+	if isVisible, isServed := visible[aggregate]; isServed && !isVisible {
+		return apicore.NewProblem(apicore.CodeDenied, "You may not read the history of all streams of "+aggregate+
+			". The subcommand `consumer list NAME` shows the waiting streams of a consumer.")
 	}
 
 	consumers, err := h.pipeline.Consumers(call.Request.Context(), aggregate, stream)
@@ -83,8 +92,8 @@ func (h *Handler) Consumers(call *apicore.Call) error {
 	return call.WriteJSON(http.StatusOK, ConsumerList{Items: append([]Consumer{}, disclosed.Consumers...)})
 }
 
-// streamParams returns the query parameters that select a stream.
-func streamParams(call *apicore.Call) (aggregate string, stream event.StreamKey) {
+// streamParams returns the log and the key of the stream that the query parameters select.
+func (h *Handler) streamParams(call *apicore.Call) (aggregate string, stream event.StreamKey) {
 	aggregate = call.Params.Text("aggregate")
 	stream = event.StreamKey(call.Params.Text("stream"))
 	if stream != "" {
@@ -95,6 +104,26 @@ func streamParams(call *apicore.Call) (aggregate string, stream event.StreamKey)
 
 	if (aggregate == "") != (stream == "") {
 		call.Params.Fail("stream", "aggregate and stream can only be given together")
+	}
+
+	given := stream.In(aggregate)
+	if aggregate == "" || stream == "" || given.Boundary != "" {
+		return aggregate, stream
+	}
+
+	for _, typ := range h.aggregates {
+		switch aggregate {
+		case typ.Boundary:
+			call.Params.Fail("aggregate", "it is a boundary; name the aggregate type of the stream")
+			return aggregate, stream
+		case typ.Name:
+			address := typ.At(cmp.Or(given.Tenant, principal.Tenant(call.Request.Context())), given.Stream)
+			if typ.Tenanted && address.Tenant == "" {
+				call.Params.Fail("stream", typ.Plural+" belong to tenants; write TENANT/ID")
+			}
+
+			return address.Log(), address.Key()
+		}
 	}
 
 	return aggregate, stream

@@ -94,6 +94,7 @@ type Consumer struct {
 	DeadLettered int                  `json:"deadLetters" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
 	Streams      []BlockedStream      `json:"streams" doc:"The first streams that are dead-lettered, and the first that wait for a retry." nullable:"false"`
 	FailingKeys  []FailingKey         `json:"failingKeys,omitempty" doc:"The first retry keys of a subscriber that get only probes, once for each partition in which they fail."`
+	HiddenKeys   int                  `json:"hiddenKeys,omitempty" doc:"Number of further failing keys, whose streams the caller may not see."`
 	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
 	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
 	Inbound      *InboundTopic        `json:"inbound,omitempty" doc:"The progress in the foreign topic. Absent unless the kind is inbound."`
@@ -191,6 +192,7 @@ func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *P
 		consumer := &out.Consumers[i]
 		consumer.Streams = slices.DeleteFunc(slices.Clone(consumer.Streams), isHidden)
 		consumer.FailingKeys = slices.DeleteFunc(slices.Clone(consumer.FailingKeys), isKeyHidden)
+		consumer.HiddenKeys = len(status.Consumers[i].FailingKeys) - len(consumer.FailingKeys)
 		if !seesAll {
 			consumer.hideDetails()
 		}
@@ -238,7 +240,7 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 
 // Retry is POST /v1/pipeline/{consumer}/retry.
 func (h *Handler) Retry(call *apicore.Call) error {
-	aggregate, stream := streamParams(call)
+	aggregate, stream := h.streamParams(call)
 	record, isNumber := apicore.ParseNatural(call.Params.Text("record"))
 	if call.Params.Has("record") && (!isNumber || record == 0 || stream != "") {
 		call.Params.Fail("record", "must be the ID of a record, and cannot be given together with stream")

@@ -13,6 +13,7 @@ const (
 
 	webhooks = `{"name":"webhooks","kind":"subscriber","state":"running","running":true,"waiting":1200,"deadLetters":1,
 		"failingKeys":[{"key":"<pay>","aggregate":"order","stream":"o-9","reason":"no route","probes":3}],
+		"hiddenKeys":2,
 		"streams":[{"aggregate":"order","stream":"o-2","reason":"no such customer","events":1},
 		{"aggregate":"order","stream":"o-1","reason":"<503>","events":2,
 			"waiting":{"key":"acme","attempts":17,"retryAt":"2026-05-01T10:05:00Z"}}]}`
@@ -76,7 +77,7 @@ func TestAFailingKeyIsShown(t *testing.T) {
 	expectPage(t, b.get("/console/"), http.StatusOK, "its key &lt;pay&gt; is failing")
 	expectPage(t, b.get("/console/consumers"), http.StatusOK, "&lt;pay&gt;")
 	expectPage(t, b.get("/console/pipeline/webhooks"), http.StatusOK,
-		"&lt;pay&gt;", "/console/streams/order/o-9", "no route", "key-fails.md")
+		"&lt;pay&gt;", "/console/streams/order/o-9", "no route", "key-fails.md", "those of tenants: 2")
 }
 
 func TestConsumersOfAllKinds(t *testing.T) {

@@ -193,6 +193,8 @@ func (d *homeData) addLanes(status *pipeline) {
 
 		if len(reader.FailingKeys) > 0 {
 			text += "; its key " + reader.FailingKeys[0].Key + " is failing"
+		} else if reader.HiddenKeys > 0 {
+			text += "; one of its keys is failing"
 		}
 
 		d.Concerns = append(d.Concerns, concern{State: reader.Health(), Text: text, Link: reader.Path()})
