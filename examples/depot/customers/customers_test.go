@@ -274,7 +274,8 @@ func TestADeletionRevealsNoOtherStreamOfATransaction(t *testing.T) {
 	testmode.RequireServers(t)
 	const key = "Idempotency-Key: link"
 	link := func() response {
-		return call(t, "ada", http.MethodPost, "/v1/notes/subject/reverse", `{"charge":"step","reason":"x"}`, key)
+		return call(t, "ada", http.MethodPost, "/v1/notes/subject/reverse", `{"charge":"step","reason":"x"}`,
+			key, "Prefer: return=all-states")
 	}
 	send(t, "ada", "/v1/notes/subject/pay", `{"payment":"ada"}`)
 	send(t, "ada", "/v1/notes/step/pay", `{"payment":"ada"}`)
