@@ -19,7 +19,7 @@ type overdraft struct {
 }
 
 // overdraftPattern matches bank.OverdraftFormat. A ref begins with its tenant.
-var overdraftPattern = regexp.MustCompile(`((\w+)-\S+) cannot take (\d+) from (\w+)`)
+var overdraftPattern = regexp.MustCompile(`((\w+)-\S+) cannot take (\d+) from (\w+(?::\w+)?)`)
 
 // findOverdraft reads the message of a rejection, or the reason of a dead letter.
 func findOverdraft(text string) (o overdraft, found bool) {
