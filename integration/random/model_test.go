@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // model computes the content of the read models from the log, and their names from the journal.
@@ -141,5 +142,26 @@ func (m model) mayLackName(creditRef string) bool {
 
 	// A key file is newer than its backup, so it can lack the keys of a payout that is still open in the backup.
 	closedBeforeRestore := strings.HasSuffix(creditRef, "/refund") && len(m.facts.undone) > 0
-	return found && (m.facts.wasAsked(p) || closedBeforeRestore)
+	return found && (m.facts.wasAsked(p) || closedBeforeRestore || m.isErasedByReplay(p))
+}
+
+// isErasedByReplay reports whether the credit of a payee has repeated the erasure of its closed payout. That happens if
+// one seek has skipped the payout, and another has brought it back after it had erased the only copy of the name.
+func (m model) isErasedByReplay(p person) bool {
+	if m.facts.skips[bank.Reactor] == 0 || !m.isClosed(stream{p.tenant, "payout", p.cause}) {
+		return false
+	}
+
+	for _, id := range accounts {
+		events := m.log[account(p.tenant, id)]
+		for i := 1; i < len(events); i++ {
+			credited, _ := events[i-1].(*bankv1.Credited)
+			forgotten, _ := events[i].(*cqrsflowv1.Forgotten)
+			if credited.GetRef() == p.credit && forgotten.GetSubject() == p.id {
+				return true
+			}
+		}
+	}
+
+	return false
 }
