@@ -157,6 +157,10 @@ func (s *step) attachStreams(
 	keys []event.StreamKey,
 	outcome *wire.Outcome,
 ) error {
+	if !cmd.ReturnState {
+		return nil
+	}
+
 	bytesLeft := part.limits.eventBytes
 	for _, key := range keys {
 		address := key.In(part.typ.Name)

@@ -38,10 +38,10 @@ type Until struct {
 	mayHaveMissed bool
 }
 
-// findEvent reports whether o contains an awaited event in a visible stream. If so, it returns the outcome for that
-// stream.
-func (u *Until) findEvent(ctx context.Context, o wire.Outcome) (wire.Outcome, bool) {
-	for _, ref := range o.Events {
+// findEvent reports whether refs, which are events of o, contain an awaited event in a visible stream. If so, it
+// returns the outcome for that stream.
+func (u *Until) findEvent(ctx context.Context, o wire.Outcome, refs []event.Ref) (wire.Outcome, bool) {
+	for _, ref := range refs {
 		if !slices.Contains(u.Events, ref.Type) {
 			continue
 		}
@@ -55,25 +55,16 @@ func (u *Until) findEvent(ctx context.Context, o wire.Outcome) (wire.Outcome, bo
 	return wire.Outcome{}, false
 }
 
-// findLaterEvent is like findEvent, but considers only the events of the given streams after the given versions.
-func (u *Until) findLaterEvent(
-	ctx context.Context,
-	o wire.Outcome,
-	versions map[event.Address]event.Version,
-) (wire.Outcome, bool) {
+// eventsAfter returns the events of an outcome that are in the given streams, after the given versions.
+func eventsAfter(o *wire.Outcome, versions map[event.Address]event.Version) (later []event.Ref) {
 	for _, ref := range o.Events {
 		version, isAwaited := versions[o.AddressOf(ref)]
-		if !isAwaited || ref.Version <= version || !slices.Contains(u.Events, ref.Type) {
-			continue
-		}
-
-		streamOutcome := o.ForStream(o.AddressOf(ref))
-		if u.isVisible(ctx, streamOutcome) {
-			return streamOutcome, true
+		if isAwaited && ref.Version > version {
+			later = append(later, ref)
 		}
 	}
 
-	return wire.Outcome{}, false
+	return later
 }
 
 // eventsOfAnyCause returns the awaited event types that can end the wait without the command's origin.
@@ -115,7 +106,8 @@ func (u *Until) findEnd(
 	origins := commandOutcome.Origins()
 	versions := aggregates.AwaitedStreams(u.Types, &commandOutcome)
 	for _, outcome := range outcomes {
-		if streamOutcome, ok := u.findLaterEvent(ctx, outcome, versions); ok {
+		later := eventsAfter(&outcome, versions)
+		if streamOutcome, ok := u.findEvent(ctx, outcome, later); ok {
 			return streamOutcome, true
 		}
 
@@ -128,7 +120,7 @@ func (u *Until) findEnd(
 			return outcome, true
 		}
 
-		if streamOutcome, ok := u.findEvent(ctx, outcome); ok {
+		if streamOutcome, ok := u.findEvent(ctx, outcome, outcome.Events); ok {
 			return streamOutcome, true
 		}
 	}
@@ -177,7 +169,7 @@ func (p *Publisher) Await(
 		return first, last, err
 	}
 
-	if own, found := until.findEvent(ctx, first); found {
+	if own, found := until.findEvent(ctx, first, first.Events); found {
 		return first, own, nil
 	}
 

@@ -1,7 +1,6 @@
 package subscribers
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -42,7 +41,9 @@ func (s *Subscriber) replay(ctx context.Context, queue pgstore.Queue, e *event.R
 	case held.Hold != 0 && held.Hold == verdict.Dismissed:
 		return unavailable(dismiss(ctx, queue, e, held.Hold))
 	case isDone(callErr) && (verdict.HasHoldState || verdict.IsDropped):
-		return cmp.Or(unavailable(queue.ClearVerdict(ctx, e.Offset)), callErr)
+		if err := queue.ClearVerdict(ctx, e.Offset); err != nil {
+			return unavailable(err)
+		}
 	case held.Hold != 0 || verdict.Hold != 0:
 		if err := queue.SetHold(ctx, &e.Envelope, held); err != nil {
 			return unavailable(err)
