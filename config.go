@@ -156,6 +156,10 @@ type ProcessorConfig struct {
 	// SessionTimeout is how long a process can be unresponsive before other processes take over its partitions. The
 	// default is 10 s.
 	SessionTimeout time.Duration `key:"processor.session_timeout"`
+	// Follow keeps up-to-date local stores of the partitions that other processes own. The process then takes
+	// partitions, and becomes ready, only when all its stores have caught up. Set it if processes do not share their
+	// data directory. The default is false.
+	Follow bool `key:"processor.follow"`
 	// Workers is the number of concurrent Kafka transactions. The default is 1.
 	Workers int `key:"processor.workers"`
 	// BatchRecords is the maximum number of commands in one Kafka transaction. The default is 5,000.

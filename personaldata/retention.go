@@ -51,8 +51,9 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 		Place: placeLocalStores,
 		// An unused store can be opened once more, and then be set aside as damaged.
 		Until: erasedAt.Add(2*personal.UnusedStoreAge + backgroundDelay),
-		Description: "The local stores of the role command lose the data within hours if they are in use, and are " +
-			"deleted otherwise. A data directory in which that role no longer runs must be deleted by hand.",
+		Description: "The local stores of the role command lose the data within hours if they are in use, by an " +
+			"owner or a follower, and are deleted otherwise. A data directory in which that role no longer runs must " +
+			"be deleted by hand.",
 	})
 
 	remainders = append(remainders, Remainder{

@@ -19,6 +19,8 @@ import (
 type Usage struct {
 	// Decides is true if the process decides commands.
 	Decides bool
+	// Follows is true if the process reports the progress of followed local stores.
+	Follows bool
 	// Reacts is true if the process runs reactors.
 	Reacts bool
 	// Projects is true if the process runs projections.
@@ -78,7 +80,7 @@ func (t *Topology) MissingACLs(ctx context.Context, userName string, usage Usage
 	}
 
 	allTopics = append(allTopics, ConsumersTopic(t.cfg.Prefix))
-	if usage.Reacts || usage.Projects || usage.Publishes {
+	if usage.Reacts || usage.Projects || usage.Publishes || usage.Follows {
 		writtenTopics = append(writtenTopics, ConsumersTopic(t.cfg.Prefix))
 	}
 

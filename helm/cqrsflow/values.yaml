@@ -316,11 +316,12 @@ roles:
     # kafka.sasl above, such as {sasl: {username: command, existingSecret: cqrsflow-kafka-command}}.
     kafka: {}
     storage:
-      # Size of the volume for the local store, a cache of the log.
+      # Size of the volume for the local stores, a cache of the log. Each pod has the stores of all partitions.
       size: 10Gi
       # Storage class; the cluster's default if empty.
       className: ""
-    # Settings of this role, as config above.
+    # Settings of this role, as config above. With {processor: {follow: false}}, a pod keeps only the stores of its own
+    # partitions up to date, and commands wait for a restore whenever a partition moves.
     config: {}
   api:
     # Run this role, which runs queries and accepts commands.

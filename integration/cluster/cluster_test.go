@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
@@ -108,17 +110,13 @@ func (r *release) finish(t *testing.T, l *load) {
 		l.Slowest().Round(10*time.Millisecond))
 }
 
-// After an install, every pod is ready. A rolling update of every role under load loses and duplicates no commands, and
-// requests fail only with a 503. Afterwards, `helm test` passes.
+// After an install, every pod is ready. A rolling update of every role to a higher decider.Version, under load, fails
+// no request, and loses and duplicates no command. Afterwards, `helm test` passes.
 func TestUpgrade(t *testing.T) {
 	r := install(t)
+	r.loadImage(t, "cqrsflow:cluster-2", harness.OrderVersionFlag(t, 2), harness.Program)
 	l := r.load(t)
 	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
-	before := map[string]bool{}
-	for _, pod := range r.pods(t) {
-		before[pod] = true
-	}
-
 	began := time.Now()
 	r.must(t, "helm",
 		append([]string{
@@ -136,8 +134,10 @@ func TestUpgrade(t *testing.T) {
 	more := l.Acknowledged() + 100 // the new pods must continue the work
 	harness.Eventually(t, harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
 	r.finish(t, l)
-	if l.TimedOut() > 0 || l.Broken() > 0 {
-		t.Errorf("%d requests timed out, %d connections broke", l.TimedOut(), l.Broken())
+	assert.Zero(t, l.Repeated(), "requests that had to be repeated")
+	for _, pod := range []string{"-cqrsflow-command-0", "-cqrsflow-command-1"} {
+		const rebuiltBeforeJoining = `(?s)another version of the aggregate type.*the warm-up has ended`
+		assert.Regexp(t, rebuiltBeforeJoining, r.must(t, "kubectl", "logs", r.name+pod))
 	}
 
 	if out := r.must(t, "helm", "test", r.name); !strings.Contains(out, "Succeeded") {

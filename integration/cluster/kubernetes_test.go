@@ -77,17 +77,11 @@ func start(scripts string) (*kubernetes, error) {
 		}
 	}
 
-	// An upgrade needs two versions. Here, they are two tags of the same image.
 	if _, err := k.run("", "make", "-s", "-C", "../..", "image", "VERSION=cluster-1"); err != nil {
 		return nil, err
 	}
 
-	if _, err := k.run("", "docker", "tag", "cqrsflow:cluster-1", "cqrsflow:cluster-2"); err != nil {
-		return nil, err
-	}
-
-	if _, err := k.run("", filepath.Join(scripts, "load.sh"), "cqrsflow:cluster-1", "cqrsflow:cluster-2",
-		"apache/kafka:4.3.1", "postgres:18",
+	if _, err := k.run("", filepath.Join(scripts, "load.sh"), "cqrsflow:cluster-1", "apache/kafka:4.3.1", "postgres:18",
 		"docker.elastic.co/elasticsearch/elasticsearch:8.19.21"); err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ import (
 // An application's custom code works when the chart runs each role in its own pods, behind the gateway.
 func TestCustomParts(t *testing.T) {
 	r := prepare(t)
-	r.loadPartsImage(t)
+	r.loadImage(t, "parts:cluster-1", "./internal/parts")
 	r.args[slices.Index(r.args, "testdata/values.yaml")] = "testdata/parts.yaml"
 	r.args = append(r.args, "--set", "image.repository=parts")
 	kafka := r.Kafka(t, kgo.ConsumeTopics("public.enrolments"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -80,17 +80,19 @@ func TestCustomParts(t *testing.T) {
 	})
 }
 
-// loadPartsImage builds the image parts:cluster-1, which is cqrsflow's image with the program in internal/parts.
-func (r *release) loadPartsImage(t *testing.T) {
+// loadImage builds and loads an image, which is cqrsflow's image with another program. buildArgs are the last arguments
+// of go build.
+func (r *release) loadImage(t *testing.T, image string, buildArgs ...string) {
 	t.Helper()
 	dir := t.TempDir()
-	r.must(t, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir, "./internal/parts")
-	const dockerfile = "FROM cqrsflow:cluster-1\nCOPY parts /cqrsflow\n"
-	if _, err := r.run(dockerfile, "docker", "build", "-q", "-t", "parts:cluster-1", "-f", "-", dir); err != nil {
+	build := []string{"CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir + "/program"}
+	r.must(t, "env", append(build, buildArgs...)...)
+	const dockerfile = "FROM cqrsflow:cluster-1\nCOPY program /cqrsflow\n"
+	if _, err := r.run(dockerfile, "docker", "build", "-q", "-t", image, "-f", "-", dir); err != nil {
 		t.Fatal(err)
 	}
 
-	r.must(t, filepath.Join(os.Getenv(scriptsEnv), "load.sh"), "parts:cluster-1")
+	r.must(t, filepath.Join(os.Getenv(scriptsEnv), "load.sh"), image)
 }
 
 // post sends a command of the organisation acme, and waits until the lists and the history contain its effect.

@@ -50,10 +50,29 @@ var handoverPoints = []point{
 		return ok && fetch.RequireStable && slices.ContainsFunc(fetch.Groups, isOfGroup)
 	}},
 	{"the restore of the local store", func(req faults.Request, _ string) bool {
-		list, ok := req.Request.(*kmsg.ListOffsetsRequest)
-		hasSnapshots := func(t kmsg.ListOffsetsRequestTopic) bool { return strings.HasSuffix(t.Topic, ".snapshots") }
-		return ok && slices.ContainsFunc(list.Topics, hasSnapshots)
+		return listsOffsets(req, ".snapshots") && listsOffsets(req, ".commands")
 	}},
+}
+
+// followerPoints are the steps with which a process updates a followed store. A worker that gets the partition
+// meanwhile has to wait for that store.
+var followerPoints = []point{
+	{"the read of the group's offset for a cut", func(req faults.Request, _ string) bool {
+		fetch, ok := req.Request.(*kmsg.OffsetFetchRequest)
+		isOfProcessor := func(g kmsg.OffsetFetchRequestGroup) bool { return strings.HasSuffix(g.Group, ".processor") }
+		return ok && !fetch.RequireStable && slices.ContainsFunc(fetch.Groups, isOfProcessor)
+	}},
+	{"the read of the log into a local store", func(req faults.Request, _ string) bool {
+		fetch, ok := req.Request.(*kmsg.FetchRequest)
+		return ok && fetch.MaxWaitMillis == 0 // consumers wait for records
+	}},
+}
+
+// listsOffsets reports whether a request lists the offsets of a topic whose name has the suffix.
+func listsOffsets(req faults.Request, suffix string) bool {
+	list, ok := req.Request.(*kmsg.ListOffsetsRequest)
+	hasSuffix := func(t kmsg.ListOffsetsRequestTopic) bool { return strings.HasSuffix(t.Topic, suffix) }
+	return ok && slices.ContainsFunc(list.Topics, hasSuffix)
 }
 
 func isTransactional(key kmsg.Key) func(faults.Request, string) bool {
@@ -116,10 +135,15 @@ func (r *run) strikeInHandover(s step, fault func(hit, step)) {
 	defer r.aiming.Unlock()
 	defer r.startLoad(s)()
 
+	points := handoverPoints
+	if r.hasFollowers {
+		points = slices.Concat(handoverPoints, followerPoints)
+	}
+
 	var restarting sync.WaitGroup
 	defer restarting.Wait()
 	restarting.Go(r.processes[(s.process+1)%processCount].restart)
-	if h, found := r.awaitHit(aimOf(s, handoverPoints), r.processes[s.process]); found {
+	if h, found := r.awaitHit(aimOf(s, points), r.processes[s.process]); found {
 		fault(h, s)
 	}
 }

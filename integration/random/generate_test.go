@@ -76,10 +76,17 @@ var defects = []action{
 // shortWindowAction marks a plan that runs with a short deduplication window, from its beginning to its end.
 const shortWindowAction = "short-window"
 
+// followersAction marks a plan in which each process follows the partitions of the other one.
+const followersAction = "followers"
+
 // allActions returns the actions that a plan can have.
 func allActions() []action {
 	nothing := func(*run, step) {}
-	markers := []action{{name: shortWindowAction, perform: nothing}, {name: keyedAction, perform: nothing}}
+	markers := []action{
+		{name: shortWindowAction, perform: nothing},
+		{name: keyedAction, perform: nothing},
+		{name: followersAction, perform: nothing},
+	}
 	return slices.Concat(traffic, operations, interruptions, defects, markers)
 }
 
@@ -145,6 +152,10 @@ func plans(on platform) *rapid.Generator[plan] {
 
 		if rapid.Bool().Draw(t, "keyed") {
 			p = slices.Insert(p, 0, step{action: keyedAction})
+		}
+
+		if uniform(4).Draw(t, "followers") > 0 {
+			p = slices.Insert(p, 0, step{action: followersAction})
 		}
 
 		return p.withLongerTraffic()

@@ -111,8 +111,8 @@ var mutants = []mutant{
 		laws: []law{lawOutcomes},
 		edits: []edit{{
 			file: "internal/processor/restore.go",
-			old:  "if err := part.reindex(ctx, rs.log); err != nil {",
-			new:  "if MUTANT {} else if err := part.reindex(ctx, rs.log); err != nil {",
+			old:  "if err := part.reindex(ctx, streamLog); err != nil {",
+			new:  "if MUTANT {} else if err := part.reindex(ctx, streamLog); err != nil {",
 		}},
 		needs: func(p plan) bool { return p.has("card", "card", "restore", "card", "card", "card") },
 	},

@@ -50,7 +50,12 @@ func execute(t *testing.T, on platform, p plan, mutant string) error {
 	testmode.RequireServers(t)
 	require.NoError(t, buildReleases(p, mutant != ""))
 
-	v := variant{hasShortWindow: p.has(shortWindowAction), isKeyed: p.has(keyedAction), mutant: mutant}
+	v := variant{
+		hasShortWindow: p.has(shortWindowAction),
+		isKeyed:        p.has(keyedAction),
+		hasFollowers:   p.has(followersAction),
+		mutant:         mutant,
+	}
 	r := &run{
 		system: newSystem(t, on.start(t), v), journal: newJournal(), backup: newBackup(t), began: time.Now(),
 		erasing: make(chan struct{}, concurrentErasures),

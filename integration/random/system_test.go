@@ -33,6 +33,7 @@ const sessionTimeout = 6 * time.Second
 type variant struct {
 	hasShortWindow bool
 	isKeyed        bool
+	hasFollowers   bool
 	// mutant names a planted fault, or is empty.
 	mutant string
 }
@@ -154,6 +155,7 @@ func (s *system) settings(d deployment) []string {
 		"CQRSFLOW_PRINCIPAL_KEYS=" + s.principalKey,
 		"CQRSFLOW_PRINCIPAL_SERVICE_KEYS=" + strings.Join(services, " "),
 		"CQRSFLOW_START_WAIT=10m",
+		fmt.Sprint("CQRSFLOW_PROCESSOR_FOLLOW=", s.hasFollowers),
 		"CQRSFLOW_PROCESSOR_SESSION_TIMEOUT=" + sessionTimeout.String(),
 		// With the default, no takeover would use a snapshot.
 		"CQRSFLOW_PROCESSOR_SNAPSHOT_EVENTS=20",

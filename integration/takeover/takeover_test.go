@@ -9,6 +9,7 @@
 package takeover_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -43,18 +44,18 @@ func TestMain(m *testing.M) {
 	harness.Clean()
 }
 
-// perSecond is how many commands each partition gets in a second.
-const perSecond = 10
-
 const order = `{"customer":"ada","lines":[{"sku":"cd-1","quantity":1,"total":{"amount":"9.00","currency":"USD"}}]}`
 
 // shop is a system with two command processors, and a publisher of orders.
 type shop struct {
 	*harness.System
-	t          *testing.T
+	// t is the current subtest. Processes that must outlive it belong to parent.
+	t, parent  *testing.T
 	publisher  *publish.Publisher
 	processors [2]*harness.Role
 	orders     atomic.Int64
+	// perSecond is how many commands each partition gets in a second.
+	perSecond int64
 }
 
 // place places a new order in the partition, and calls done with the time that the outcome took.
@@ -98,7 +99,7 @@ func (s *shop) begin() *traffic {
 	ctx, stop := context.WithCancel(s.t.Context())
 	f := &traffic{shop: s, stop: stop}
 	f.sender.Go(func() {
-		tick := time.NewTicker(time.Second / perSecond)
+		tick := time.NewTicker(time.Second / time.Duration(s.perSecond))
 		defer tick.Stop()
 		for {
 			select {
@@ -124,7 +125,7 @@ func (s *shop) begin() *traffic {
 // continueFor waits until the traffic has gone on for some more seconds.
 func (f *traffic) continueFor(seconds int64) {
 	f.t.Helper()
-	until := f.rounds.Load() + seconds*perSecond
+	until := f.rounds.Load() + seconds*f.perSecond
 	harness.Eventually(f.t, harness.Timeout+time.Duration(seconds)*time.Second, "the traffic goes on", func() error {
 		if n := f.rounds.Load(); n < until {
 			return fmt.Errorf("%d of %d rounds", n, until)
@@ -162,7 +163,10 @@ func (f *traffic) end() (took []time.Duration) {
 		span := partitionlog.Span{Topic: topic, Partition: p, To: end.Offset}
 		if err := partitionlog.Read(f.t.Context(), client, span, nil,
 			func(r *kgo.Record) error {
-				events[event.StreamID(r.Key)]++
+				if !bytes.HasPrefix(r.Key, []byte("o-")) { // these are the orders of Fill
+					events[event.StreamID(r.Key)]++
+				}
+
 				return nil
 			}); err != nil {
 			f.t.Fatal(err)
@@ -210,18 +214,19 @@ func (s *shop) warmUp() {
 	})
 }
 
-// open starts two processors with the same data directory, as on one host, and connects the publisher. It first fills
-// the log with the given number of events.
-func open(t *testing.T, events int) *shop {
+// open starts two processors with the given flags, and connects the publisher. It first fills the log with the given
+// number of events.
+func open(t *testing.T, events int, flags ...string) *shop {
 	containers.Require(t)
-	s := &shop{t: t, System: harness.NewSystem(t, harness.Servers{Brokers: containers.Kafka(t).Brokers[0]})}
+	const memoryLimit = "GOMEMLIMIT=614MiB" // as in a container with the chart's limit
+	system := harness.NewSystem(t, harness.Servers{Brokers: containers.Kafka(t).Brokers[0]}, memoryLimit)
+	s := &shop{t: t, parent: t, System: system, perSecond: 10}
 	if events > 0 {
 		s.Fill(t, harness.Partitions, events/2)
 	}
 
-	data := t.TempDir()
 	for i := range s.processors {
-		s.processors[i] = s.Serve(t, "command", "--data", data)
+		s.processors[i] = s.Serve(t, "command", flags...)
 	}
 
 	var err error
@@ -233,14 +238,57 @@ func open(t *testing.T, events int) *shop {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.publisher.Close)
-	harness.AwaitBalanced(s.t, s.processors[:]...)
+	s.awaitReady()
+	if events >= 2*100_000*harness.Partitions { // then each has more than processor.snapshot_events
+		began := time.Now()
+		ctx, stop := context.WithTimeout(t.Context(), 4*harness.Timeout)
+		defer stop()
+		if err := s.AwaitSnapshots(ctx, t, harness.Partitions, context.Cause); err != nil {
+			t.Fatal(err)
+		}
+
+		t.Logf("the snapshots took %.0f s", time.Since(began).Seconds())
+	}
+
 	return s
+}
+
+// awaitReady waits until both processors have read the log, and serve their shares of the partitions.
+func (s *shop) awaitReady() {
+	s.t.Helper()
+	for _, r := range s.processors {
+		harness.Eventually(s.t, 10*harness.Timeout, "the processor is ready", func() error {
+			response, err := harness.Request(s.t.Context(), http.MethodGet, r.Ops+"/readyz", "")
+			if err == nil && response.Status != http.StatusOK {
+				err = errors.New(response.String())
+			}
+
+			return err
+		})
+	}
+
+	harness.AwaitBalanced(s.t, s.processors[:]...)
+}
+
+// configuredEvents returns the value of CQRSFLOW_EVENTS, or 0.
+func configuredEvents(t *testing.T) int {
+	text := os.Getenv("CQRSFLOW_EVENTS")
+	if text == "" {
+		return 0
+	}
+
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 2 {
+		t.Fatalf("CQRSFLOW_EVENTS is %q; it must be a number of events", text)
+	}
+
+	return n
 }
 
 // The processors are killed, frozen and restarted at random, for minutes. Nothing is lost, repeated or reordered.
 func TestFaultsAtRandom(t *testing.T) {
 	testmode.RequireFull(t)
-	s := open(t, 0)
+	s := open(t, 0, "--data", t.TempDir())
 	r, f := faults.Random(t), s.begin()
 	for ended := time.After(10 * time.Minute); ; {
 		select {
@@ -291,34 +339,18 @@ func TestFaultsAtRandom(t *testing.T) {
 	}
 }
 
+// The processors share their data directory, as on one host.
 func TestSlowestAnswer(t *testing.T) {
 	testmode.RequireFull(t)
-	events := 0
+	events := configuredEvents(t)
 	restart := 500 * time.Millisecond
 	frozen := int64(15)
-	if text := os.Getenv("CQRSFLOW_EVENTS"); text != "" {
-		n, err := strconv.Atoi(text)
-		if err != nil || n < 2 {
-			t.Fatalf("CQRSFLOW_EVENTS is %q; it must be a number of events", text)
-		}
-
-		events = n
+	if events > 0 {
 		restart = 3 * time.Second
 		frozen = 60
 	}
 
-	s := open(t, events)
-	if events >= 2*100_000*harness.Partitions { // then each has more than processor.snapshot_events
-		began := time.Now()
-		ctx, stop := context.WithTimeout(t.Context(), 4*harness.Timeout)
-		defer stop()
-		if err := s.AwaitSnapshots(ctx, t, harness.Partitions, context.Cause); err != nil {
-			t.Fatal(err)
-		}
-
-		t.Logf("the snapshots took %.0f s", time.Since(began).Seconds())
-	}
-
+	s := open(t, events, "--data", t.TempDir())
 	s.warmUp()
 	first, second := s.processors[0], s.processors[1]
 	for _, c := range []struct {

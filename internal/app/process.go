@@ -133,6 +133,8 @@ type Process struct {
 	supervisor *supervisor.Supervisor
 
 	admin *kadm.Client
+	// self identifies this process in its consumer groups.
+	self deadmembers.Process
 	// members removes dead processes from the consumer groups of this process.
 	members *deadmembers.Watcher
 	// isolated suspends work while this process is cut off from a server that other processes reach.
@@ -303,6 +305,7 @@ func (p *Process) configure(context.Context) error {
 	}
 
 	self := deadmembers.New(settings.General.System, settings.Processor.Instance, p.opsPort.Addr().String())
+	p.self = self
 	p.members = deadmembers.NewWatcher(self, p.Log)
 	if deployment.NeedsSetting(settings, "kafka.brokers") && !p.Local {
 		brokers, err := kafkaclient.NewWatcher(kafkaOptions, p.Log)

@@ -39,6 +39,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Dir:             filepath.Join(p.Settings.General.Data, datadir.Stores, p.Settings.General.Prefix),
 		Instance:        settings.Instance,
 		SessionTimeout:  settings.SessionTimeout,
+		Follow:          settings.Follow,
 		Workers:         settings.Workers,
 		BatchRecords:    settings.BatchRecords,
 		WindowCount:     settings.DedupCount,
@@ -73,7 +74,19 @@ func (p *Process) startProcessor(ctx context.Context) error {
 
 	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
 
-	isReady := func() (bool, string) { return processorReady(proc.Status()) }
+	if settings.Follow {
+		if err := p.reportStores(proc); err != nil {
+			return err
+		}
+	}
+
+	isReady := func() (bool, string) {
+		if onlyWarmsUp(proc) {
+			return false, describeWarmUp(proc.FollowedStores())
+		}
+
+		return processorReady(proc.Status())
+	}
 	// onlyWaitsForServers reports whether no partition has an error other than an unavailable server.
 	onlyWaitsForServers := func() bool {
 		partitions, _, _ := proc.Status()

@@ -138,6 +138,7 @@ type Policies struct {
 type Processor struct {
 	Instance       string        `key:"processor.instance" format:"name" help:"Unique name of this process in its consumer groups. If unset, each process on a host takes a free number and gets the same number after a restart."`
 	SessionTimeout time.Duration `key:"processor.session_timeout" default:"10s" min:"1s" max:"30m" help:"Time without a heartbeat after which other processes take over the partitions of this process."`
+	Follow         bool          `key:"processor.follow" default:"false" help:"Keep up-to-date local stores of the partitions of other processes, and take partitions only when all stores have caught up. Failovers and updates then need no restore, but each process needs the disk space for all partitions. The Helm chart enables it."`
 	Workers        int           `key:"processor.workers" flag:"workers" default:"1" min:"1" max:"64" help:"Number of concurrent transactions, each with its own partitions."`
 	BatchRecords   int           `key:"processor.batch_records" default:"5000" min:"1" max:"100000" help:"Maximum number of commands per transaction."`
 	DedupCount     int           `key:"processor.dedup_count" default:"4000000" min:"1000" max:"100000000" help:"Number of accepted commands that each partition remembers, so that a repeated command is not applied again. Each command uses 4 bytes of memory."`

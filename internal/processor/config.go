@@ -39,6 +39,11 @@ type Config struct {
 	// fence each other: Kafka aborts the transactions of the older process. Transactional IDs are
 	// "<prefix>.processor-<instance>-<worker>.0" and ".1". Required.
 	Instance string
+	// Follow keeps stores of the partitions that other processes own, and delays joining the group until these stores
+	// have caught up with the log (see standby.go).
+	Follow bool
+	// FollowInterval is how often these stores are updated. Default 1 s.
+	FollowInterval time.Duration
 	// Workers is the number of workers, 1 to 64. They decide concurrently, each with its own transactions. Default 1.
 	Workers int
 	// BatchRecords is the maximum number of commands per transaction, 1 to 100,000. Default 5,000.
@@ -153,6 +158,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.group = cmp.Or(c.group, topology.ProcessorGroup(c.Prefix))
 	c.Isolated = cmp.Or(c.Isolated, new(suspend.Switch))
+	c.FollowInterval = cmp.Or(c.FollowInterval, time.Second)
 	c.Workers = cmp.Or(c.Workers, 1)
 	c.BatchRecords = cmp.Or(c.BatchRecords, 5_000)
 	c.BatchBytes = cmp.Or(c.BatchBytes, 16<<20)

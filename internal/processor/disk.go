@@ -27,10 +27,7 @@ func (p *Processor) onDiskFull(cause error) {
 
 	p.cfg.Logger.Error("the disk of the local stores is full; this process leaves its partitions to the other "+
 		"processes until there is free space (docs/runbook/disk-full.md)", "dir", p.cfg.Dir, "error", cause)
-	select {
-	case p.diskFilled <- struct{}{}:
-	default:
-	}
+	trySend(p.diskFilled)
 }
 
 // watchDisk resumes the workers whenever a full disk has room again. It returns when ctx ends.

@@ -23,6 +23,9 @@
 // Some transactions also write a few snapshots of a snapshot round (round.go). A round is an incremental snapshot of
 // the partition, which keeps the restore in step 2 short.
 //
+// With Config.Follow, the process keeps the stores of all partitions open and up to date (standby.go). Step 1 then only
+// borrows the store, and step 2 reads the last few seconds of the log.
+//
 // # Invariants
 //
 //   - Events, outcome and offset of a command are committed together, or not at all. Every transaction commits an
@@ -41,7 +44,7 @@
 //   - Every command gets an outcome. A malformed record, a panic of the aggregate or an unreadable stream rejects that
 //     command, not its batch. A command that crashes the process is reported at the next start (poison.go).
 //
-// A partition is used by one goroutine at a time: first by the restoring goroutine, and then by its worker.
+// A partition is used by one goroutine at a time: by its follower, by the restoring goroutine, or by its worker.
 //
 // docs/adr/0001 explains why this is sound, and docs/format/records.md describes the records.
 package processor

@@ -76,7 +76,8 @@ func (p *Processor) restoreUntilFirstIsFree(
 	restore func(context.Context) error,
 ) (freed bool, err error) {
 	firstDir := p.firstStore(part.typ, part.number)
-	if part.dir == firstDir || part.spareCaughtUp {
+	// Processes that follow keep their stores open, so the first store would not become free.
+	if part.dir == firstDir || part.spareCaughtUp || p.cfg.Follow {
 		return false, restore(ctx)
 	}
 

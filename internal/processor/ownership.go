@@ -29,7 +29,7 @@ type ownedPartition struct {
 	restored chan struct{}
 	// The following fields belong to the restoring goroutine until it ends, and then to the worker's goroutine.
 	part    *partition
-	release func() error // closes and unlocks the partition's store
+	release func() error // closes and unlocks the partition's store, or returns it to its follower
 	// next is the offset of the first command to decide after the restore. All earlier commands have been decided.
 	// reached is the offset after the last command that was decided since the restore.
 	next, reached int64
@@ -276,19 +276,10 @@ func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *
 		return err
 	}
 
-	rs := restorer{
-		cipher:       w.p.cfg.Cipher,
-		opts:         w.p.cfg.Kafka,
-		admin:        w.p.admin,
-		group:        w.p.cfg.group,
-		log:          w.log,
-		topicInfo:    info,
-		replaceStore: w.p.replaceStore,
-		rebuilding:   w.p.rebuilding,
-	}
+	rs := w.p.newRestorer(w.log, info)
 	for {
 		if owned.part == nil {
-			owned.part, owned.release, err = w.p.acquire(ctx, typ, owned.tp.number)
+			owned.part, owned.release, err = w.p.borrowOrAcquire(ctx, owned.tp)
 			if err != nil {
 				return err
 			}

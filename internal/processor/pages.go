@@ -31,6 +31,9 @@ func (p *partition) writePage(emit emit) error {
 		return err
 	}
 
+	// Pages must expire in the order of their commands. The pages of an adopted marker can be in a later epoch than the
+	// commands after them (see translateWindow).
+	page.Epoch = max(page.Epoch, current.lastMarker.GetWindow().GetEpoch())
 	value, err := proto.Marshal(&cqrsflowv1.KnownCommands{
 		Epoch:      page.Epoch,
 		Generation: p.cp.Generation,
@@ -60,40 +63,30 @@ func (p *partition) writePage(emit emit) error {
 	return nil
 }
 
-// loadPage adds the commands of a page to the loader, and adds the page's checksum to the readChecksums set. If the
-// page belongs to an incomplete snapshot round, its commands are later read again from the log, which is harmless.
-func loadPage(
-	snapshotLoader *store.SnapshotLoader,
-	rec *kgo.Record,
-	generation int64,
-	readChecksums map[uint32]bool,
-) (status recordStatus, err error) {
+// savePage passes a page of the given generation of the log to the loader.
+func savePage(snapshotLoader *store.SnapshotLoader, rec *kgo.Record, generation int64) (recordStatus, error) {
 	var page cqrsflowv1.KnownCommands
-	if err := proto.Unmarshal(rec.Value, &page); err != nil {
+	number, err := strconv.Atoi(string(rec.Key[len(pageKeyPrefix):]))
+	if err != nil || proto.Unmarshal(rec.Value, &page) != nil {
 		return recordDamaged, nil //nolint:nilerr // the log has the commands
 	}
 	if page.Generation != generation {
 		return recordOutdated, nil
 	}
 
-	readChecksums[crc32.ChecksumIEEE(rec.Value)] = true
-	intact, err := snapshotLoader.AddPage(store.Page{Epoch: page.Epoch, Commands: page.Commands})
-	if err != nil || !intact {
-		return recordDamaged, err
-	}
-
-	return recordUsable, nil
+	id := store.PageID{Number: number, Checksum: crc32.ChecksumIEEE(rec.Value)}
+	return recordUsable, snapshotLoader.SavePage(id, page.Commands)
 }
 
-// lacksPages reports whether a page is missing: the window in a round's marker lists the page, but no page with that
-// checksum was read. The page was then lost or overwritten. A page can be overwritten when owners have separate stores,
-// because each owner continues from the last snapshot round in its store.
-func lacksPages(window *cqrsflowv1.KnownWindow, readChecksums map[uint32]bool) bool {
-	for slot, epoch := range window.GetPages() {
-		if !store.Expired(epoch, window.Epoch) && !readChecksums[window.Checksums[slot]] {
-			return true
+// neededPages returns the pages of a marker's window that have not expired, with their epochs. The topic can lack such
+// a page if owners have separate stores, because each owner continues from the last snapshot round in its store.
+func neededPages(window *cqrsflowv1.KnownWindow) map[store.PageID]int64 {
+	epochs := map[store.PageID]int64{}
+	for number, epoch := range window.GetPages() {
+		if !store.Expired(epoch, window.Epoch) {
+			epochs[store.PageID{Number: number, Checksum: window.Checksums[number]}] = epoch
 		}
 	}
 
-	return false
+	return epochs
 }

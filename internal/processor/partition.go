@@ -34,7 +34,7 @@ type limits struct {
 	roundStep      int
 }
 
-// partition is an owned partition of an aggregate type or a boundary, with its local store, its cache, and its overlay,
+// partition is a partition of an aggregate type or a boundary, with its local store, its cache, and its overlay,
 // which holds the uncommitted changes of the current Kafka transaction. Between transactions, the overlay is empty. An
 // abort drops the overlay and changes nothing else. A commit moves the overlay into the store. A partition must be used
 // by one goroutine at a time.
@@ -58,6 +58,9 @@ type partition struct {
 	lastEvent committedEvent
 	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
 	damaged bool
+	// prepared means that the last update of the open store has succeeded. The next update can then omit the work that
+	// grows with the store: filling the filter of the deduplication window, and purging the files.
+	prepared bool
 	// recovery describes how the log was recovered after a loss of data. It is nil if the log never lost data.
 	recovery *topology.Recovery
 
@@ -147,7 +150,15 @@ func (p *partition) abort() {
 //
 // If an event or a state cannot be decoded, or the aggregate panics on it, the error is event.ErrUndecodable or
 // event.ErrUnknownType. Any other error means that the store is damaged.
-func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
+func (p *partition) load(id event.StreamKey) (*loadedStream, error) {
+	return p.loadObserved(id, func(*loadedStream) {})
+}
+
+// loadObserved is like load, and calls beforeEvent with the stream before each event that it replays.
+func (p *partition) loadObserved(
+	id event.StreamKey,
+	beforeEvent func(*loadedStream),
+) (stream *loadedStream, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			stream = nil
@@ -222,6 +233,7 @@ func (p *partition) load(id event.StreamKey) (stream *loadedStream, err error) {
 	}
 
 	err = p.store.Events(id, head.Snapshot, func(e *event.Envelope) error {
+		beforeEvent(stream)
 		stream.bytes += len(e.Data)
 		stream.Snapshot, err = typ.Extend(stream.Snapshot, e)
 		return err

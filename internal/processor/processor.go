@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,6 +36,8 @@ type Processor struct {
 	stores  *store.Pool
 	budget  budget
 	workers []*worker
+	// standby follows the partitions of other processes. It is nil without Config.Follow, and while work is suspended.
+	standby atomic.Pointer[standby]
 	// rebuilding limits how many stores are rebuilt at the same time.
 	rebuilding chan struct{}
 	// diskFull suspends the workers, and diskFilled wakes watchDisk. See disk.go.
@@ -100,10 +103,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	defer p.stores.Close()
 	defer p.admin.Close()
 	var wg sync.WaitGroup
-	for _, w := range p.workers {
-		wg.Go(func() { w.runUnlessSuspended(ctx) })
-	}
-
+	wg.Go(func() { p.workUnlessSuspended(ctx) })
 	wg.Go(func() { p.watchDisk(ctx) })
 	if slices.ContainsFunc(p.cfg.Types, func(t *aggregates.Type) bool { return t.Personal }) {
 		wg.Go(func() { p.sweepStores(ctx) })
@@ -111,6 +111,46 @@ func (p *Processor) Run(ctx context.Context) error {
 
 	wg.Wait()
 	return nil
+}
+
+// workUnlessSuspended calls work until ctx ends, but not while the process is isolated or its disk is full.
+func (p *Processor) workUnlessSuspended(ctx context.Context) {
+	for _, w := range p.workers {
+		closeMarker := w.openCrashMarker()
+		defer closeMarker()
+	}
+
+	_ = p.cfg.Isolated.Run(ctx, func(ctx context.Context) error { // no function here returns an error
+		return p.diskFull.Run(ctx, func(ctx context.Context) error {
+			p.work(ctx)
+			return nil
+		})
+	})
+}
+
+// work runs the workers and the followers until ctx ends. All stores are closed when it returns.
+func (p *Processor) work(ctx context.Context) {
+	for _, w := range p.workers {
+		w.setJoinError(nil) // the worker may have been in the group before a suspension
+	}
+
+	if p.cfg.Follow {
+		followers := newStandby(p)
+		p.standby.Store(followers)
+		defer p.standby.Store(nil)
+		followers.start(ctx)
+		defer followers.close()
+		if followers.awaitTurnToJoin(ctx) != nil {
+			return
+		}
+	}
+
+	var working sync.WaitGroup
+	for _, w := range p.workers {
+		working.Go(func() { w.run(ctx) })
+	}
+
+	working.Wait()
 }
 
 // Partition is the state of an owned partition, for readiness checks and operators.
@@ -197,7 +237,7 @@ func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number in
 // replaceDamagedStore renames a store that cannot be opened, and opens an empty store in its place. No data is lost,
 // because the log contains everything. The damaged store is kept for an investigation (but see sweep.go).
 func (p *Processor) replaceDamagedStore(dir string, openErr error) (*store.Store, error) {
-	movedTo := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
+	movedTo := damagedName(dir)
 	p.cfg.Logger.Error("the local store cannot be opened: moving it aside and rebuilding it from the log",
 		"dir", dir, "aside", movedTo, "error", openErr)
 	if err := os.Rename(dir, movedTo); err != nil {
@@ -205,6 +245,11 @@ func (p *Processor) replaceDamagedStore(dir string, openErr error) (*store.Store
 	}
 
 	return p.stores.Open(dir)
+}
+
+// damagedName returns the name under which the store in dir is set aside.
+func damagedName(dir string) string {
+	return dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
 }
 
 // isResourceError reports whether err is one of resourceErrors.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,13 +15,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// restorer brings the stores of newly assigned partitions up to date with the log.
+// restorer brings the stores of newly assigned partitions, and of followed partitions, up to date with the log.
 type restorer struct {
 	opts  []kgo.Opt // for connecting to the brokers
 	admin *kgo.Client
@@ -35,6 +33,24 @@ type restorer struct {
 	replaceStore func(*partition) error
 	// rebuilding limits how many stores are rebuilt at the same time, because that takes memory.
 	rebuilding chan struct{}
+	// following is true for a partition that another process owns. progress, if set, receives the offset of each event
+	// that has been read.
+	following bool
+	progress  *atomic.Int64
+}
+
+// newRestorer returns a restorer for the partitions of the topics that info describes.
+func (p *Processor) newRestorer(log *slog.Logger, info topicInfo) *restorer {
+	return &restorer{
+		cipher:       p.cfg.Cipher,
+		opts:         p.cfg.Kafka,
+		admin:        p.admin,
+		group:        p.cfg.group,
+		log:          log,
+		topicInfo:    info,
+		replaceStore: p.replaceStore,
+		rebuilding:   p.rebuilding,
+	}
 }
 
 // restore reads the log from the partition's checkpoint on. It first waits until the transactions of former owners have
@@ -67,88 +83,8 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 	}
 
 	log := bounds{start: start, end: end, eventsID: rs.ids[part.topics.Events], committed: committed}
-	var cp store.Checkpoint
-	reusable := part.store != nil
-	if reusable {
-		cp, reusable, err = part.store.Checkpoint()
-	}
-
-	hasCheckpoint := reusable && err == nil
-	switch {
-	case part.store == nil, hasCheckpoint && cp.Generation != part.recovery.CurrentGeneration():
-		if err := rs.replaceStore(part); err != nil {
-			return 0, fmt.Errorf("restore %s: %w", part, err)
-		}
-
-		reusable = false
-		part.lastEvent = committedEvent{}
-	case hasCheckpoint:
-		if err := part.checkAgainstLog(&cp, log); err != nil {
-			return 0, err
-		}
-
-		if err := rs.resolveInDoubt(ctx, part, start[part.topics.Events]); err != nil {
-			return 0, err
-		}
-	}
-
-	hasUnique := slices.ContainsFunc(part.typ.Members, func(t *aggregates.Type) bool { return len(t.Unique) > 0 })
-	if hasUnique {
-		part.store.Indexes = func(key event.StreamKey) bool { return hasUniqueFields(part.typ, key) }
-	}
-
-	part.store.Personal = part.typ.Personal
-
-	// Here, err is the error from reading the checkpoint, which may have another format.
-	hasOtherVersion := reusable && cp.StateVersion != part.typ.Version
-	if err != nil || hasOtherVersion {
-		rs.log.Info("discarding the local store: it has another version of the aggregate type",
-			"partition", part.String(), "error", err)
-		reusable = false
-	}
-
-	if reusable && part.damaged {
-		rs.log.Warn("discarding the damaged local store", "partition", part.String())
-		reusable = false
-	}
-
-	if first := start[part.topics.Events]; reusable && first > cp.NextEvent {
-		rs.log.Warn("the log begins after the events in the local store: rebuilding it from snapshots",
-			"partition", part.String(), "begin", first, "next", cp.NextEvent)
-		reusable = false
-	}
-
-	if reusable {
-		part.cp = cp
-		part.store.Resume()
-		err = rs.catchUp(ctx, part, log)
-		if errors.Is(err, store.ErrGap) {
-			rs.log.Warn("the local store has a gap: rebuilding it from the log",
-				"partition", part.String(), "error", err)
-			reusable = false
-		} else if err != nil {
-			return 0, err
-		}
-	}
-
-	if !reusable {
-		if err := rs.rebuild(ctx, part, log); err != nil {
-			return 0, err
-		}
-	}
-
-	part.damaged = false
-	part.cache.clear()
-	if hasUnique {
-		if err := part.reindex(ctx, rs.log); err != nil {
-			return 0, err
-		}
-	}
-
-	if part.typ.Personal {
-		if err := part.eraseLoaded(ctx, rs.log); err != nil {
-			return 0, fmt.Errorf("restore %s: remove erased personal data: %w", part, err)
-		}
+	if err := rs.update(ctx, part, log); err != nil {
+		return 0, err
 	}
 
 	part.round, err = part.lastRound(time.Now())
@@ -176,6 +112,135 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 	return next, nil
 }
 
+// update brings the store up to the end of the bounds, including the data that is derived from states. Its errors are
+// those of restore.
+func (rs *restorer) update(ctx context.Context, part *partition, log bounds) (err error) {
+	defer func() {
+		part.prepared = err == nil
+		part.storeReads = 0
+	}()
+	if err := rs.catchUpOrRebuild(ctx, part, log); err != nil {
+		return err
+	}
+
+	part.damaged = false
+	part.cache.clear()
+	streamLog := rs.log
+	if rs.following && part.prepared {
+		streamLog = slog.New(slog.DiscardHandler) // each update would report the same unreadable streams again
+	}
+
+	if part.store.Indexes != nil {
+		if err := part.reindex(ctx, streamLog); err != nil {
+			return err
+		}
+	}
+
+	if part.typ.Personal {
+		if err := part.eraseLoaded(ctx, streamLog); err != nil {
+			return fmt.Errorf("restore %s: remove erased personal data: %w", part, err)
+		}
+	}
+
+	if rs.following {
+		if err := part.snapshotLongStreams(ctx); err != nil {
+			return fmt.Errorf("restore %s: write local snapshots: %w", part, err)
+		}
+	}
+
+	return nil
+}
+
+// indexedSnapshotEvents replaces Config.SnapshotEvents for a follower of a log with unique fields, because such a
+// follower replays a stream after each change.
+const indexedSnapshotEvents = 8
+
+// configureStore determines which streams the store's loaders mark.
+func (rs *restorer) configureStore(part *partition) {
+	part.store.Personal = part.typ.Personal
+	part.store.SnapshotEvents = 0 // commands wait for an owner's restore, so it computes as few states as possible
+	if rs.following {
+		part.store.SnapshotEvents = part.limits.snapshotEvents
+	}
+
+	if slices.ContainsFunc(part.typ.Members, func(t *aggregates.Type) bool { return len(t.Unique) > 0 }) {
+		part.store.Indexes = func(key event.StreamKey) bool { return hasUniqueFields(part.typ, key) }
+		part.store.SnapshotEvents = min(part.store.SnapshotEvents, indexedSnapshotEvents)
+	}
+}
+
+// catchUpOrRebuild loads the log into the store. It continues from the store's checkpoint if the store is usable.
+func (rs *restorer) catchUpOrRebuild(ctx context.Context, part *partition, log bounds) (err error) {
+	var cp store.Checkpoint
+	reusable := part.store != nil
+	if reusable {
+		cp, reusable, err = part.store.Checkpoint()
+	}
+
+	hasCheckpoint := reusable && err == nil
+	switch {
+	case part.store == nil, hasCheckpoint && cp.Generation != part.recovery.CurrentGeneration():
+		if err := rs.replaceStore(part); err != nil {
+			return fmt.Errorf("restore %s: %w", part, err)
+		}
+
+		reusable = false
+		part.lastEvent = committedEvent{}
+	case hasCheckpoint:
+		if err := part.checkAgainstLog(&cp, log); err != nil {
+			return err
+		}
+
+		if err := rs.resolveInDoubt(ctx, part, log.start[part.topics.Events]); err != nil {
+			return err
+		}
+	}
+
+	rs.configureStore(part)
+
+	// Here, err is the error from reading the checkpoint, which may have another format.
+	hasOtherVersion := reusable && cp.StateVersion != part.typ.Version
+	if err != nil || hasOtherVersion {
+		rs.log.Info("discarding the local store: it has another version of the aggregate type",
+			"partition", part.String(), "error", err)
+		reusable = false
+	}
+
+	if reusable && part.damaged {
+		rs.log.Warn("discarding the damaged local store", "partition", part.String())
+		reusable = false
+	}
+
+	if first := log.start[part.topics.Events]; reusable && first > cp.NextEvent {
+		rs.log.Warn("the log begins after the events in the local store: rebuilding it from snapshots",
+			"partition", part.String(), "begin", first, "next", cp.NextEvent)
+		reusable = false
+	}
+
+	if reusable {
+		part.cp = cp
+		if !part.prepared {
+			part.store.Resume()
+		}
+
+		err = rs.catchUp(ctx, part, log)
+		if errors.Is(err, store.ErrGap) {
+			rs.log.Warn("the local store has a gap: rebuilding it from the log",
+				"partition", part.String(), "error", err)
+			reusable = false
+		} else if err != nil {
+			return err
+		}
+	}
+
+	if reusable {
+		return nil
+	}
+
+	part.prepared = false
+	return rs.rebuild(ctx, part, log)
+}
+
 // newMissingStartError returns the error for a log whose beginning was deleted, and that has no snapshots to replace
 // the beginning.
 func newMissingStartError(p *partition, first int64) error {
@@ -185,14 +250,19 @@ func newMissingStartError(p *partition, first int64) error {
 		"processor", event.ErrCorrupt, p, p.topics.Events, first)
 }
 
-// bounds contains the start and end offsets of a partition's topics, by topic name. They are read after the
-// transactions of former owners have ended.
+// bounds contains the start and end offsets of a partition's topics, by topic name.
 type bounds struct {
 	start, end map[string]int64
 	eventsID   [16]byte
 	// committed is the group's committed offset, or -1 if there is none.
 	committed int64
+	// endsAtCommitted is true if the end offsets were read while an owner was writing. They can then be within the
+	// records of a command, so only the commands before the committed offset are loaded (see cut.go).
+	endsAtCommitted bool
 }
+
+// excludes reports whether the records of a command are beyond the bounds. order is the result of commandOrder.
+func (b *bounds) excludes(order int64) bool { return b.endsAtCommitted && order >= b.committed }
 
 // catchUp reads the log from the store's checkpoint on.
 func (rs *restorer) catchUp(ctx context.Context, p *partition, log bounds) error {
@@ -279,164 +349,19 @@ func (rs *restorer) rebuildOnce(ctx context.Context, part *partition, log bounds
 			return err
 		}
 
-		storeLoader.Checkpoint.NextOutcome = max(0, recent[part.topics.Outcomes])
+		storeLoader.Checkpoint.NextOutcome = min(max(0, recent[part.topics.Outcomes]), log.end[part.topics.Outcomes])
 	}
 
 	return rs.readTail(ctx, storeLoader, log, 0)
 }
 
-// readTail reads the events from the given offset and the outcomes from the checkpoint's offset, up to the ends of
-// their topics, and loads them into the store. It merges events and outcomes in the order of their commands, so that
-// the deduplication window is filled in the order in which the commands were decided.
-func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bounds, firstEvent int64) error {
-	part := storeLoader.part
-	readCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	// Outcomes are passed in batches, because passing one outcome through a channel takes longer than reading it.
-	const batchSize = 256
-	const bufferedBatches = 4
-	outcomes := make(chan []wire.Outcome, bufferedBatches)
-	readErr := make(chan error, 1)
-	outcomesSpan := partitionlog.Span{
-		Topic:     part.topics.Outcomes,
-		Partition: part.number,
-		From:      max(storeLoader.Checkpoint.NextOutcome, log.start[part.topics.Outcomes]),
-		To:        log.end[part.topics.Outcomes],
-	}
-	go func() {
-		defer close(outcomes)
-		var names record.Names
-		var next []wire.Outcome
-		send := func() error {
-			select {
-			case outcomes <- next:
-				next = make([]wire.Outcome, 0, batchSize)
-				return nil
-			case <-readCtx.Done():
-				return readCtx.Err()
-			}
-		}
-		err := partitionlog.Read(readCtx, rs.admin, outcomesSpan, rs.unblocker(part, outcomesSpan.Topic),
-			func(r *kgo.Record) error {
-				outcome, err := record.ParseOutcome(r, part.typ.Name, &names)
-				if err != nil {
-					rs.log.Warn("skipping a record", "error", err)
-					return nil
-				}
-
-				next = append(next, outcome)
-				if len(next) < batchSize {
-					return nil
-				}
-
-				return send()
-			})
-		if err == nil {
-			err = send()
-		}
-
-		readErr <- err
-	}()
-
-	var next []wire.Outcome // the outcomes that have been received, but not loaded yet
-	// After a loss of commands, new commands reuse the offsets of the lost commands. So sortKey makes the offsets of
-	// lost commands negative, to sort them before all new commands.
-	loss := part.commandsLoss()
-	sortKey := func(lost bool, offset int64) int64 {
-		if lost {
-			return offset - math.MaxInt64/2
-		}
-
-		return offset
-	}
-	// loadOutcomesBefore loads the outcomes of all commands before the offset. It returns the outcome at the offset, if
-	// there is one.
-	loadOutcomesBefore := func(offset int64) (*wire.Outcome, error) {
-		for {
-			if len(next) == 0 {
-				more, ok := <-outcomes
-				if !ok {
-					return nil, nil
-				}
-
-				next = more
-				continue
-			}
-
-			outcome := &next[0]
-			outcomeKey := sortKey(outcome.Offset < loss.Outcomes, outcome.CommandOffset)
-			if outcomeKey == offset {
-				return outcome, nil
-			}
-
-			if outcomeKey > offset {
-				return nil, nil
-			}
-
-			if err := storeLoader.outcome(outcome); err != nil {
-				return nil, err
-			}
-
-			next = next[1:]
-		}
-	}
-	events := personal.Decrypter{Cipher: rs.cipher, Next: func(env *event.Envelope) error {
-		if !env.LastOfCommand {
-			return storeLoader.event(env, nil)
-		}
-
-		outcome, err := loadOutcomesBefore(sortKey(env.Offset < loss.Events, env.CommandOffset))
-		if err != nil {
-			return err
-		}
-
-		return storeLoader.event(env, outcome)
-	}}
-	var names record.Names
-	var env event.Envelope
-	eventsSpan := partitionlog.Span{
-		Topic:     part.topics.Events,
-		Partition: part.number,
-		From:      max(firstEvent, log.start[part.topics.Events]),
-		To:        log.end[part.topics.Events],
-	}
-	err := partitionlog.Read(readCtx, rs.admin, eventsSpan, rs.unblocker(part, eventsSpan.Topic),
-		func(r *kgo.Record) error {
-			if err := record.ParseEvent(r, part.typ.Name, &names, &env); err != nil {
-				rs.log.Warn("skipping a record", "error", err)
-				return nil
-			}
-
-			return events.Add(readCtx, &env)
-		})
-	if err == nil {
-		err = events.Flush(readCtx)
-	}
-
-	if err == nil {
-		// Load the outcomes that follow the last event, and wait for the reader's result.
-		_, err = loadOutcomesBefore(math.MaxInt64)
-		if err == nil {
-			err = <-readErr
-		}
-	}
-
-	cancel()
-	for range outcomes { // let the reader end
-	}
-
-	if err != nil {
-		return fmt.Errorf("restore %s: %w", part, err)
-	}
-
-	storeLoader.Checkpoint.NextEvent = max(storeLoader.Checkpoint.NextEvent, eventsSpan.To)
-	storeLoader.Checkpoint.NextOutcome = max(storeLoader.Checkpoint.NextOutcome, outcomesSpan.To)
-	return storeLoader.load(ctx)
-}
-
 // unblocker returns a function that ends the transactions that former owners have left open in this partition of the
-// topics.
+// topics. A follower ends no transaction, because it may be the current owner's.
 func (rs *restorer) unblocker(p *partition, topics ...string) func(context.Context) error {
+	if rs.following {
+		return abandonRead
+	}
+
 	return func(ctx context.Context) error {
 		for _, topic := range topics {
 			resolver := newHangingResolver(rs.admin, rs.group, rs.log)

@@ -52,6 +52,9 @@ type round struct {
 	// window is the position in the deduplication window at which the round continues, or nil once the window is
 	// written. mark is the position among the marks at which the round continues.
 	window, mark store.Cursor
+	// firstEpoch is the first epoch that can contain commands after lastMarker. It is 0 until this owner has completed
+	// a round, because an adopted marker does not record it (see adopt.go).
+	firstEpoch int64
 	// begun means that a transaction of this round was committed.
 	begun bool
 	// incomplete means that a stream got no snapshot. The round then has no marker, because a marker covers all
@@ -232,7 +235,7 @@ func (p *partition) beginRound(now time.Time) {
 			Checksums:     current.lastMarker.GetWindow().GetChecksums(),
 		},
 	}
-	current.window = store.EpochStart(current.lastMarker.GetWindow().GetEpoch())
+	current.window = store.EpochStart(current.firstEpoch)
 }
 
 // SnapshotInvalidation returns the record that makes all earlier snapshots of a partition unusable. It counts only if
@@ -313,6 +316,7 @@ func (p *partition) recordRound(batch *store.Batch) error {
 	}
 
 	current.lastMarker = marker
+	current.firstEpoch = marker.Window.Epoch
 	encoded, err := proto.Marshal(marker)
 	batch.SetNote(store.LastRound, encoded)
 	return err

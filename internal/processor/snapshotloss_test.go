@@ -72,14 +72,15 @@ func TestOverwrittenPageIsDetected(t *testing.T) {
 	}
 	ours, marker := write("one")
 	theirs, _ := write("other")
-	for page, want := range map[*kgo.Record]bool{ours: false, theirs: true} {
+	for page, want := range map[*kgo.Record]bool{ours: true, theirs: false} {
 		b, err := scratchPartition(t, 1000).store.NewSnapshotLoader()
 		must(err)
-		read := map[uint32]bool{}
-		_, err = loadPage(b, page, 0, read)
+		_, err = savePage(b, page, 0)
 		must(err)
-		if got := lacksPages(marker.Window, read); got != want {
-			t.Errorf("page overwritten: %v, but lacksPages returned %v", want, got)
+		intact, err := b.AddPages(neededPages(marker.Window))
+		must(err)
+		if intact != want {
+			t.Errorf("the pages are intact: got %v, want %v", intact, want)
 		}
 
 		must(b.Close())

@@ -31,7 +31,6 @@ func (rs *restorer) fromSnapshots(
 	}
 	defer func() { err = errors.Join(err, snapshotLoader.Close()) }()
 	var marker *cqrsflowv1.CheckpointMarker // of the last complete round
-	pages := map[uint32]bool{}              // the checksums of the pages that were read
 	damaged := false
 	eventsEnd := log.end[part.topics.Events]
 	span := partitionlog.Span{Topic: part.topics.Snapshots, Partition: part.number, To: log.end[part.topics.Snapshots]}
@@ -65,7 +64,7 @@ func (rs *restorer) fromSnapshots(
 					part.topics.Events, eventsEnd, parsed.EventOffset)
 			}
 		case strings.HasPrefix(key, pageKeyPrefix):
-			status, err = loadPage(snapshotLoader, rec, initial.Generation, pages)
+			status, err = savePage(snapshotLoader, rec, initial.Generation)
 		case strings.HasPrefix(key, "!"):
 			// Ignore reserved keys that this version does not use.
 		default:
@@ -95,7 +94,12 @@ func (rs *restorer) fromSnapshots(
 		return false, fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	damaged = damaged || lacksPages(marker.GetWindow(), pages)
+	hasAllPages, err := snapshotLoader.AddPages(neededPages(marker.GetWindow()))
+	if err != nil {
+		return false, fmt.Errorf("restore %s from snapshots: %w", part, err)
+	}
+
+	damaged = damaged || !hasAllPages
 	if damaged || marker == nil {
 		if eventsEnd > 0 { // a new system has nothing to read
 			rs.log.Info("no usable snapshots: reading all events", "partition", part.String(), "damaged", damaged)

@@ -28,8 +28,9 @@ var storeFolder = regexp.MustCompile(`^\d+(?:\.\d+)?(\.(?:restore|old|deleted|lo
 // sweepStores deletes unused stores with personal data until ctx ends.
 func (p *Processor) sweepStores(ctx context.Context) {
 	for backoff.Sleep(ctx, sweepInterval) == nil {
-		// Until the workers have their partitions, it is unknown which stores they need.
-		if _, joined, _ := p.Status(); joined {
+		// Until the workers have their partitions, it is unknown which stores they need. Followers have locked all
+		// stores by now, unless they are suspended.
+		if _, joined, _ := p.Status(); joined || p.cfg.Follow {
 			p.deleteUnusedStores(time.Now().Add(-personal.UnusedStoreAge))
 		}
 	}

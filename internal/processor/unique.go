@@ -159,23 +159,15 @@ const maxReportedDuplicates = 10
 func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 	var examples []string
 	duplicates := 0
-	claimsOf := func(key event.StreamKey) (claims []store.Claim, ok bool, err error) {
-		stream, err := p.load(key)
+	claimsOf := func(key event.StreamKey, since event.Version) ([]store.Claim, bool, error) {
+		claims, err := p.claimsSince(key, since)
 		if isUnreadable(err) {
 			log.Error("a stream cannot be read, so other streams can take its unique values",
 				"stream", key.In(p.typ.Name).String(), "error", err)
 			return nil, false, nil
 		}
 
-		if err != nil {
-			return nil, false, err
-		}
-
-		for c := range stream.typ.Claims(stream.State) {
-			claims = append(claims, store.Claim{Value: p.valueKey(key.In(p.typ.Name), c), Field: c.Field})
-		}
-
-		return claims, true, nil
+		return claims, err == nil, err
 	}
 	onDuplicate := func(field string, a, b event.StreamKey) {
 		duplicates++
@@ -187,7 +179,6 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 		return fmt.Errorf("restore %s: index its unique values: %w", p, err)
 	}
 
-	p.storeReads = 0
 	if duplicates > 0 {
 		log.Warn("streams have the same value in a unique field, from before the constraint; they stay usable, and "+
 			"no other stream gets the value",
@@ -195,4 +186,30 @@ func (p *partition) reindex(ctx context.Context, log *slog.Logger) error {
 	}
 
 	return nil
+}
+
+// claimsSince returns the unique values of a stream, and those that it had at an earlier version and has released. If
+// released values stayed in a follower's index, a value that often moves would get ever more candidates.
+func (p *partition) claimsSince(key event.StreamKey, since event.Version) (claims []store.Claim, err error) {
+	var before map[aggregates.Claim]bool
+	stream, err := p.loadObserved(key, func(earlier *loadedStream) {
+		if since > 0 && earlier.Version == since {
+			before = earlier.typ.Claims(earlier.State)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	address := key.In(p.typ.Name)
+	for c := range stream.typ.Claims(stream.State) {
+		claims = append(claims, store.Claim{Value: p.valueKey(address, c), Field: c.Field})
+		delete(before, c)
+	}
+
+	for c := range before {
+		claims = append(claims, store.Claim{Value: p.valueKey(address, c), Released: true})
+	}
+
+	return claims, nil
 }

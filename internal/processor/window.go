@@ -18,7 +18,7 @@ import (
 )
 
 // The deduplication window remembers accepted commands, so that a repeated command gets its first outcome again. By
-// default, it covers the commands of the last 24 hours, up to 1,000,000 per partition. A signed command is remembered
+// default, it covers the commands of the last 24 hours, up to 4,000,000 per partition. A signed command is remembered
 // at least as long as its signature is valid, however many commands follow. So an attacker cannot repeat the command
 // with a copy of its record. For the same reason, the window also contains the signatures of commands that were not
 // accepted, or were repetitions. Finally, it contains the failed attempts of consumers, for their replays (replay.go).

@@ -123,19 +123,6 @@ func newWorker(p *Processor, index int) *worker {
 	return w
 }
 
-// runUnlessSuspended runs the worker until ctx ends, but not while the process is isolated or its disk is full.
-func (w *worker) runUnlessSuspended(ctx context.Context) {
-	closeMarker := w.openCrashMarker()
-	defer closeMarker()
-
-	_ = w.p.cfg.Isolated.Run(ctx, func(ctx context.Context) error { // no function here returns an error
-		return w.p.diskFull.Run(ctx, func(ctx context.Context) error {
-			w.run(ctx)
-			return nil
-		})
-	})
-}
-
 // run runs one session after the other until ctx ends. After a failed session, it waits with exponential backoff.
 func (w *worker) run(ctx context.Context) {
 	const (

@@ -1,7 +1,7 @@
 # The alerts by name. Each has a page in docs/runbook. Prometheus' templates are escaped, because Helm renders this file.
 # If a counter's series begins with its first count, its increase is 0. "or (m unless m offset 15m)" catches that count.
 CqrsflowNotReady:
-  expr: min by (namespace, pod, part) (cqrsflow_ready) == 0
+  expr: min by (namespace, pod, part) (cqrsflow_ready) == 0 unless on (namespace, pod, part) cqrsflow_warming_up == 1
   for: 10m
   severity: critical
   summary: '{{ "{{ $labels.part }} of {{ $labels.pod }} has not been ready for ten minutes; its /readyz has the reason" }}'
@@ -129,6 +129,12 @@ CqrsflowRestoresSlow:
   severity: warning
   summary: '{{ "restoring a partition of {{ $labels.aggregate }} takes {{ $value | humanizeDuration }}" }}'
   runbook: restores-slow
+CqrsflowStoreCold:
+  expr: min by (namespace, pod) (cqrsflow_store_warm) == 0 or max by (namespace, pod) (cqrsflow_warming_up) == 1
+  for: 30m
+  severity: warning
+  summary: '{{ "the local stores of {{ $labels.pod }} have been behind for 30 minutes, so a takeover would be slow" }}'
+  runbook: store-cold
 CqrsflowGatewayErrors:
   expr: sum by (namespace, route) (rate(cqrsflow_gateway_request_seconds_count{status=~"5.."}[5m])) / sum by (namespace, route) (rate(cqrsflow_gateway_request_seconds_count[5m])) > 0.05
   for: 10m

@@ -188,6 +188,9 @@ kafka:
 {{- $_ := set $config "identity" $users -}}
 {{- end -}}
 {{- end -}}
+{{- if eq .name "command" -}}
+{{- $_ := set $config "processor" (dict "follow" true) -}}
+{{- end -}}
 {{- if eq .name "gateway" -}}
 {{- $gateway := dict -}}
 {{- range $backend := list "api" "identity" -}}
@@ -489,6 +492,7 @@ spec:
         periodSeconds: 5
         timeoutSeconds: 5
         failureThreshold: {{ div (add .root.Values.startWaitSeconds 300) 5 }}
+      # Fails during a warm-up, however long that takes. So rolling updates and the disruption budget wait for it.
       readinessProbe:
         httpGet: {path: /readyz, port: ops}
         periodSeconds: 5

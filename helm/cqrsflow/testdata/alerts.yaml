@@ -102,6 +102,22 @@ tests:
           - {labels: '{alertname="CqrsflowGatewayErrors",route="b"}', value: 1}
           - {labels: '{alertname="CqrsflowGatewaySlow",route="b"}', value: 1}
           - {labels: '{alertname="CqrsflowRestoresSlow"}', value: 1}
+  - name: a long warm-up is only a warning
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_ready{namespace="n",pod="c-0",part="command"}', values: '0x100'}
+      - {series: 'cqrsflow_warming_up{namespace="n",pod="c-0",part="command"}', values: '0x100'}
+      - {series: 'cqrsflow_store_warm{namespace="n",pod="c-0",aggregate="order",partition="0"}', values: '1x100'}
+      - {series: 'cqrsflow_ready{namespace="n",pod="c-1",part="command"}', values: '0x100'}
+      - {series: 'cqrsflow_warming_up{namespace="n",pod="c-1",part="command"}', values: '1x100'}
+      - {series: 'cqrsflow_store_warm{namespace="n",pod="c-2",aggregate="order",partition="0"}', values: '0x100'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pod) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})'
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="CqrsflowNotReady",pod="c-0"}', value: 1}
+          - {labels: '{alertname="CqrsflowStoreCold",pod="c-1"}', value: 1}
+          - {labels: '{alertname="CqrsflowStoreCold",pod="c-2"}', value: 1}
   - name: all restores are fast
     interval: 30s
     input_series:

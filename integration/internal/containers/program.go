@@ -27,6 +27,8 @@ type Program struct {
 type Limits struct {
 	// Memory is the maximum in bytes, without swap.
 	Memory int64
+	// Cores is the maximum CPU time for each second, such as 0.1. Zero means no limit.
+	Cores float64
 	// Env is the program's whole environment. Dirs are the directories that the program may write to. They have the
 	// same paths inside the container.
 	Env, Dirs []string
@@ -67,7 +69,11 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 		HostConfig: &container.HostConfig{
 			NetworkMode: "host",
 			Binds:       binds,
-			Resources:   container.Resources{Memory: limits.Memory, MemorySwap: limits.Memory},
+			Resources: container.Resources{
+				Memory:     limits.Memory,
+				MemorySwap: limits.Memory,
+				NanoCPUs:   int64(limits.Cores * 1e9),
+			},
 		},
 	})
 	if err != nil {
@@ -97,6 +103,9 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	program.pid = state.Container.State.Pid
 	return program
 }
+
+// PID returns the process ID on the host.
+func (p *Program) PID() int { return p.pid }
 
 // Exit describes how a program has ended.
 type Exit struct {

@@ -14,6 +14,8 @@ type Limited struct {
 	*containers.Program
 	// Ops is the base URL of the operations port. Dir is the data directory.
 	Ops, Dir string
+	// Cores, if set before Start, limits the CPU time.
+	Cores float64
 
 	role   *Role
 	memory int64 // the limit in bytes
@@ -32,6 +34,7 @@ func (l *Limited) Start(t testing.TB) {
 	t.Helper()
 	l.Program = containers.Run(t, l.role.name, containers.Limits{
 		Memory: l.memory,
+		Cores:  l.Cores,
 		Env:    l.role.settings,
 		Dirs:   []string{l.Dir},
 	}, Binary(t), l.role.args...)

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -119,6 +120,8 @@ type Role struct {
 	API string
 	// Dir is its data directory.
 	Dir string
+	// Binary, if set, replaces the default binary at the next start.
+	Binary string
 
 	name     string
 	settings []string
@@ -166,7 +169,7 @@ func (s *System) role(t testing.TB, roles string, flags []string) *Role {
 // Start starts the process, or restarts it after it has ended.
 func (r *Role) Start(t testing.TB) {
 	t.Helper()
-	r.Process = Start(t, r.name, r.settings, r.args...)
+	r.Process = StartProgram(t, cmp.Or(r.Binary, Binary(t)), r.name, r.settings, r.args...)
 }
 
 // AwaitReady waits until the process is ready.

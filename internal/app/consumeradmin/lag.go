@@ -22,6 +22,8 @@ type group struct {
 	// state can be empty if the group does not exist.
 	state   string
 	members int
+	// nonces identify the processes of the members.
+	nonces []string
 	// owners are the names of the processes that read the partitions, by topic and partition.
 	owners map[string]map[int32]string
 }
@@ -44,10 +46,26 @@ func describeGroups(ctx context.Context, admin *kadm.Client, ids []string) (map[
 		}
 
 		members := described[id].Members
-		groups[id] = group{id: id, state: described[id].State, members: len(members), owners: partitionOwners(members)}
+		groups[id] = group{
+			id:      id,
+			state:   described[id].State,
+			members: len(members),
+			nonces:  noncesOf(members),
+			owners:  partitionOwners(members),
+		}
 	}
 
 	return groups, nil
+}
+
+func noncesOf(members []kadm.DescribedGroupMember) (nonces []string) {
+	for _, member := range members {
+		if process, ok := deadmembers.Parse(member.ClientID); ok {
+			nonces = append(nonces, process.Nonce)
+		}
+	}
+
+	return nonces
 }
 
 // partitionOwners returns the name of the process that reads each partition, by topic and partition.

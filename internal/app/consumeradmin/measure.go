@@ -228,3 +228,9 @@ func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) 
 func newInput(aggregate string, partitions []pipelineapi.FlowPartition) pipelineapi.ConsumerOf {
 	return pipelineapi.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
 }
+
+// Followers returns the command processors that follow all partitions, by name, each with its cold stores. The scope
+// must include their group.
+func (m *Measurement) Followers(group string) map[string][]consumerstate.ColdStore {
+	return m.state.Followers(m.groups[group].nonces)
+}

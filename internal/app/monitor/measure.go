@@ -2,6 +2,8 @@ package monitor
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -9,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -55,6 +58,7 @@ func (m *Monitor) aggregateStatus(
 		Unsuccessful:       stats.Unsuccessful,
 		LatestUnsuccessful: []apicore.UnsuccessfulCommand{},
 		Partitions:         partitions,
+		Followers:          followedStores(aggregate, partitions, measurement.Followers(m.commandGroup())),
 		Waiting:            consumeradmin.TotalLag(partitions),
 	}
 	for i := range stats.LatestUnsuccessful {
@@ -65,6 +69,32 @@ func (m *Monitor) aggregateStatus(
 	}
 
 	return status
+}
+
+// followedStores returns a store for each partition of a log and each following process that does not own it.
+func followedStores(
+	aggregate string, partitions []pipelineapi.FlowPartition, followers map[string][]consumerstate.ColdStore,
+) (stores []pipelineapi.FollowedStore) {
+	for _, partition := range partitions {
+		for _, process := range slices.Sorted(maps.Keys(followers)) {
+			if process == partition.Owner {
+				continue
+			}
+
+			store := pipelineapi.FollowedStore{Partition: partition.Partition, Process: process, Warm: true}
+			for _, cold := range followers[process] {
+				if cold.Aggregate == aggregate && cold.Partition == partition.Partition {
+					store.Warm = false
+					store.Lag = cold.Lag
+					store.Failing = cold.Failing
+				}
+			}
+
+			stores = append(stores, store)
+		}
+	}
+
+	return stores
 }
 
 // addRates sets each consumer's rate since the last measurement, and the delay until its data can be read.

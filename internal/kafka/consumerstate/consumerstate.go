@@ -1,5 +1,5 @@
-// Package consumerstate stores the pauses and the problems of consumers in a Kafka topic, so that all processes see
-// them, including those without PostgreSQL (docs/format/consumers.md).
+// Package consumerstate stores the pauses and the problems of consumers, and the progress of followed local stores, in
+// a Kafka topic. So all processes see them, including those without PostgreSQL (docs/format/consumers.md).
 package consumerstate
 
 import (
@@ -50,6 +50,7 @@ type State struct {
 	// Pauses contains the paused consumers, by name.
 	Pauses   map[string]Pause
 	problems map[string]problem
+	stores   map[string]storesReport // by the name of the process
 	// next is the offset up to which the topic has been read.
 	next int64
 }
@@ -71,6 +72,9 @@ func (s *State) apply(record *kgo.Record) error {
 	}
 	if name, isProblem := strings.CutPrefix(string(record.Key), problemPrefix); isProblem {
 		set(s.problems, name, record.Value)
+	}
+	if name, isReport := strings.CutPrefix(string(record.Key), storesPrefix); isReport {
+		set(s.stores, name, record.Value)
 	}
 
 	return nil
@@ -118,11 +122,17 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 		return last, nil
 	}
 
-	state := &State{Pauses: map[string]Pause{}, problems: map[string]problem{}, next: end}
+	state := &State{
+		Pauses:   map[string]Pause{},
+		problems: map[string]problem{},
+		stores:   map[string]storesReport{},
+		next:     end,
+	}
 	span := partitionlog.Span{Topic: t.name, To: end}
 	if last != nil && last.next < end { // Otherwise the topic has been recreated.
 		maps.Copy(state.Pauses, last.Pauses)
 		maps.Copy(state.problems, last.problems)
+		maps.Copy(state.stores, last.stores)
 		span.From = last.next
 	}
 

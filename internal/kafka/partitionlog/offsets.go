@@ -16,13 +16,13 @@ import (
 // Ends returns the end offset of the partition in each topic, including open transactions.
 func Ends(ctx context.Context, admin *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
 	listed, err := admin.ListEndOffsets(ctx, topics...)
-	return partitionOffsets(listed, err, partition, topics)
+	return OffsetsOf(listed, err, partition, topics)
 }
 
 // Starts returns the first offset of the partition in each topic.
 func Starts(ctx context.Context, admin *kadm.Client, partition int32, topics ...string) (map[string]int64, error) {
 	listed, err := admin.ListStartOffsets(ctx, topics...)
-	return partitionOffsets(listed, err, partition, topics)
+	return OffsetsOf(listed, err, partition, topics)
 }
 
 // Whole returns the span from the start of a partition to its end, including open transactions.
@@ -45,7 +45,7 @@ func Since(
 	topics ...string,
 ) (map[string]int64, error) {
 	listed, err := admin.ListOffsetsAfterMilli(ctx, unixMillis, topics...)
-	return partitionOffsets(listed, err, partition, topics)
+	return OffsetsOf(listed, err, partition, topics)
 }
 
 // Bounds returns the first offset and the last stable offset of every partition of a topic.
@@ -67,7 +67,7 @@ func Bounds(ctx context.Context, admin *kadm.Client, topic string) (starts, ends
 // Settled reports whether no transaction is open before the end of the span.
 func Settled(ctx context.Context, admin *kadm.Client, span Span) (bool, error) {
 	listed, err := admin.ListCommittedOffsets(ctx, span.Topic)
-	stable, err := partitionOffsets(listed, err, span.Partition, []string{span.Topic})
+	stable, err := OffsetsOf(listed, err, span.Partition, []string{span.Topic})
 	if err != nil {
 		return false, err
 	}
@@ -75,9 +75,9 @@ func Settled(ctx context.Context, admin *kadm.Client, span Span) (bool, error) {
 	return stable[span.Topic] >= span.To, nil
 }
 
-// partitionOffsets returns the offset of one partition in each topic. It ignores err if the partition is listed,
+// OffsetsOf returns the offset of one partition in each topic. It ignores err if the partition is listed,
 // because err may concern other partitions, such as partitions without a leader.
-func partitionOffsets(
+func OffsetsOf(
 	listed kadm.ListedOffsets,
 	err error,
 	partition int32,

@@ -55,8 +55,18 @@ type AggregateFlow struct {
 	P99                float64                       `json:"p99,omitempty" doc:"99th percentile of the time that callers waited for an outcome, in seconds."`
 	Waiting            int64                         `json:"waiting" doc:"Commands in the log that are not decided yet."`
 	Partitions         []FlowPartition               `json:"partitions" doc:"The partitions of the commands topic." nullable:"false"`
+	Followers          []FollowedStore               `json:"followers,omitempty" doc:"The local stores of processes that do not own their partitions. Absent without the setting processor.follow." nullable:"false"`
 	Unsuccessful       int                           `json:"refused" doc:"Number of commands that were not accepted during the last minute."`
 	LatestUnsuccessful []apicore.UnsuccessfulCommand `json:"refusals" doc:"The latest commands that were not accepted, latest first." nullable:"false"`
+}
+
+// FollowedStore is a local store that a command processor keeps for the partition of another process.
+type FollowedStore struct {
+	Partition int32  `json:"partition"`
+	Process   string `json:"process"`
+	Warm      bool   `json:"warm" doc:"True if the store is at most 5 seconds or 1,000 records behind, so that the process can take over at once."`
+	Lag       int64  `json:"lag,omitempty" doc:"Number of records in the events topic that have not been read yet. Absent if the store is warm."`
+	Failing   bool   `json:"failing,omitempty" doc:"True if the store cannot be updated. The log of the process has the reason."`
 }
 
 // FlowPartition is a partition with the process that consumes it.

@@ -16,7 +16,9 @@ import (
 //	d <offset> <stream>    marks a stream that has changed since the snapshot round that began at an event's offset
 //	w <epoch> <hash>       an accepted command, by stream, principal and ID
 //	x <hash> <stream>      an entry of the unique index: the stream may have the value
-//	i <stream>             marks a stream that a loader has written, and whose values are not in that index yet
+//	i <stream>             marks a stream that a loader has written, and whose values are not in that index yet; the
+//	                       value is the stream's version before that, as a varint
+//	g <stream>             marks a stream for which a loader has written so many events that it needs a snapshot
 //	f <stream>             marks a stream for which a loader has written a Forgotten event (see personal.go)
 //	m, b, l, u             the notes (see Note)
 const (
@@ -29,6 +31,7 @@ const (
 	kindClaim      = 'x'
 	kindUnindexed  = 'i'
 	kindForgotten  = 'f'
+	kindLong       = 'g'
 )
 
 // Note names a value that the processor keeps beside the streams. The store does not interpret it.

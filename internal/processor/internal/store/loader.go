@@ -169,10 +169,10 @@ func (l *Loader) write(ctx context.Context, to entryWriter) error {
 type streamWriter struct {
 	l  *Loader
 	to entryWriter
-	// id and head are the key and the head of the current stream. changed means that the head has to be written.
-	id      []byte
-	head    Head
-	changed bool
+	// id and head are the key and the head of the current stream. storedVersion is its version before this load.
+	id            []byte
+	head          Head
+	storedVersion event.Version
 	// forgotten means that the current stream has been marked for its Forgotten event.
 	forgotten bool
 	// scratch and value are buffers.
@@ -189,7 +189,6 @@ func (s *streamWriter) add(key, value []byte) error {
 
 		s.id = append(s.id[:0], id...)
 		s.head = Head{}
-		s.changed = false
 		s.forgotten = false
 		if !s.l.fresh {
 			var err error
@@ -198,6 +197,8 @@ func (s *streamWriter) add(key, value []byte) error {
 				return err
 			}
 		}
+
+		s.storedVersion = s.head.Version
 	}
 
 	return s.event(event.Version(binary.BigEndian.Uint64(key[len(key)-versionLen:])), value)
@@ -242,7 +243,6 @@ func (s *streamWriter) event(version event.Version, value []byte) error {
 	head.Offset = offset
 	head.RecordedTime = times.RecordedTime.UnixNano()
 	head.RaiseEffectiveMax(times.Time)
-	s.changed = true
 	return nil
 }
 
@@ -262,7 +262,7 @@ func (s *streamWriter) end() error {
 	}
 
 	s.scratch = appendMark(s.scratch[:0], s.l.Checkpoint.Round, s.id)
-	if err := s.to.Set(s.scratch, nil, nil); err != nil || !s.changed {
+	if err := s.to.Set(s.scratch, nil, nil); err != nil || s.head.Version == s.storedVersion {
 		return err
 	}
 
@@ -270,6 +270,14 @@ func (s *streamWriter) end() error {
 	// whose head is up to date, so the mark would be missing.
 	if indexes := s.l.store.Indexes; indexes != nil && indexes(event.StreamKey(s.id)) {
 		s.scratch = appendKey(s.scratch[:0], kindUnindexed, s.id)
+		s.value = binary.AppendVarint(s.value[:0], int64(s.storedVersion))
+		if err := s.to.Set(s.scratch, s.value, nil); err != nil {
+			return err
+		}
+	}
+
+	if limit := s.l.store.SnapshotEvents; limit > 0 && s.head.Version-s.head.Snapshot >= limit {
+		s.scratch = appendKey(s.scratch[:0], kindLong, s.id)
 		if err := s.to.Set(s.scratch, nil, nil); err != nil {
 			return err
 		}

@@ -22,12 +22,7 @@ func isForgotten(stored []byte) bool {
 // Forgotten returns up to limit streams for which a Loader has written a Forgotten event, in the order of their keys.
 // It begins after the given stream, or with the first stream if after is empty.
 func (s *Store) Forgotten(after event.StreamKey, limit int) (ids []event.StreamKey, err error) {
-	lower := append(appendKey(nil, kindForgotten, after), 0)
-	err = s.scan(lower, []byte{kindForgotten + 1}, func(mark, _ []byte) bool {
-		ids = append(ids, event.StreamKey(mark[1:]))
-		return len(ids) < limit
-	})
-	return ids, err
+	return s.marked(kindForgotten, after, limit)
 }
 
 // UnmarkForgotten removes a stream from the results of Store.Forgotten.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"maps"
 	"math"
+	"os"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -22,6 +24,21 @@ type SnapshotLoader struct {
 	tables            *tableWriter
 	key, value        []byte // reusable buffers
 	remove            func() // removes the temporary files
+	// pageFile is a temporary file with the commands of the pages, in the order of pages.
+	pageFile *os.File
+	pages    []savedPage
+}
+
+// PageID identifies the contents of a page in the snapshots topic.
+type PageID struct {
+	Number   int
+	Checksum uint32
+}
+
+// savedPage is a page in SnapshotLoader.pageFile.
+type savedPage struct {
+	id    PageID
+	bytes int
 }
 
 // NewSnapshotLoader returns a loader that must be closed.
@@ -31,11 +48,18 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 		return nil, err
 	}
 
+	pageFile, err := os.CreateTemp(dir, "pages")
+	if err != nil {
+		remove()
+		return nil, err
+	}
+
 	s.filter = newFilter(s.window.Count)
 	// The sorters get the largest possible limit, because SnapshotLoader.add empties them before they need files.
 	return &SnapshotLoader{
 		store:    s,
 		remove:   remove,
+		pageFile: pageFile,
 		tables:   &tableWriter{store: s, dir: dir},
 		streams:  newSorter(dir, math.MaxInt32),
 		accepted: newSorter(dir, math.MaxInt32),
@@ -44,7 +68,7 @@ func (s *Store) NewSnapshotLoader() (*SnapshotLoader, error) {
 
 // Close removes the temporary files.
 func (l *SnapshotLoader) Close() error {
-	err := l.tables.close()
+	err := errors.Join(l.tables.close(), l.pageFile.Close())
 	l.streams.close()
 	l.accepted.close()
 	l.remove()
@@ -85,8 +109,44 @@ func (l *SnapshotLoader) Add(id event.StreamKey, head Head, state []byte, inline
 	return l.add(l.streams, streamSortBytes, l.value)
 }
 
-// AddPage adds a page of accepted commands to the deduplication window. It reports false if the page is damaged.
-func (l *SnapshotLoader) AddPage(page Page) (intact bool, err error) {
+// SavePage keeps the commands of a page for AddPages. They cannot be added yet, because only the marker at the end of
+// the topic determines which pages are needed, and in which epochs.
+func (l *SnapshotLoader) SavePage(id PageID, commands []byte) error {
+	l.pages = append(l.pages, savedPage{id: id, bytes: len(commands)})
+	_, err := l.pageFile.Write(commands)
+	return err
+}
+
+// AddPages adds the given pages to the deduplication window, each in the given epoch. It reports false if one of these
+// pages was not saved, or is damaged.
+func (l *SnapshotLoader) AddPages(epochs map[PageID]int64) (intact bool, err error) {
+	missing := maps.Clone(epochs)
+	var end int64
+	for _, saved := range l.pages {
+		start := end
+		end += int64(saved.bytes)
+		epoch, isNeeded := missing[saved.id]
+		if !isNeeded {
+			continue
+		}
+
+		page := Page{Epoch: epoch, Commands: make([]byte, saved.bytes)}
+		if _, err := l.pageFile.ReadAt(page.Commands, start); err != nil {
+			return false, err
+		}
+
+		if intact, err := l.addPage(page); err != nil || !intact {
+			return false, err
+		}
+
+		delete(missing, saved.id)
+	}
+
+	return len(missing) == 0, nil
+}
+
+// addPage implements AddPages for one page.
+func (l *SnapshotLoader) addPage(page Page) (intact bool, err error) {
 	// Each entry of a page consists of a CommandKey, the length of the value as a varint, and the value.
 	const keyLen = len(CommandKey{})
 	for rest := page.Commands; len(rest) > 0; {

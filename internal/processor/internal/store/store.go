@@ -51,6 +51,9 @@ type Store struct {
 	Indexes func(event.StreamKey) bool
 	// Personal is true if the streams can contain personal data. See personal.go.
 	Personal bool
+	// SnapshotEvents, if it is not 0, makes loaders mark the streams that have this number of events after their
+	// snapshot. See Long.
+	SnapshotEvents event.Version
 
 	db     *pebble.DB
 	fs     *throttledFS

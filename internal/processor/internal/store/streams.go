@@ -294,3 +294,24 @@ func (s *Store) Changed(start Cursor, roundOffset int64, maxMarks int) (marks []
 	})
 	return marks, err
 }
+
+// MarksFrom is the position of the first mark of the streams that have changed since an offset in the events topic.
+func MarksFrom(round int64) Cursor { return appendMark(nil, round, "") }
+
+// Long is like Forgotten, for the streams that have at least SnapshotEvents events after their snapshot.
+func (s *Store) Long(after event.StreamKey, limit int) ([]event.StreamKey, error) {
+	return s.marked(kindLong, after, limit)
+}
+
+// UnmarkLong removes a stream from the results of Store.Long.
+func (b *Batch) UnmarkLong(id event.StreamKey) { b.delete(appendKey(b.key[:0], kindLong, id)) }
+
+// marked returns up to limit streams that have a key of the given kind, beginning after a stream.
+func (s *Store) marked(kind byte, after event.StreamKey, limit int) (ids []event.StreamKey, err error) {
+	lower := append(appendKey(nil, kind, after), 0)
+	err = s.scan(lower, []byte{kind + 1}, func(mark, _ []byte) bool {
+		ids = append(ids, event.StreamKey(mark[1:]))
+		return len(ids) < limit
+	})
+	return ids, err
+}

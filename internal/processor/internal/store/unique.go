@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -11,8 +12,7 @@ import (
 )
 
 // The unique index lists the streams that may have a value. An entry is only a hint, which the processor checks against
-// the stream's state. So a restore only has to add entries, and does not need the values that a stream had before the
-// restored events.
+// the stream's state. So an entry that an interrupted restore leaves behind does no harm.
 
 // ValueKey identifies a value of a unique field within its tenant and aggregate type. It is 128 bits of SHA-256.
 type ValueKey [16]byte
@@ -22,6 +22,8 @@ type ValueKey [16]byte
 type Claim struct {
 	Value ValueKey
 	Field string
+	// Released means that the stream no longer has the value.
+	Released bool
 }
 
 // appendClaim appends the key of an entry of the unique index.
@@ -48,14 +50,14 @@ func (s *Store) Claimants(v ValueKey) (ids []event.StreamKey, err error) {
 
 // Reindex updates the unique index for the streams that loaders have written since the last call.
 //
-// The claimsOf function returns the unique values of a stream, or false if the stream cannot be read at present. Such a
-// stream is tried again in the next call of Reindex. The onDuplicate function is called for each stream that has the
-// same value as the previous stream in the index.
+// The claimsOf function returns the unique values of a stream, and those that it has released since a version. It
+// returns false if the stream cannot be read at present. Such a stream is tried again in the next call of Reindex. The
+// onDuplicate function is called for each stream that has the same value as the previous stream in the index.
 //
 // The entries are sorted first, because they arrive in the order of the streams, which is a random order of index keys.
 func (s *Store) Reindex(
 	ctx context.Context,
-	claimsOf func(event.StreamKey) ([]Claim, bool, error),
+	claimsOf func(id event.StreamKey, since event.Version) ([]Claim, bool, error),
 	onDuplicate func(field string, first, second event.StreamKey),
 ) error {
 	dir, remove, err := s.workspace()
@@ -70,9 +72,10 @@ func (s *Store) Reindex(
 	var key []byte
 	anyUnindexed := false
 	err = s.WithOrderedReads(func() error {
-		return s.scan([]byte{kindUnindexed}, []byte{kindUnindexed + 1}, func(mark, _ []byte) bool {
+		return s.scan([]byte{kindUnindexed}, []byte{kindUnindexed + 1}, func(mark, value []byte) bool {
 			id := event.StreamKey(mark[1:])
-			streamClaims, ok, err := claimsOf(id)
+			since, _ := binary.Varint(value) // 0 if the value is empty
+			streamClaims, ok, err := claimsOf(id, event.Version(since))
 			anyUnindexed = true
 			if !ok {
 				unreadable = append(unreadable, id)
@@ -80,7 +83,11 @@ func (s *Store) Reindex(
 
 			for _, c := range streamClaims {
 				key = appendClaim(key[:0], c.Value, id)
-				err = errors.Join(err, sorted.add(key, []byte(c.Field)))
+				if c.Released {
+					err = errors.Join(err, s.db.Delete(key, pebble.NoSync))
+				} else {
+					err = errors.Join(err, sorted.add(key, []byte(c.Field)))
+				}
 			}
 
 			scanErr = errors.Join(err, ctx.Err())

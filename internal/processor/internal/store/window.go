@@ -184,6 +184,9 @@ const (
 	epochsPerLimit = 4
 )
 
+// ExpiredEpoch is an epoch that has left every window.
+const ExpiredEpoch = -windowEpochs
+
 // Expired reports whether an epoch has left the window. currentEpoch is the window's latest epoch.
 func Expired(epoch, currentEpoch int64) bool { return epoch <= currentEpoch-windowEpochs }
 

@@ -428,6 +428,7 @@ func TestPipeline(t *testing.T) {
 	b.api.responses["/v1/pipeline"] = `{"aggregates":[
 		{"aggregate":"user","partitions":` + someParts + `},
 		{"aggregate":"order","commands":1234,"events":5.04,"minute":[0,1,2],"p50":0.0031,"p99":1.24,"waiting":0,"refused":7,"partitions":` + someParts + `,
+			"followers":[{"partition":0,"process":"c","warm":true},{"partition":1,"process":"c","lag":4000}],
 			"refusals":[{"stream":"o-1","commandId":"c-1","command":"order.v1.ShipOrder","code":"order_not_paid","detail":"It is not paid."}]}],
 		"consumers":[{"name":"orders","kind":"projection","running":true,"rebuildable":true,"reads":[{"aggregate":"order","lag":12000,"partitions":` + someParts + `}],"lag":12000,"rate":4000},
 		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"deadLetters":1,"streams":[{"aggregate":"order","stream":"o-2","reason":"<it> failed","events":3}]},
@@ -465,6 +466,8 @@ func TestPipeline(t *testing.T) {
 			"It is not paid.",
 			`href="/console/outcomes/order/o-1?command=c-1"`,
 			"<td>b</td>",
+			"<td>warm</td>",
+			"catching up, 4,000 records left to read",
 		},
 	} {
 		p := b.get(path)
