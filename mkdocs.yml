@@ -137,6 +137,7 @@ nav:
           - runbook/projection-behind.md
           - runbook/replay.md
           - runbook/restores-slow.md
+          - runbook/store-cold.md
           - runbook/schedule-fails.md
           - runbook/topic-expires.md
           - runbook/transactions-abort.md
@@ -174,6 +175,7 @@ nav:
           - benchmarks/queries.md
           - benchmarks/soak.md
           - benchmarks/states.md
+          - benchmarks/scaling-out.md
           - benchmarks/subscribers.md
       - Formats:
           - format/README.md

@@ -144,3 +144,16 @@ func TestRolesExist(t *testing.T) {
 		t.Errorf("the chart has the roles %v, the program %v", got, want)
 	}
 }
+
+func TestProcessorsFollowByDefault(t *testing.T) {
+	for values, want := range map[string]string{
+		"":                                  "follow: true",
+		"config: {processor: {workers: 2}}": "follow: true",
+		"roles: {command: {config: {processor: {follow: false}}}}": "follow: false",
+	} {
+		config := find[corev1.ConfigMap](t, render(t, values), "shop-cqrsflow-command").Data["config.yaml"]
+		if !strings.Contains(config, want) {
+			t.Errorf("with the values %q, the settings lack %q:\n%s", values, want, config)
+		}
+	}
+}

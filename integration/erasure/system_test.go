@@ -27,6 +27,8 @@ type system struct {
 	// owner is the test at whose end the processes are killed. They outlive the subtests that start them.
 	owner   *testing.T
 	process *harness.Role
+	// follower is a second command processor, or nil.
+	follower *harness.Role
 
 	wrappingKey        []byte
 	backupDir, keyFile string

@@ -89,6 +89,10 @@ func (p *Process) startProcessor(ctx context.Context) error {
 	}
 	// onlyWaitsForServers reports whether no partition has an error other than an unavailable server.
 	onlyWaitsForServers := func() bool {
+		if proc.IsWarmingUp() {
+			return false // after a suspension, the process cannot stand in for another one yet
+		}
+
 		partitions, _, _ := proc.Status()
 		return !slices.ContainsFunc(partitions, func(partition processor.Partition) bool {
 			return partition.Err != nil && !errors.Is(partition.Err, event.ErrUnavailable)

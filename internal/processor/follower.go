@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,8 +25,6 @@ const (
 	// because each attempt can read the whole log.
 	maxFollowerPause = 10 * time.Second
 	corruptLogPause  = 10 * time.Minute
-	// maxStaleAge is how long a follower keeps a store with personal data that it cannot update.
-	maxStaleAge = 12 * time.Hour
 )
 
 // FollowedStore is the state of a local store whose partition this process does not own.
@@ -65,8 +62,6 @@ type follower struct {
 	storeLock chan struct{}
 	part      *partition // nil while the store is closed
 	release   func() error
-	// updatedAt is when the store was opened, or last brought up to date.
-	updatedAt time.Time
 	// nextSnapshot is the offset in the snapshots topic from which to look for markers, or 0 before the first search.
 	nextSnapshot int64
 
@@ -203,13 +198,17 @@ func (f *follower) updateUnlessLent(ctx context.Context) error {
 	next := f.mu.readable
 	f.mu.readable = nil
 	f.mu.Unlock()
-	if next == nil {
-		return f.setAsideIfStale()
+	var err error
+	if next != nil {
+		err = f.update(ctx, next)
+		f.recordResult(next.observedAt, err)
+	}
+	if ctx.Err() != nil {
+		return err
 	}
 
-	err := f.update(ctx, next)
-	f.recordResult(next.observedAt, err)
-	return errors.Join(err, f.setAsideIfStale())
+	isUpdated := next != nil && err == nil
+	return errors.Join(err, f.deleteIfStale(isUpdated, time.Now()))
 }
 
 // errContradiction replaces errLost for a follower. It may have read the offsets of an outdated leader, so only an
@@ -229,17 +228,7 @@ func (f *follower) update(ctx context.Context, next *cut) error {
 	part := f.part
 	part.recovery = next.recovery
 	if !part.isAt(next) {
-		rs := f.p.newRestorer(f.p.cfg.Logger, next.info)
-		rs.following = true
-		rs.progress = &f.progress
-		err := rs.update(ctx, part, next.bounds)
-		if errors.Is(err, errLost) {
-			// The store stays as evidence while the log contradicts it. If the log grows again, the same offsets may
-			// have other events, so the store must then be rebuilt.
-			part.damaged = true
-			return errContradiction
-		}
-		if err != nil {
+		if err := f.load(ctx, next); err != nil {
 			return err
 		}
 	}
@@ -253,6 +242,26 @@ func (f *follower) update(ctx context.Context, next *cut) error {
 	}
 
 	return part.store.Flush()
+}
+
+// load adds the records before a cut to the store.
+func (f *follower) load(ctx context.Context, next *cut) error {
+	rs := f.p.newRestorer(f.p.cfg.Logger, next.info)
+	rs.following = true
+	rs.progress = &f.progress
+	wasDamaged := f.part.damaged
+	err := rs.update(ctx, f.part, next.bounds)
+	switch {
+	case err == nil:
+		return f.part.noteInDoubt()
+	case errors.Is(err, errLost):
+		return errContradiction
+	case f.part.damaged && !wasDamaged:
+		//nolint:errorlint // the error must not wrap event.ErrCorrupt, because the next update repairs the store
+		return fmt.Errorf("the local store is damaged: %v", err)
+	default:
+		return err
+	}
 }
 
 // isUsable reports whether the store needs only the records after its checkpoint.
@@ -271,7 +280,6 @@ func (f *follower) recordResult(asOf time.Time, err error) {
 	f.mu.updateErr = err
 	f.mu.loaded = nil
 	if f.part != nil && f.part.isUsable() && !errors.Is(err, errContradiction) {
-		f.updatedAt = time.Now()
 		f.progress.Store(f.part.cp.NextEvent)
 		f.mu.loaded = &loadedPosition{asOf: asOf, records: f.part.cp.NextEvent + f.part.cp.NextOutcome}
 	}
@@ -305,7 +313,11 @@ func (f *follower) lend(ctx context.Context) (*partition, error) {
 		return nil, err
 	}
 
-	if err := f.openStore(ctx); err != nil {
+	err := f.openStore(ctx)
+	if err == nil {
+		err = f.part.store.DeleteNote(store.StaleSince) // an owner misses no erasure
+	}
+	if err != nil {
 		<-f.storeLock
 		return nil, err
 	}
@@ -337,7 +349,7 @@ func (f *follower) lockForWorker(ctx context.Context) error {
 	}
 }
 
-// takeBack ends a worker's use of the store. It cannot fail, but has the type of ownedPartition.release.
+// takeBack ends a worker's use of the store.
 func (f *follower) takeBack() error {
 	defer func() { <-f.storeLock }()
 	f.part.abort()
@@ -350,7 +362,11 @@ func (f *follower) takeBack() error {
 	f.mu.lent = false
 	f.mu.returnedAt = time.Now()
 	f.mu.observationErr = nil
-	return nil
+	if !f.hasStore() {
+		return nil
+	}
+
+	return f.part.noteInDoubt()
 }
 
 // replaceCache gives the partition an empty cache with another budget. A follower caches nothing, so its partition gets
@@ -360,18 +376,21 @@ func (p *partition) replaceCache(b *budget) {
 	p.cache = newCache(b)
 }
 
+// hasStore reports whether the store is open. A partition has no store after a failed attempt to replace it.
+func (f *follower) hasStore() bool { return f.part != nil && f.part.store != nil }
+
 // openStore opens the store unless it is open. The caller must hold storeLock.
 func (f *follower) openStore(ctx context.Context) (err error) {
-	if f.part != nil {
+	if f.hasStore() {
 		return nil
 	}
 
+	f.closeStore()
 	f.part, f.release, err = f.p.acquire(ctx, f.typ, f.number)
 	if err != nil {
 		return err
 	}
 
-	f.updatedAt = time.Now()
 	f.part.replaceCache(new(budget))
 	return nil
 }
@@ -387,19 +406,4 @@ func (f *follower) closeStore() {
 	}
 
 	f.part = nil
-}
-
-// setAsideIfStale gives up a store with personal data that has not been updated for maxStaleAge. Such a store misses
-// erasures, and would never be deleted as unused while the follower has it open. The caller must hold storeLock.
-func (f *follower) setAsideIfStale() error {
-	if !f.typ.Personal || f.part == nil || time.Since(f.updatedAt) < maxStaleAge {
-		return nil
-	}
-
-	dir := f.part.dir
-	aside := damagedName(dir)
-	f.p.cfg.Logger.Error("a followed store with personal data cannot be updated: moving it aside", "aside", aside)
-	f.closeStore()
-	f.recordResult(time.Time{}, nil)
-	return os.Rename(dir, aside)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
-	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -179,28 +179,26 @@ func TestAFollowerMaintainsTheUniqueIndex(t *testing.T) {
 	}))
 }
 
-func TestAFollowerRebuildsAStoreThatTheLogHasContradicted(t *testing.T) {
-	l := newTestEnv(t, 1)
-	l.startProcessor()
-	l.do(l.publisher(), command("a", "deposit"), amount(1))
+// Kafka loses an event that the follower has loaded, and the log grows again before the follower's next update.
+func TestAFollowerDoesNotDecideOnLostEvents(t *testing.T) {
+	l := newLossEnv(t)
+	deposit := func() {
+		_, stop := l.startProcessor()
+		defer stop()
+		l.do(l.publisher(), command("a", "deposit"), amount(1))
+	}
+	deposit()
+	cutBack := l.backUp(accountTopics.Events)
+	deposit()
 	f := l.manualFollower()
 	f.catchUp()
-	batch := f.part.store.NewBatch(f.part.cp)
-	batch.PutHead("lost", &store.Head{Version: 1})
-	require.NoError(t, batch.Commit())
-	hasLostStream := func() bool {
-		_, exists, err := headOf(f.part.store, "lost")
-		require.NoError(t, err)
-		return exists
-	}
 
-	truncated := f.currentCut()
-	truncated.end[accountTopics.Events] = 0
-	require.ErrorIs(t, f.update(t.Context(), truncated), errContradiction)
-	assert.True(t, hasLostStream(), "the store is evidence for its next owner")
+	cutBack()
+	l.writeAborted(5)
+	require.ErrorIs(t, f.update(t.Context(), f.currentCut()), errContradiction)
 
-	f.catchUp()
-	assert.False(t, hasLostStream())
+	owner, _ := l.startProcessor(f.asOwner())
+	assert.Contains(t, l.awaitStopped(owner), "version 2 of stream a")
 }
 
 func TestErasureLeavesAFollowedStore(t *testing.T) {
@@ -223,10 +221,13 @@ func TestErasureLeavesAFollowedStore(t *testing.T) {
 	})
 	t.Run("with the store, if that cannot be updated", func(t *testing.T) {
 		_, f, name := prepare(t)
-		f.updatedAt = time.Now().Add(-maxStaleAge)
-		require.NoError(t, f.updateUnlessLent(t.Context()))
+		require.NoError(t, f.updateUnlessLent(t.Context())) // there is no new cut
+		f.closeStore()
 		require.NoError(t, f.openStore(t.Context()))
-		f.p.deleteUnusedStores(time.Now())
+		require.NoError(t, f.deleteIfStale(false, time.Now().Add(personal.UnusedStoreAge-time.Hour)))
+		require.True(t, f.hasStore())
+
+		require.NoError(t, f.deleteIfStale(false, time.Now().Add(personal.UnusedStoreAge)))
 		assert.False(t, filesContain(f.p.cfg.Dir, name))
 	})
 }
@@ -276,6 +277,8 @@ func TestAColdProcessStaysOutOfTheGroup(t *testing.T) {
 				unblock()
 			} else {
 				stopOwner()
+				checks := groupChecks.Load()
+				logtest.Until(t, "the owner has time to return", func() bool { return groupChecks.Load() > checks+3 })
 			}
 
 			logtest.Until(t, "the process joins", func() bool { return hasJoined(cold) })

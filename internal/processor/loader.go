@@ -17,6 +17,9 @@ type loader struct {
 	eventTypes []string
 	// steps contains the events of the current command if it is a transaction. In that case, eventTypes is empty.
 	steps []event.Ref
+	// last is the last event, except for its stream, which is in the reused buffer lastStream.
+	last       committedEvent
+	lastStream []byte
 }
 
 // Values for the "fresh" parameter of newLoader.
@@ -37,6 +40,8 @@ func (l *loader) event(env *event.Envelope, outcome *wire.Outcome) error {
 		return err
 	}
 
+	l.last = committedEvent{offset: env.Offset, version: env.Version}
+	l.lastStream = append(l.lastStream[:0], env.Key()...)
 	l.Checkpoint.Events++
 	l.Checkpoint.Recorded = env.RecordedTime.UnixNano()
 	// A command with events was accepted, even if its outcome is missing, so the checkpoint moves past the command. The
@@ -120,5 +125,10 @@ func (l *loader) load(ctx context.Context) error {
 	}
 
 	l.part.cp = l.Checkpoint
+	if len(l.lastStream) > 0 {
+		l.last.stream = event.StreamKey(l.lastStream)
+		l.part.lastEvent = l.last
+	}
+
 	return nil
 }

@@ -1,6 +1,7 @@
 package processor
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -131,9 +133,9 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 // inDoubtHeaderBytes is the size of the offset and the version, which precede the stream in the store.InDoubt note.
 const inDoubtHeaderBytes = 8 + 8
 
-// noteInDoubt is called after a transaction that could not be written. It records the last committed event in the
-// store, so that the next restore can verify that the log still contains the event. The end offset is not enough for
-// that check: the log may have been truncated, and then have grown again by the records that were written successfully.
+// noteInDoubt records the last committed event in the store, so that the next update can verify that the log still
+// contains the event. It is called whenever the log may have been truncated and have grown again unnoticed: after a
+// transaction that could not be written completely, and while another process owns the partition.
 func (p *partition) noteInDoubt() error {
 	if p.lastEvent.stream == "" {
 		return nil
@@ -168,7 +170,11 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, part *partition, firstOf
 		}
 	}
 
+	if intact && rs.following {
+		return nil // the next update must check again
+	}
 	if intact {
+		part.lastEvent = cmp.Or(part.lastEvent, last)
 		return part.store.DeleteNote(store.InDoubt)
 	}
 
@@ -179,27 +185,20 @@ func (rs *restorer) resolveInDoubt(ctx context.Context, part *partition, firstOf
 
 // logContains reports whether the log still contains the event at its offset.
 func (rs *restorer) logContains(ctx context.Context, part *partition, want *committedEvent) (bool, error) {
-	readCtx, cancel := context.WithTimeout(ctx, rereadTimeout)
-	defer cancel()
-	found, err := partitionlog.At(readCtx, rs.opts, part.topics.Events, part.number, []int64{want.offset})
-	if errors.Is(err, event.ErrCorrupt) {
-		return false, nil
+	span := partitionlog.Span{Topic: part.topics.Events, Partition: part.number, From: want.offset, To: want.offset + 1}
+	found := false
+	err := partitionlog.Read(ctx, rs.admin, span, rs.unblocker(part, span.Topic), func(rec *kgo.Record) error {
+		var env event.Envelope
+		parsed := record.ParseEvent(rec, part.typ.Name, nil, &env) == nil
+		found = parsed && env.Key() == want.stream && env.Version == want.version
+		return errEndOfRead // the rest of the response need not be decoded
+	})
+	if err != nil && !errors.Is(err, errEndOfRead) {
+		return false, fmt.Errorf("restore %s: read its last event again: %w", part, err)
 	}
 
-	if err != nil { // a transaction that a former owner left open may block the read
-		unblock := rs.unblocker(part, part.topics.Events)
-		unblockErr := unblock(ctx)
-		return false, errors.Join(fmt.Errorf("%w: restore %s: read its last event again: %w",
-			event.ErrUnavailable, part, err), unblockErr)
-	}
-
-	var env event.Envelope
-	parsed := record.ParseEvent(found[0], part.typ.Name, nil, &env) == nil
-	return parsed && env.Key() == want.stream && env.Version == want.version, nil
+	return found, nil
 }
-
-// rereadTimeout is the time limit for reading the last event again.
-const rereadTimeout = 10 * time.Second
 
 // dataLoss describes a loss that was found while the partition was serving. The description is saved in the store,
 // because the log may have grown beyond the lost offsets by the time that the store is opened again.

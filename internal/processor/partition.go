@@ -54,7 +54,7 @@ type partition struct {
 	// cp is the store's checkpoint, and round is the current snapshot round.
 	cp    store.Checkpoint
 	round round
-	// lastEvent is the last event that this process committed.
+	// lastEvent is the last event that this process has committed or loaded.
 	lastEvent committedEvent
 	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
 	damaged bool

@@ -138,9 +138,8 @@ func (p *Processor) work(ctx context.Context) {
 		followers := newStandby(p)
 		p.standby.Store(followers)
 		defer p.standby.Store(nil)
-		followers.start(ctx)
 		defer followers.close()
-		if followers.awaitTurnToJoin(ctx) != nil {
+		if followers.start(ctx) != nil {
 			return
 		}
 	}
@@ -237,7 +236,7 @@ func (p *Processor) acquire(ctx context.Context, typ *aggregates.Type, number in
 // replaceDamagedStore renames a store that cannot be opened, and opens an empty store in its place. No data is lost,
 // because the log contains everything. The damaged store is kept for an investigation (but see sweep.go).
 func (p *Processor) replaceDamagedStore(dir string, openErr error) (*store.Store, error) {
-	movedTo := damagedName(dir)
+	movedTo := dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
 	p.cfg.Logger.Error("the local store cannot be opened: moving it aside and rebuilding it from the log",
 		"dir", dir, "aside", movedTo, "error", openErr)
 	if err := os.Rename(dir, movedTo); err != nil {
@@ -245,11 +244,6 @@ func (p *Processor) replaceDamagedStore(dir string, openErr error) (*store.Store
 	}
 
 	return p.stores.Open(dir)
-}
-
-// damagedName returns the name under which the store in dir is set aside.
-func damagedName(dir string) string {
-	return dir + ".damaged-" + strconv.FormatInt(time.Now().Unix(), 10)
 }
 
 // isResourceError reports whether err is one of resourceErrors.

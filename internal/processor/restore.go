@@ -21,7 +21,6 @@ import (
 
 // restorer brings the stores of newly assigned partitions, and of followed partitions, up to date with the log.
 type restorer struct {
-	opts  []kgo.Opt // for connecting to the brokers
 	admin *kgo.Client
 	group string
 	log   *slog.Logger
@@ -43,7 +42,6 @@ type restorer struct {
 func (p *Processor) newRestorer(log *slog.Logger, info topicInfo) *restorer {
 	return &restorer{
 		cipher:       p.cfg.Cipher,
-		opts:         p.cfg.Kafka,
 		admin:        p.admin,
 		group:        p.cfg.group,
 		log:          log,

@@ -63,7 +63,6 @@ func TestRestoreFromTheMarker(t *testing.T) {
 	part := scratchPartition(t, 1000)
 	eventsID := [16]byte(details[accountTopics.Events].ID)
 	rs := restorer{
-		opts:       l.kafka,
 		admin:      cl,
 		group:      "cqrsflow.processor",
 		log:        quiet,

@@ -58,20 +58,38 @@ func newStandby(p *Processor) *standby {
 	}
 }
 
-// start begins to follow all partitions, until ctx ends.
-func (s *standby) start(ctx context.Context) {
-	s.running.Go(func() {
-		for {
-			// A process that owns all partitions needs no requests.
-			if !s.hasAllFollowers.Load() || len(s.stores()) > 0 {
-				s.distributeCuts(ctx)
-			}
+// start begins to follow all partitions until ctx ends, and returns when the workers should join the group. The only
+// error is that of ctx.
+func (s *standby) start(ctx context.Context) error {
+	if !s.isAlone(ctx) {
+		s.running.Go(func() { s.follow(ctx) })
+		return s.awaitWarmUp(ctx)
+	}
 
-			if backoff.Sleep(ctx, s.p.cfg.FollowInterval) != nil {
+	// Commands are waiting, so the restores of the workers come first.
+	s.running.Go(func() {
+		for backoff.Sleep(ctx, joinCheckInterval) == nil {
+			if _, joined, _ := s.p.Status(); joined {
+				s.follow(ctx)
 				return
 			}
 		}
 	})
+	return nil
+}
+
+// follow observes the log once in each interval, until ctx ends.
+func (s *standby) follow(ctx context.Context) {
+	for {
+		// A process that owns all partitions needs no requests.
+		if !s.hasAllFollowers.Load() || len(s.stores()) > 0 {
+			s.distributeCuts(ctx)
+		}
+
+		if backoff.Sleep(ctx, s.p.cfg.FollowInterval) != nil {
+			return
+		}
+	}
 }
 
 // close closes all stores. The context of start must have ended, and the workers must have returned.
@@ -161,23 +179,22 @@ func (s *standby) onLookupError(ctx context.Context, topic string, err error) {
 	}
 }
 
-// awaitTurnToJoin waits until the stores are warm, or until no other process decides commands. The only error is that
-// of ctx.
-func (s *standby) awaitTurnToJoin(ctx context.Context) error {
+// awaitWarmUp waits until the stores are warm, or until the group has been empty for a session timeout. After a shorter
+// time, the only owner may just be restarting, and would serve the partitions much sooner than this process.
+func (s *standby) awaitWarmUp(ctx context.Context) error {
 	log := s.p.cfg.Logger
-	if s.isAlone(ctx) {
-		return nil
-	}
-
 	log.Info("warming up the local stores; other processes decide the commands meanwhile")
 	began := time.Now()
+	ownerSeenAt := began
 	for backoff.Sleep(ctx, joinCheckInterval) == nil {
 		if !s.isWarmingUp() {
 			log.Info("the warm-up has ended; joining the group", "took", time.Since(began).Round(time.Millisecond))
 			return nil
 		}
 
-		if s.isAlone(ctx) {
+		if !s.isAlone(ctx) {
+			ownerSeenAt = time.Now()
+		} else if time.Since(ownerSeenAt) >= s.p.cfg.SessionTimeout {
 			log.Warn("no other process decides commands: joining the group before the local stores are warm")
 			return nil
 		}
@@ -205,11 +222,19 @@ func (s *standby) isAlone(ctx context.Context) bool {
 
 // isWarmingUp implements Processor.IsWarmingUp.
 func (s *standby) isWarmingUp() bool {
-	if s.hasAllFollowers.Load() && !slices.ContainsFunc(s.stores(), FollowedStore.delaysJoining) {
-		s.hasWarmedUp.Store(true)
+	if s.hasWarmedUp.Load() {
+		return false
 	}
 
-	return !s.hasWarmedUp.Load()
+	// A worker can return a store that it has not finished restoring.
+	owned, _, _ := s.p.Status()
+	isRestoring := slices.ContainsFunc(owned, func(p Partition) bool { return p.State == restoring })
+	if isRestoring || !s.hasAllFollowers.Load() || slices.ContainsFunc(s.stores(), FollowedStore.delaysJoining) {
+		return true
+	}
+
+	s.hasWarmedUp.Store(true)
+	return false
 }
 
 // stores implements Processor.FollowedStores.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
@@ -84,8 +85,59 @@ func (p *Processor) deleteIfUnused(parent string, entry fs.DirEntry, cutoff time
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
 
-	// Rename the store first, so that a crash cannot leave a part of it for the next owner.
 	p.cfg.Logger.Info("deleting an unused local store with personal data", "dir", dir)
+	return deleteStore(dir)
+}
+
+// deleteStore deletes a closed store, whose lock the caller holds. It renames the store first, so that a crash cannot
+// leave a part of it for the next owner.
+func deleteStore(dir string) error {
 	deleted := dir + ".deleted"
 	return errors.Join(os.RemoveAll(deleted), os.Rename(dir, deleted), os.RemoveAll(deleted))
+}
+
+// deleteIfStale deletes a followed store that has not been able to apply erasures for personal.UnusedStoreAge. Such a
+// store is open, so it never counts as unused. isUpdated reports whether the store has just reached a new cut. The
+// caller must hold storeLock.
+func (f *follower) deleteIfStale(isUpdated bool, now time.Time) error {
+	if !f.typ.Personal || !f.hasStore() {
+		return nil
+	}
+
+	since, err := f.part.trackStaleness(isUpdated, now)
+	if err != nil || now.Sub(since) < personal.UnusedStoreAge {
+		return err
+	}
+
+	f.p.cfg.Logger.Error("deleting a followed store with personal data, because it cannot apply erasures",
+		"dir", f.part.dir, "since", since)
+	err = errors.Join(f.part.store.Close(), deleteStore(f.part.dir))
+	f.part.store = nil
+	f.closeStore()
+	f.recordResult(now, err)
+	return err
+}
+
+// trackStaleness returns the time since which the store may lack erasures, or now. The time is kept in the store, so
+// that restarts do not reset it.
+func (p *partition) trackStaleness(isUpdated bool, now time.Time) (since time.Time, err error) {
+	unerased, err := p.store.Forgotten("", 1) // such a stream is unreadable
+	if err != nil {
+		return now, err
+	}
+
+	isStale := !isUpdated || len(unerased) > 0
+	note, wasStale, err := p.store.Note(store.StaleSince)
+	switch {
+	case err != nil:
+		return now, err
+	case isStale && wasStale:
+		return time.Parse(time.RFC3339, string(note))
+	case isStale:
+		return now, errors.Join(p.store.SetNote(store.StaleSince, now.AppendFormat(nil, time.RFC3339)), p.store.Flush())
+	case wasStale:
+		return now, errors.Join(p.store.DeleteNote(store.StaleSince), p.store.Flush())
+	default:
+		return now, nil
+	}
 }

@@ -23,8 +23,8 @@ const (
 	bufferedOutcomeBatches = 4
 )
 
-// errExcluded ends a read at the first record that its bounds exclude.
-var errExcluded = errors.New("the record is beyond the bounds")
+// errEndOfRead ends a read of the log early.
+var errEndOfRead = errors.New("no further record is needed")
 
 // commandOrder returns a number by which commands are sorted in the order of their decisions. After a loss of commands,
 // new commands reuse the offsets of the lost commands. So lost commands get negative numbers.
@@ -95,8 +95,8 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 	return storeLoader.load(ctx)
 }
 
-// read calls visit with the records of a topic from an offset on, until the bounds end or visit returns errExcluded. It
-// returns the offset at which the next read continues.
+// read calls visit with the records of a topic from an offset on, until the bounds end or visit returns errEndOfRead.
+// It returns the offset at which the next read continues.
 func (t *tailReader) read(ctx context.Context, topic string, from int64, visit func(*kgo.Record) error) (int64, error) {
 	span := partitionlog.Span{
 		Topic:     topic,
@@ -109,7 +109,7 @@ func (t *tailReader) read(ctx context.Context, topic string, from int64, visit f
 		last = r.Offset
 		return visit(r)
 	})
-	if errors.Is(err, errExcluded) {
+	if errors.Is(err, errEndOfRead) {
 		return last, nil
 	}
 
@@ -136,7 +136,7 @@ func (t *tailReader) readOutcomes(ctx context.Context, from int64) (next int64, 
 			return nil
 		}
 		if t.bounds.excludes(t.part.orderOfOutcome(&outcome)) {
-			return errExcluded
+			return errEndOfRead
 		}
 
 		batch = append(batch, outcome)
@@ -166,7 +166,7 @@ func (t *tailReader) loadEvents(ctx context.Context, from int64) (next int64, er
 			return nil
 		}
 		if t.bounds.excludes(t.part.orderOfEvent(&env)) {
-			return errExcluded
+			return errEndOfRead
 		}
 
 		if t.progress != nil {

@@ -20,7 +20,7 @@ import (
 //	                       value is the stream's version before that, as a varint
 //	g <stream>             marks a stream for which a loader has written so many events that it needs a snapshot
 //	f <stream>             marks a stream for which a loader has written a Forgotten event (see personal.go)
-//	m, b, l, u             the notes (see Note)
+//	m, b, l, u, t          the notes (see Note)
 const (
 	kindCheckpoint = 'c'
 	kindHead       = 'h'
@@ -46,8 +46,10 @@ const (
 	Unverified Note = 'b'
 	// DataLoss describes a loss of data in the log that was found while this store was in use.
 	DataLoss Note = 'l'
-	// InDoubt identifies the last event before a Kafka transaction that could not be written.
+	// InDoubt identifies an event that the next update must find in the log.
 	InDoubt Note = 'u'
+	// StaleSince is the time since which a follower has not been able to apply erasures.
+	StaleSince Note = 't'
 )
 
 // Cursor is a position among the changed streams, or in the deduplication window.
