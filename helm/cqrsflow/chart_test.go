@@ -554,6 +554,24 @@ func settings(t *testing.T, objects []object, name string) (out map[string]any) 
 	return out
 }
 
+// A new pod is not ready during a rebuild, so with a surge of 1 it would remain the only pod of its release.
+func TestAllNewProjectPodsShareARebuild(t *testing.T) {
+	objects := render(t)
+	project := find[appsv1.Deployment](t, objects, "shop-cqrsflow-project").Spec
+	if surge := project.Strategy.RollingUpdate.MaxSurge.String(); surge != "100%" {
+		t.Errorf("project has maxSurge %s, want 100%%", surge)
+	}
+
+	if deadline := *project.ProgressDeadlineSeconds; deadline != 86400 {
+		t.Errorf("project has a progress deadline of %d s, want a day", deadline)
+	}
+
+	api := find[appsv1.Deployment](t, objects, "shop-cqrsflow-api").Spec
+	if surge := api.Strategy.RollingUpdate.MaxSurge.String(); surge != "1" {
+		t.Errorf("api has maxSurge %s, want 1", surge)
+	}
+}
+
 func TestOthersAreDeployments(t *testing.T) {
 	objects := render(t)
 	for _, role := range []string{"api", "project", "react"} {

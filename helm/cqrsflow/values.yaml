@@ -223,6 +223,10 @@ defaults:
   terminationGracePeriodSeconds: 60
   # Number of pods that a voluntary disruption may take down at a time.
   maxUnavailable: 1
+  # Number or percentage of additional pods during an upgrade of a Deployment.
+  maxSurge: 1
+  # Seconds after which an upgrade of a Deployment counts as failed if no further pod has become ready.
+  progressDeadlineSeconds: 600
   # Topology keys over which the pods are spread, as far as possible.
   spreadOver:
     - topology.kubernetes.io/zone
@@ -348,6 +352,10 @@ roles:
     kind: Deployment
     # As for command. Subscribers run in this role, and need principals to send commands and to read under the policies.
     needs: [kafka, postgres, elasticsearch, principals]
+    # All new pods start at once, so that they share the rebuilds that their release needs.
+    maxSurge: 100%
+    # A day, because new pods are not ready until these rebuilds have ended.
+    progressDeadlineSeconds: 86400
     autoscaling:
       # none or keda.
       type: none

@@ -35,9 +35,10 @@ spec:
         {{- end }}
         resources: {requests: {storage: {{ $role.storage.size }}}}
   {{- else }}
+  progressDeadlineSeconds: {{ int $role.progressDeadlineSeconds }}
   strategy:
     type: RollingUpdate
-    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+    rollingUpdate: {maxUnavailable: 0, maxSurge: {{ $role.maxSurge }}}
   {{- end }}
   template:
     {{- include "cqrsflow.podTemplate" $of | nindent 4 }}
