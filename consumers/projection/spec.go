@@ -76,6 +76,7 @@ type Spec struct {
 	// when a version of the read model has caught up with the log, because filling a table is several times faster
 	// without them. Adding an index requires no new SchemaVersion. To change a definition, give the index a new name.
 	// An index that is removed from this map stays in the database until that version of the read model is dropped.
+	// The active version is still updated while it gets a new index, unless the table is partitioned.
 	Indexes map[string]string
 	// ViewColumns are computed columns that the views have in addition to the columns of the tables, written as in a
 	// SELECT: "(state->>'dueAt')::timestamptz AS due_at". Changing them requires no new SchemaVersion.

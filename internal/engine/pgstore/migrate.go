@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"slices"
 	"strings"
 
@@ -145,37 +144,6 @@ func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel
 
 		return s.migrateVersion(ctx, conn, cfg, model, version, state)
 	})
-}
-
-// index creates the missing indexes of a version. Meanwhile, the version's writers wait, but its readers do not.
-func (s catalog) index(ctx context.Context, conn *pgx.Conn, model pgmodel.Indexed, version int) error {
-	schema := s.Version(model.Name(), version)
-	rows, _ := conn.Query(ctx, `SELECT indexname FROM pg_indexes WHERE schemaname = $1`, schema)
-	existing, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		return fmt.Errorf("indexes of %s: %w", schema, err)
-	}
-
-	wanted := model.Indexes()
-	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if slices.Contains(existing, name) {
-			continue
-		}
-
-		err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, setSearchPath, schema); err != nil {
-				return err
-			}
-
-			_, err := tx.Exec(ctx, "CREATE INDEX "+quote(name)+" ON "+wanted[name])
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("index %s of %s, on %s: %w", name, schema, wanted[name], err)
-		}
-	}
-
-	return nil
 }
 
 // register records a projection's first version as active, and returns all versions.

@@ -13,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 )
 
 // Versions manages the versions of a read model. It is safe for concurrent use, also by several processes.
@@ -53,21 +52,6 @@ func (v *Versions) Versions(ctx context.Context) ([]rebuild.Version, error) {
 	}
 
 	return out, v.store.wrapError("list the versions of "+v.model.Name(), err)
-}
-
-// Index implements rebuild.Store. It creates the indexes of an Indexed read model.
-func (v *Versions) Index(ctx context.Context, version int) error {
-	m, ok := v.model.(pgmodel.Indexed)
-	if !ok || len(m.Indexes()) == 0 {
-		return nil
-	}
-
-	// The lock makes other processes wait until the indexes exist. It is separate from the lock for migrations, because
-	// creating indexes can take long, and must not block migrations.
-	return pgmigrate.WithLock(ctx, v.store.cfg, "the indexes of "+v.store.Version(m.Name(), version),
-		func(_ pgx.Tx, conn *pgx.Conn) error {
-			return v.store.index(ctx, conn, m, version)
-		})
 }
 
 // querier is a pool or a transaction.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -41,7 +42,7 @@ type Driver struct {
 	wake chan struct{}
 	// failed receives the error of a runner that ended unexpectedly.
 	failed chan error
-	// goroutines waits for the goroutines of the runners.
+	// goroutines waits for the goroutines that run and index the versions.
 	goroutines sync.WaitGroup
 	// switchBackoff is used only by the goroutine of Run.
 	switchBackoff switchBackoff
@@ -63,7 +64,9 @@ type versionRunner struct {
 	// storageID is the version's StorageID. It is empty until the storage exists.
 	storageID string
 	// isIndexed reports whether Store.Index has succeeded for the version.
-	isIndexed bool
+	isIndexed atomic.Bool
+	// indexError is the error of the last attempt to index the version, or nil.
+	indexError atomic.Pointer[error]
 }
 
 // New returns a Driver for cfg. Errors wrap event.ErrConfig.
@@ -190,8 +193,8 @@ func (d *Driver) requestOwnVersion(ctx context.Context) {
 	d.log.Warn("the version that this release needs was lost or cancelled, and has been requested again")
 }
 
-// advanceVersion starts a version's runner, creates its indexes, and switches readers to it, as far as each step is
-// due. If a step fails, it records the error and ok is false.
+// advanceVersion starts a version's runner, and switches readers to the version once it has its indexes. If a step
+// fails, it records the error and ok is false.
 func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched, ok bool) {
 	running, err := d.ensureRunner(ctx, version)
 	if err != nil {
@@ -200,17 +203,13 @@ func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched,
 	}
 
 	running.SetExactCheckpoints(version.State == Building)
-	if ready, _ := running.Ready(); ready && !running.isIndexed {
-		if err := d.cfg.Store.Index(ctx, version.Number); err != nil {
-			d.recordError(ctx, fmt.Sprintf("cannot index version %d", version.Number), err)
-			return false, false
-		}
-
-		running.isIndexed = true
+	if err := running.indexError.Load(); err != nil {
+		d.recordError(ctx, fmt.Sprintf("cannot index version %d", version.Number), *err)
+		return false, false
 	}
 
-	canSwitch := version.State == Building && running.isIndexed && d.switchBackoff.allows(version.Number, time.Now())
-	if !canSwitch {
+	isComplete := version.State == Building && running.isIndexed.Load()
+	if !isComplete || !d.switchBackoff.allows(version.Number, time.Now()) {
 		return false, true
 	}
 
@@ -366,9 +365,12 @@ func (d *Driver) ensureRunner(ctx context.Context, version Version) (*versionRun
 			d.fail(err)
 		}
 	})
+	started := &versionRunner{Runner: created, stop: stop, storageID: version.StorageID}
+	indexer := indexer{driver: d, version: version.Number, running: started}
+	d.goroutines.Go(func() { indexer.run(serving) })
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	started := &versionRunner{Runner: created, stop: stop, storageID: version.StorageID}
 	d.mu.runners[version.Number] = started
 	return started, nil
 }
@@ -419,9 +421,9 @@ func (d *Driver) Runners() map[int]*runner.Runner {
 
 // describeNewerVersion explains why this release of the application cannot update the active version.
 func (d *Driver) describeNewerVersion(active Version) string {
-	// The schema versions are omitted, because a list's schema version differs from the decider.Version in the code.
-	return fmt.Sprintf("a later release, with a higher decider.Version or SchemaVersion, has built version %d, "+
-		"which this release cannot update; that is expected during a rolling update; "+
+	// The schema versions are omitted, because a list's schema version differs from the versions in the code.
+	return fmt.Sprintf("a later release, with a higher decider.Version, ListVersion or SchemaVersion, "+
+		"has built version %d, which this release cannot update; that is expected during a rolling update; "+
 		"after a rollback, run `cqrsflow projection rebuild %s` with this release",
 		active.Number, d.cfg.Runner.Name)
 }

@@ -52,6 +52,8 @@ type fixture struct {
 	pollInterval time.Duration
 	// batchRecords is Config.BatchRecords of the runners.
 	batchRecords int
+	// wrapStore returns Config.Store of a driver.
+	wrapStore func(rebuild.Store) rebuild.Store
 	// processes contains every process that was started.
 	processes []*process
 }
@@ -81,6 +83,7 @@ func newFixture(t *testing.T) *fixture {
 		url:          url,
 		pollInterval: 20 * time.Millisecond,
 		batchRecords: 20,
+		wrapStore:    func(store rebuild.Store) rebuild.Store { return store },
 	}
 	f.store = f.connect()
 	return f
@@ -193,7 +196,7 @@ func (f *fixture) startProcessWith(projections ...pgmodel.Projection) *process {
 		d, err := rebuild.New(rebuild.Config{
 			Runner:        config,
 			SchemaVersion: projection.Model.SchemaVersion(),
-			Store:         versions,
+			Store:         f.wrapStore(versions),
 			Admin:         kadm.NewClient(client),
 			PollInterval:  f.pollInterval,
 		})

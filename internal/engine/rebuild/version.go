@@ -93,7 +93,7 @@ type Store interface {
 	// event.ErrNotFound if the version has been dropped.
 	Prepare(ctx context.Context, version int) (runner.Sink, error)
 	// Index creates the missing objects that only the readers of a version need, such as indexes. Each process calls it
-	// once it has caught up with the log, so the objects may already exist.
+	// once all partitions have caught up with the log, so the objects may already exist.
 	Index(ctx context.Context, version int) error
 	// Checkpoints returns how far a version has processed its partitions.
 	Checkpoints(ctx context.Context, version int) ([]Checkpoint, error)

@@ -19,9 +19,9 @@ const (
 	maxReasonBytes = 1000
 	// firstAttempt is the value of DeadLetter.Attempts for an event that has failed once.
 	firstAttempt = 1
-	// maxUnstoredOffsets is the number of offsets after which the checkpoint is stored even if there is nothing else to
+	// MaxUnstoredOffsets is the number of offsets after which the checkpoint is stored even if there is nothing else to
 	// store.
-	maxUnstoredOffsets = 10_000
+	MaxUnstoredOffsets = 10_000
 	// foreignLogInterval is the minimum time between two log lines about a partition's foreign records, which are
 	// records that cqrsflow did not write.
 	foreignLogInterval = 10 * time.Second
@@ -76,7 +76,7 @@ func (b *Batch) mustBeStored(exactCheckpoints bool) bool {
 	}
 
 	skipped := b.To.Next - b.From.Next
-	return skipped >= maxUnstoredOffsets || (exactCheckpoints && skipped > 0)
+	return skipped >= MaxUnstoredOffsets || (exactCheckpoints && skipped > 0)
 }
 
 // addEvents adds records to the batch, as events or dead letters. An error stops the partition after the preceding
