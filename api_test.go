@@ -41,7 +41,7 @@ func supportedDirs(t *testing.T) (dirs []string) {
 }
 
 // maxNames limits the top-level names of the supported API.
-const maxNames = 308
+const maxNames = 309
 
 func TestNumberOfSupportedPackages(t *testing.T) {
 	const maxPackages = 35 // without topology

@@ -69,7 +69,7 @@ func runWith(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.
 // runApp is runWith without the login, so the App authenticates by tokens alone, like a program with cli.Main.
 func runApp(t *testing.T, c cqrsflow.Config, parts ...cqrsflow.Part) *cqrsflow.App {
 	t.Helper()
-	c.Logger = slog.New(slog.DiscardHandler)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.DataDir = cmp.Or(c.DataDir, t.TempDir())
 	c.OpsAddr = free
 	c.Partitions = 2

@@ -70,7 +70,7 @@ type AggregateOption struct{ apply func(*program.Part) }
 // it adds GET /v1/tickets, GET /v1/tickets/{id}, and the SQL view "tickets" in PostgreSQL. The SQL view has the columns
 // id, version, state, created_at and updated_at, a column for each [decider.Relation], and a typed column for each of
 // the given fields. A list needs no code, because the aggregate's event handlers compute the states. When the
-// aggregate's [decider.Version] is raised, new rows are built next to the old rows.
+// [ListVersion] or the aggregate's [decider.Version] is raised, new rows are built next to the old rows.
 //
 // The list can be sorted by the times at which streams were created and updated. It can be filtered and sorted by the
 // given fields, and their values can be counted (?facets=). Name the fields as in the schema. They can be strings,
@@ -92,8 +92,7 @@ func List(fields ...string) AggregateOption {
 // in the given string fields, up to the first 10,000 words of each stream. The best matches come first, with
 // highlights. The first field has the highest weight. A field can be inside a repeated field, such as "notes.text".
 //
-// Without fields, all string fields are searched. Raise the aggregate's [decider.Version] when the searched fields
-// change.
+// Without fields, all string fields are searched. Raise the [ListVersion] when the searched fields change.
 func Search(fields ...string) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Options.Search = append([]string{}, fields...)
@@ -101,6 +100,21 @@ func Search(fields ...string) AggregateOption {
 			p.Options.List = []string{}
 		}
 	}}
+}
+
+// ListVersion sets the version of the [List], from 1 to 999. The default is 1. Raise the version when:
+//
+//   - the [decider.View] or its message changes,
+//   - a [decider.Relation] is added, removed or changed,
+//   - the fields of [Search] change, or
+//   - the fields of [List] change, and Elasticsearch mirrors the list.
+//
+// A higher version rebuilds the list and its search index next to the old ones. The command processor keeps its
+// snapshots and its local stores. A higher [decider.Version] rebuilds the list, too, whatever the list's version is.
+//
+// If n is out of range, or the aggregate has no list, [New] returns an error.
+func ListVersion(n int) AggregateOption {
+	return AggregateOption{func(p *program.Part) { p.Options.Version = &n }}
 }
 
 // PublicList lets callers without a login reach the [List] and its items through the gateway, also as live queries.

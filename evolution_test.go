@@ -57,7 +57,7 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 	data := t.TempDir()
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
-	app := commandRole(t, data, cqrsflow.Aggregate(timer))
+	app := commandRole(t, data, cqrsflow.Aggregate(timer, cqrsflow.List()))
 	ended := make(chan error, 1)
 	go func() { ended <- app.Run(ctx) }()
 
@@ -104,8 +104,8 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		changed := timer.With(decider.View((*orderv1.OrderState).GetPaidAt))
-		err := commandRole(t, data, cqrsflow.Aggregate(changed)).Run(ctx)
+		err := commandRole(t, data, cqrsflow.Aggregate(changed, cqrsflow.List())).Run(ctx)
 		require.ErrorIs(t, err, event.ErrConfig)
-		require.ErrorContains(t, err, "raise decider.Version")
+		require.ErrorContains(t, err, "raise cqrsflow.ListVersion")
 	})
 }

@@ -2,16 +2,22 @@ package cqrsflow_test
 
 import (
 	"errors"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -99,5 +105,61 @@ func TestReadsContinueAfterAFieldIsRenamed(t *testing.T) {
 				t.Errorf("got %+v, %v; want ErrUnavailable", counts, err)
 			}
 		})
+	}
+}
+
+func TestListVersionLeavesTheProcessorAlone(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	policies := cqrsflow.Policies(`@id("all") permit (principal, action, resource);`)
+	first := notes(1, func(s *orderv1.CancelOrder, text string) { s.Reason = text })
+	changed := first.With(
+		decider.Relation("author", (*orderv1.CancelOrder).GetReason),
+		decider.View(func(s *orderv1.CancelOrder) *orderv1.AnnotateOrder {
+			return &orderv1.AnnotateOrder{Text: "viewed " + s.Reason}
+		}))
+
+	// deploy runs a release until its list is complete, and returns the result of a query and the release's log.
+	deploy := func(t *testing.T, path string, part cqrsflow.Part) (body, log string) {
+		var lines logtest.Lines
+		config := cqrsflow.Config{DataDir: data, Logger: slog.New(slog.NewTextHandler(&lines, nil))}
+		app := runWith(t, config, part, policies)
+		require.NoError(t, app.Ready(t.Context()))
+
+		command := wire.Command{Type: "order.v1.AnnotateOrder", Stream: "n-1", ID: "the-only-command"}
+		_, err := internalapp.Of(app).Do(t.Context(), command, "note", codec.ContentTypeJSON, []byte(`{"text":"ada"}`))
+		require.NoError(t, err)
+		logtest.Until(t, "the list has the note", func() bool {
+			_, body = ask(app, path, "ada")
+			return strings.Contains(body, "n-1")
+		})
+		return body, lines.String()
+	}
+
+	const discarded = "discarding the local store"
+	t.Run("the first release writes a row", func(t *testing.T) {
+		deploy(t, "/v1/notes", cqrsflow.Aggregate(first, cqrsflow.List()))
+	})
+	t.Run("a higher ListVersion rebuilds only the list", func(t *testing.T) {
+		part := cqrsflow.Aggregate(changed, cqrsflow.Search("text"), cqrsflow.ListVersion(2))
+		body, log := deploy(t, "/v1/notes?q=viewed", part)
+		require.Contains(t, body, `"text":"viewed ada"`)
+		require.NotContains(t, log, discarded)
+	})
+	t.Run("a higher decider.Version rebuilds both, even with a lower ListVersion", func(t *testing.T) {
+		body, log := deploy(t, "/v1/notes?q=ada", cqrsflow.Aggregate(first.With(decider.Version(2)), cqrsflow.Search()))
+		require.Contains(t, body, `"reason":"ada"`)
+		require.Contains(t, log, discarded)
+	})
+}
+
+func TestInvalidListVersions(t *testing.T) {
+	for want, options := range map[string][]cqrsflow.AggregateOption{
+		"ListVersion is 0; it must be from 1 to 999":    {cqrsflow.List(), cqrsflow.ListVersion(0)},
+		"ListVersion is 1000; it must be from 1 to 999": {cqrsflow.List(), cqrsflow.ListVersion(1000)},
+		"ListVersion, but no list":                      {cqrsflow.ListVersion(2)},
+	} {
+		_, err := cqrsflow.New(cqrsflow.Config{}, cqrsflow.Aggregate(timer, options...))
+		require.ErrorContains(t, err, want)
 	}
 }

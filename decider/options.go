@@ -2,12 +2,9 @@ package decider
 
 import "google.golang.org/protobuf/proto"
 
-// Version sets the version of the aggregate's definition. The default is 1. Raise the version when:
-//
-//   - the same events produce a different state,
-//   - the state's message or its [View] changes,
-//   - a [Relation] is added, removed or changed, or
-//   - the fields of cqrsflow.Search change.
+// Version sets the version of the aggregate's definition. The default is 1. Raise the version when the same events
+// produce a different state, or when the state's message changes. A changed [View] or [Relation] needs only a higher
+// cqrsflow.ListVersion.
 //
 // A new version discards existing snapshots and rebuilds the aggregate's list next to the old list.
 // decidertest.GoldenFolds fails if the state changes without a new version.
@@ -61,7 +58,8 @@ func AwaitAnyCause() Option {
 // appears in lists, search results, responses and the console. Use it, for example, to omit purchase prices that
 // customers must not see.
 //
-// The function f must be pure. If it returns nil, the stream is hidden from clients.
+// The function f must be pure. If it returns nil, the stream is hidden from clients. If the aggregate has a list,
+// raise cqrsflow.ListVersion when you change the function or its message.
 func View[S, V proto.Message](f func(state S) V) Option {
 	return optionFunc(func(d *definition) {
 		var state S

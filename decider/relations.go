@@ -22,8 +22,8 @@ type Users interface{ string | []string }
 //	decider.Relation("editors", (*documentv1.State).GetEditors)
 //
 // Policies for commands and queries test a relation with resource.driver == principal, or with
-// resource.editors.contains(principal). The aggregate's list has an indexed column for each relation. Raise the
-// [Version] when you add, remove or change a relation.
+// resource.editors.contains(principal). The aggregate's list has an indexed column for each relation. Raise
+// cqrsflow.ListVersion when you add, remove or change a relation.
 //
 // A name has up to 40 lower-case letters, digits and underscores, and must differ from the names of the [Attributes].
 // An aggregate can have up to 8 relations. https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/relations.md is

@@ -111,8 +111,14 @@ func (p *Program) Described(decides bool) evolution.Program {
 		}
 	}
 
+	listVersions := map[string]int{}
+	for _, list := range p.Lists {
+		listVersions[list.Type.Name] = list.Version
+	}
+
 	return evolution.Program{
 		Types:          p.Types,
+		ListVersions:   listVersions,
 		Consumers:      consumers,
 		PersonalStores: personalStores,
 		Removed:        p.Removed,

@@ -22,7 +22,8 @@ import (
 
 // refoldNote is for the first screen of dev.
 const refoldNote = "States and read models were rebuilt from the events, because the program or its data changed.\n" +
-	"  If you have changed a state or an event handler, raise decider.Version before you deploy.\n\n"
+	"  If you have changed a state or an event handler, raise decider.Version before you deploy.\n" +
+	"  If you have changed a view, a relation or Search, raise cqrsflow.ListVersion.\n\n"
 
 // executableChecksum returns a checksum of the running program. No schema shows that a handler has changed, but the
 // executable does. Go's builds are reproducible, so the checksum stays the same without an edit.

@@ -143,6 +143,9 @@ func (r *resolver) addList(part Part) error {
 		if part.Public {
 			return configErrorf("%s have cqrsflow.PublicList, but no list: add cqrsflow.List()", part.Type.Plural)
 		}
+		if part.Version != nil {
+			return configErrorf("%s have cqrsflow.ListVersion, but no list: add cqrsflow.List()", part.Type.Plural)
+		}
 		if len(part.Deadlines) > 0 {
 			return configErrorf("the deadline %s of %s needs a list of the aggregate's streams: add cqrsflow.List()",
 				part.Deadlines[0].Field, part.Type.Plural)

@@ -56,8 +56,7 @@ func Projection(list *listing.List) pgmodel.Projection {
 // Name returns the plural name of the aggregate type, such as "orders".
 func (m Model) Name() string { return m.List.Name() }
 
-// SchemaVersion returns a number that grows with the decider.Version of the aggregate type, so that a higher version
-// rebuilds the rows.
+// SchemaVersion implements pgmodel.ReadModel.
 func (m Model) SchemaVersion() int {
 	return m.List.SchemaVersion()
 }

@@ -103,14 +103,15 @@ func TestChangedRelationsNeedANewVersion(t *testing.T) {
 	} {
 		t.Run(change, func(t *testing.T) {
 			err := migrate(listWith(options...))
-			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "raise decider.Version") {
+			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "raise cqrsflow.ListVersion") {
 				t.Errorf("got %v, want ErrConfig that says to raise the version", err)
 			}
 		})
 	}
 
 	t.Run("until the rebuild is complete, new relations are unavailable", func(t *testing.T) {
-		next := listWith(severalAuthors, testers, decider.Version(4))
+		next := listWith(severalAuthors, testers)
+		next.Version++
 		must(t, migrate(next))
 
 		rows := readstore.NewStates(side.Store.Pool(), next)

@@ -183,22 +183,19 @@ func TestPlanForAnEmptyTableIsNotCached(t *testing.T) {
 	}
 }
 
-// Raising the version raises the schema version, so that the rows are rebuilt.
-func TestVersionRaisesTheSchemaVersion(t *testing.T) {
-	typ := sampleType(t)
-	schemaVersion := func() int {
-		l, err := listing.New(typ, listing.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+// Raising either version raises the schema version, so that the rows are rebuilt.
+func TestVersionsRaiseTheSchemaVersion(t *testing.T) {
+	schemaVersion := func(ofType uint32, ofList int) int {
+		typ := sampleType(t)
+		typ.Version = ofType
+		list, err := listing.New(typ, listing.Options{Version: &ofList})
+		must(t, err)
+		return lists.Model{List: list}.SchemaVersion()
+	}
 
-		return lists.Model{List: l}.SchemaVersion()
-	}
-	before := schemaVersion()
-	typ.Version++
-	if after := schemaVersion(); after != before+1 || before != 10+3 {
-		t.Errorf("the schema version is %d, and with another version %d, want 13 and 14", before, after)
-	}
+	assert.Equal(t, 13_001, schemaVersion(3, 1), "another number would rebuild all deployed lists")
+	assert.Greater(t, schemaVersion(3, 2), schemaVersion(3, 1))
+	assert.Greater(t, schemaVersion(4, 1), schemaVersion(3, 999), "the aggregate's version takes precedence")
 }
 
 // BenchmarkStates creates new rows, as a rebuild does.

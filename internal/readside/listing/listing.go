@@ -22,6 +22,8 @@ const (
 type List struct {
 	// Type is the aggregate type whose streams are listed.
 	Type *aggregates.Type
+	// Version is the application's version of the list, from 1 to maxVersion.
+	Version int
 	// Fields are the fields by which the list can be filtered and sorted.
 	Fields []Field
 	// SearchFields are the text fields that are searched, the most important first. If there are none, the list cannot
@@ -50,6 +52,8 @@ type Options struct {
 	Deadlines []string
 	// Public declares that the list is meant for callers without a login.
 	Public bool
+	// Version is the argument of cqrsflow.ListVersion. Nil means 1.
+	Version *int
 }
 
 var (
@@ -61,7 +65,16 @@ var (
 
 // New returns the list of an aggregate type. Errors wrap event.ErrConfig.
 func New(typ *aggregates.Type, options Options) (*List, error) {
-	list := &List{Type: typ, Public: options.Public, view: typ.Viewed().ProtoReflect().Descriptor()}
+	list := &List{Type: typ, Version: 1, Public: options.Public, view: typ.Viewed().ProtoReflect().Descriptor()}
+	if options.Version != nil {
+		list.Version = *options.Version
+	}
+
+	if list.Version < 1 || list.Version > maxVersion {
+		return nil, fmt.Errorf("%w: the list of %s: ListVersion is %d; it must be from 1 to %d",
+			event.ErrConfig, typ.Plural, list.Version, maxVersion)
+	}
+
 	if err := list.addFields(options.List); err != nil {
 		return nil, fmt.Errorf("%w: the list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}

@@ -8,9 +8,17 @@ import (
 // layoutVersion is the version of the table layout in package states. Raise it when the tables change.
 const layoutVersion = 10
 
-// SchemaVersion returns the schema version of the list. It includes the version of the aggregate type, so raising the
-// type's version rebuilds the rows.
-func (l *List) SchemaVersion() int { return layoutVersion + int(l.Type.Version) }
+// maxVersion is the highest List.Version.
+const maxVersion = 999
+
+// SchemaVersion returns a number that grows with the version of the aggregate type and with the version of the list, so
+// that raising either of them rebuilds the rows.
+//
+// The list's version has the last three digits to itself. With a sum, a release that raises one version and lowers the
+// other, as after a rollback, would take the rows of another release for its own.
+func (l *List) SchemaVersion() int {
+	return (layoutVersion+int(l.Type.Version))*(maxVersion+1) + l.Version
+}
 
 // FieldIndex returns the definition of a field's index. It depends on the field's name, kind and enum values.
 func (l *List) FieldIndex(f Field) string {

@@ -33,7 +33,7 @@ type State struct {
 	Created, Updated time.Time
 	// DeadLettered reports whether the stream is dead-lettered, so that the row is stale.
 	DeadLettered bool
-	// OtherSchema reports whether the row was written for another version of the aggregate type, as during a rebuild.
+	// OtherSchema reports whether the row was written for another schema version of the list, as during a rebuild.
 	OtherSchema bool
 	// Highlights are the passages that contain the searched words. See listing.List.Highlights.
 	Highlights map[string][]string

@@ -40,7 +40,7 @@ func (h History) Check(ctx context.Context, program Program) (Result, error) {
 		return Result{}, err
 	}
 
-	result, err := h.checkSchemas(ctx, program.Types, recorded.releases)
+	result, err := h.checkSchemas(ctx, program, recorded.releases)
 	if err != nil {
 		return Result{}, err
 	}
@@ -84,12 +84,12 @@ func (r *Result) warn(summary string, details ...string) {
 // write.
 func (h History) checkSchemas(
 	ctx context.Context,
-	types []*aggregates.Type,
+	program Program,
 	recorded map[string]*release,
 ) (Result, error) {
 	result := Result{changed: map[string]any{}}
-	for _, typ := range types {
-		current, err := releaseOf(typ)
+	for _, typ := range program.Types {
+		current, err := releaseOf(typ, program.ListVersions[typ.Name])
 		if err != nil {
 			return Result{}, err
 		}
@@ -122,30 +122,40 @@ func (h History) checkSchemas(
 
 		result.warn(clearTextSummary, messagesOf(newMarks)...)
 		result.warn(rollbackSummary, messagesOf(tolerated)...)
-		if highest := highestVersion(typ.Name, recorded); highest > typ.Version {
-			result.warn(rollbackSummary, fmt.Sprintf(lowerVersionWarning, typ.Name, typ.Version, highest))
-		}
+		result.warn(rollbackSummary, findLowerVersion(current, recorded)...)
 	}
 
-	result.warn(clearTextSummary, findIneffectiveMarks(types)...)
+	result.warn(clearTextSummary, findIneffectiveMarks(program.Types)...)
 	return result, nil
 }
 
-// lowerVersionWarning is the warning after a rollback to a lower decider.Version. Lists do not switch back to their
-// earlier version automatically, because old and new processes would undo each other's switch during a rolling update.
-const lowerVersionWarning = "the aggregate %s has decider.Version %d, but a release with %d has run; if its list was " +
-	"rebuilt, the list and its deadlines stand still until you run `cqrsflow projection rebuild` with this release"
-
-// highestVersion returns the highest recorded decider.Version of an aggregate type; 0 if there is none.
-func highestVersion(aggregate string, recorded map[string]*release) uint32 {
+// findLowerVersion returns a warning after a rollback to a lower version of the aggregate type or of its list. Lists do
+// not switch back to their earlier version automatically, because old and new processes would undo each other's switch
+// during a rolling update.
+func findLowerVersion(own *release, recorded map[string]*release) []string {
 	var highest uint32
-	for _, r := range recorded {
-		if r.Aggregate == aggregate {
-			highest = max(highest, r.Version)
+	var highestOfList int
+	for _, other := range recorded {
+		if other.Aggregate != own.Aggregate {
+			continue
+		}
+
+		highest = max(highest, other.Version)
+		if other.Version == own.Version {
+			highestOfList = max(highestOfList, other.ListVersion)
 		}
 	}
 
-	return highest
+	const format = "the aggregate %s has %s %d, but a release with %d has run; if its list was rebuilt, the list " +
+		"and its deadlines stand still until you run `cqrsflow projection rebuild` with this release"
+	switch {
+	case highest > own.Version:
+		return []string{fmt.Sprintf(format, own.Aggregate, "decider.Version", own.Version, highest)}
+	case own.ListVersion > 0 && highestOfList > own.ListVersion:
+		return []string{fmt.Sprintf(format, own.Aggregate, "cqrsflow.ListVersion", own.ListVersion, highestOfList)}
+	}
+
+	return nil
 }
 
 // compareWithHistory compares the program's release with all recorded releases of the same aggregate type. If the

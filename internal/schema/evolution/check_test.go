@@ -28,6 +28,9 @@ type program struct {
 	retired []string
 	// pay is the body of the command Pay; empty if the program has no such command.
 	pay string
+	// view is empty if clients see the state. listVersion is 0 if there is no list.
+	view        string
+	listVersion int
 }
 
 func firstRelease() program {
@@ -55,12 +58,20 @@ func (p program) types(t *testing.T) []*aggregates.Type {
 		account.Messages[name] = dynamicpb.NewMessageType(compile(t, "message E {"+body+"}"))
 	}
 
+	if p.view != "" {
+		account.Funcs.Viewed = dynamicpb.NewMessage(compile(t, "message E {"+p.view+"}"))
+	}
+
 	if p.pay != "" {
 		account.Commands = append(account.Commands, aggregates.Command{Type: "Pay"})
 		account.Messages["Pay"] = dynamicpb.NewMessageType(compile(t, "message E {"+p.pay+"}"))
 	}
 
 	return []*aggregates.Type{account}
+}
+
+func (p program) described(t *testing.T) Program {
+	return Program{Types: p.types(t), ListVersions: map[string]int{"account": p.listVersion}}
 }
 
 // system is an empty Kafka in which the first release has started.
@@ -125,14 +136,14 @@ func (s *system) sendCommand(commandType string) {
 
 func (s *system) requireStarts(p program) (warnings []Warning) {
 	s.t.Helper()
-	result, err := s.Record(s.t.Context(), Program{Types: p.types(s.t)})
+	result, err := s.Record(s.t.Context(), p.described(s.t))
 	require.NoError(s.t, err)
 	return result.Warnings
 }
 
 func (s *system) requireRejected(p program, want string) {
 	s.t.Helper()
-	_, err := s.Record(s.t.Context(), Program{Types: p.types(s.t)})
+	_, err := s.Record(s.t.Context(), p.described(s.t))
 	require.ErrorIs(s.t, err, event.ErrConfig)
 	require.ErrorContains(s.t, err, want)
 }
@@ -225,6 +236,56 @@ func TestHistory(t *testing.T) {
 		s.requireRejected(changed, "raise decider.Version")
 		changed.version = 2
 		s.requireStarts(changed)
+	})
+}
+
+func TestListVersions(t *testing.T) {
+	withView := func(field string, listVersion int) program {
+		p := firstRelease()
+		p.view = "int64 " + field + " = 1;"
+		p.listVersion = listVersion
+		return p
+	}
+	newSystemWithList := func(t *testing.T) *system {
+		s := newEmptySystem(t)
+		s.requireStarts(withView("balance", 1))
+		s.appendEvent("Paid")
+		return s
+	}
+
+	t.Run("a changed view needs a new version of the list", func(t *testing.T) {
+		s := newSystemWithList(t)
+		s.requireRejected(withView("total", 1), "raise cqrsflow.ListVersion")
+		require.Empty(t, s.requireStarts(withView("total", 2)))
+	})
+
+	t.Run("a new version of the aggregate also permits a changed view", func(t *testing.T) {
+		s := newSystemWithList(t)
+		s.requireStarts(withView("total", 2))
+		changed := withView("sum", 1)
+		changed.version = 2
+		require.Empty(t, s.requireStarts(changed))
+	})
+
+	t.Run("a new version of the list does not permit a changed state", func(t *testing.T) {
+		changed := withView("balance", 2)
+		changed.state = `int64 total = 1;`
+		newSystemWithList(t).requireRejected(changed, "raise decider.Version")
+	})
+
+	t.Run("without a list, a changed view needs no version", func(t *testing.T) {
+		s := newSystem(t)
+		s.appendEvent("Paid")
+		require.Empty(t, s.requireStarts(withView("total", 0)))
+	})
+
+	t.Run("a rollback warns, and its version cannot be used for another view", func(t *testing.T) {
+		s := newSystemWithList(t)
+		s.requireStarts(withView("total", 2))
+		warnings := s.requireStarts(withView("balance", 1))
+		require.Len(t, warnings, 1)
+		require.Contains(t, warnings[0].Detail, "cqrsflow.ListVersion 1, but a release with 2")
+		s.requireRejected(withView("sum", 2), "raise cqrsflow.ListVersion")
 	})
 }
 

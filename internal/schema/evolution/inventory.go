@@ -15,6 +15,8 @@ import (
 // Program describes what the history records about a program.
 type Program struct {
 	Types []*aggregates.Type
+	// ListVersions contains the version of each list, by the name of its aggregate type.
+	ListVersions map[string]int
 	// Consumers contains the names of the parts that have effects and keep their progress under their name, by kind,
 	// such as "reactor".
 	Consumers map[string][]string

@@ -19,10 +19,12 @@ const releaseFormat = 1
 type release struct {
 	Format    int    `json:"format"`
 	Aggregate string `json:"aggregate"`
-	// Fingerprint identifies the release: it is a hash of the version and of all schemas, including those of commands.
+	// Fingerprint identifies the release: it is a hash of the versions and of all schemas, including those of commands.
 	Fingerprint string `json:"fingerprint"`
 	// Version is the aggregate's decider.Version, or noVersion.
 	Version uint32 `json:"version"`
+	// ListVersion is the version of the aggregate's list, or 0 if there is no list.
+	ListVersion int `json:"listVersion,omitempty"`
 	// States are the schemas of the state and of its view.
 	States []Schema `json:"states,omitempty"`
 	// Events are the schemas of all event types by name, including those that are upcast or retired.
@@ -34,8 +36,9 @@ type release struct {
 }
 
 // releaseOf describes an aggregate type of the running program.
-func releaseOf(typ *aggregates.Type) (*release, error) {
+func releaseOf(typ *aggregates.Type, listVersion int) (*release, error) {
 	result := &release{Format: releaseFormat, Aggregate: typ.Name, Version: typ.Version, Events: map[string]Schema{}}
+	result.ListVersion = listVersion
 	result.Retired = typ.Retired
 	for _, state := range []any{typ.Initial(), typ.Viewed()} {
 		descriptor := state.(proto.Message).ProtoReflect().Descriptor()
@@ -116,13 +119,39 @@ func (r *release) compareWith(recorded *release) []finding {
 		return findings
 	}
 
-	for i := range min(len(recorded.States), len(r.States)) {
-		for _, difference := range compareState(recorded.States[i], r.States[i]) {
-			add(r.needsVersion(difference.Message), anyEvent)
-		}
+	for _, difference := range r.compareStates(recorded) {
+		add(difference, anyEvent)
 	}
 
 	return append(findings, r.compareStateMarks(recorded)...)
+}
+
+// compareStates returns the differences in the state or its view, for two releases with the same decider.Version.
+func (r *release) compareStates(recorded *release) (differences []Difference) {
+	const state, view = 0, 1
+	if len(recorded.States) <= view {
+		return nil
+	}
+
+	for _, difference := range compareState(recorded.States[state], r.States[state]) {
+		differences = append(differences, r.needsVersion(difference.Message))
+	}
+
+	if len(differences) > 0 { // a higher decider.Version also rebuilds the list
+		return differences
+	}
+
+	// Only lists store views.
+	if r.ListVersion == 0 || r.ListVersion != recorded.ListVersion {
+		return nil
+	}
+
+	const format = "%s, but the list still has version %d: raise cqrsflow.ListVersion, so that the list is rebuilt"
+	for _, difference := range compareState(recorded.States[view], r.States[view]) {
+		differences = append(differences, Difference{Message: fmt.Sprintf(format, difference.Message, r.ListVersion)})
+	}
+
+	return differences
 }
 
 // compareCommands returns the differences between the commands that both releases have. One process can encode a

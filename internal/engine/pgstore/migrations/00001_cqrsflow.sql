@@ -88,7 +88,7 @@ CREATE TABLE consumers (
 CREATE TABLE versions (
     consumer       text        NOT NULL,
     version        integer     NOT NULL,
-    schema_version integer     NOT NULL,
+    schema_version bigint      NOT NULL,
     state          text        NOT NULL CHECK (state IN ('building', 'active', 'retired', 'verifying')),
     began_at       timestamptz NOT NULL DEFAULT now(),
     switched_at    timestamptz,
