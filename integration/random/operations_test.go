@@ -6,8 +6,20 @@ import (
 	"time"
 )
 
-// update deploys the second release. Both releases run side by side for the duration of the step.
-func (r *run) update(s step) { r.deploy(2, s.process, s.lasts) }
+// update deploys the second release. Both releases run side by side for the duration of the step. Half of the updates
+// are followed by a release that only raises the version of the lists.
+func (r *run) update(s step) {
+	r.deploy(2, s.process, s.lasts)
+	if s.choice%2 == 1 {
+		r.raiseListVersion(s)
+	}
+}
+
+func (r *run) raiseListVersion(s step) {
+	r.operating.Lock()
+	defer r.operating.Unlock()
+	r.rollOut(s.process, s.lasts, func(d *deployment) { d.listUpdates++ })
+}
 
 // rollBack first updates, if necessary. It returns to the first release after the duration of the step.
 func (r *run) rollBack(s step) {

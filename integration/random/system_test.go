@@ -45,6 +45,8 @@ type deployment struct {
 	release        int
 	// oldest and newest are the releases that have run under this prefix.
 	oldest, newest int
+	// listUpdates counts the releases that have only raised the version of the lists.
+	listUpdates int
 	// wrappingKeys has the current key first.
 	wrappingKeys []string
 }
@@ -140,6 +142,7 @@ func (s *system) settings(d deployment) []string {
 	return []string{
 		mutantEnv + "=" + s.mutant,
 		fmt.Sprint(bank.KeyedEnv, "=", s.isKeyed),
+		fmt.Sprint(bank.ListVersionEnv, "=", 1+d.listUpdates),
 		bank.WindowEnv + "=" + window,
 		bank.InboundTopicEnv + "=" + s.inboundTopic,
 		bank.OutboundTopicEnv + "=" + s.outboundTopic,

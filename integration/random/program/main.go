@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -38,12 +40,27 @@ func release() int {
 	return 1
 }
 
+// listVersion does not change the first release, because a rollback must return to a release that has run.
+func listVersion() cqrsflow.AggregateOption {
+	if release() == 1 {
+		return cqrsflow.ListVersion(1)
+	}
+
+	version, err := strconv.Atoi(os.Getenv(bank.ListVersionEnv))
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	return cqrsflow.ListVersion(version)
+}
+
 func main() {
 	parts := []cqrsflow.Part{
 		cqrsflow.Tenants(),
 		personaldata.Part(),
-		cqrsflow.Aggregate(accounts, cqrsflow.List("balance")),
-		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), cqrsflow.Deadline("closes_at", &bankv1.Close{})),
+		cqrsflow.Aggregate(accounts, cqrsflow.List("balance"), listVersion()),
+		cqrsflow.Aggregate(payouts, cqrsflow.Search("payer.name"), listVersion(),
+			cqrsflow.Deadline("closes_at", &bankv1.Close{})),
 		cqrsflow.Aggregate(cards), cqrsflow.Policies(policies),
 		projection.Part(statements()), cqrsflow.Query(statement),
 		payments(), bonuses(), webhooks(), contacts(), interest(), deposits(), credits(),

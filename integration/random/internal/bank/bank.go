@@ -35,6 +35,8 @@ const (
 	DefectsEnv = "BANK_DEFECTS"
 	// ClockEnv names a file. While the file exists, the clock is wrong by the duration in it, such as "-1h".
 	ClockEnv = "BANK_CLOCK"
+	// ListVersionEnv is the version of the lists in the second release.
+	ListVersionEnv = "BANK_LIST_VERSION"
 	// KeyedEnv is "true" if the boundary of the accounts and cards has a partition key.
 	KeyedEnv = "BANK_KEYED"
 	// WindowEnv is the age limit of the deduplication window, such as "4s". It is empty for the default.
