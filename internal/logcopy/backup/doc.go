@@ -47,4 +47,6 @@
 //
 // Events that are imported from another store ("foreign" events) take the same path after they are checked and sorted
 // (foreign.go). Their recorded times are raised where that is needed to keep the source's order (foreign_order.go).
+//
+// What has to be remembered for each stream is in a spill.Map, so that memory does not grow with the log.
 package backup

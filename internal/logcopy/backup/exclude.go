@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 )
 
 // Exclusions counts the effects of Options.WithoutTenants and Options.WithoutAggregates.
@@ -34,7 +35,7 @@ type excluder struct {
 	foundTenants, foundAggregates map[string]bool
 	// origins identifies the events in shared streams that a principal of an excluded tenant has caused. Reactions to
 	// these events inherit the correlation ID and the trace, so they must be anonymized, too.
-	origins map[string]bool
+	origins spill.Map[string]
 }
 
 func newExcluder(o Options) *excluder {
@@ -43,7 +44,6 @@ func newExcluder(o Options) *excluder {
 		aggregates:      o.WithoutAggregates,
 		foundTenants:    map[string]bool{},
 		foundAggregates: map[string]bool{},
-		origins:         map[string]bool{},
 	}
 }
 
@@ -172,7 +172,7 @@ func (x *excluder) anonymize(cmd *command) bool {
 
 // causedByTenant reports whether a principal or an event of an excluded tenant has led to a shared event.
 func (x *excluder) causedByTenant(e *event.Envelope) bool {
-	return x.principalOfTenant(e.Principal) || x.originInTenant(e.Origin) || x.origins[e.Origin]
+	return x.principalOfTenant(e.Principal) || x.originInTenant(e.Origin) || x.origins.Has(e.Origin)
 }
 
 // noteOrigins adds the events of a command to x.origins if a principal of an excluded tenant has sent the command
@@ -184,7 +184,7 @@ func (x *excluder) noteOrigins(c *command) {
 	}
 
 	for i := range c.events {
-		x.origins[c.events[i].ChainOrigin()] = true
+		x.origins.Set(c.events[i].ChainOrigin(), spill.Value{})
 	}
 }
 

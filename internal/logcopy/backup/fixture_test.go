@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
@@ -38,6 +39,8 @@ import (
 func TestMain(m *testing.M) {
 	maxEventsPerFile = 4
 	runBytes = 2000
+	mergeWidth = 2
+	spill.MemoryEntries = 2
 	batchBytes = 10_000
 	m.Run()
 }

@@ -5,53 +5,40 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"log/slog"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
-
-// runBytes is the approximate number of bytes of imported events that are sorted in memory at a time.
-var runBytes = 32 << 20
-
-// sortOverhead is the approximate memory, in bytes, that an event needs in the sorter besides its line.
-const sortOverhead = 400
 
 // maxProblems is the number of invalid lines that an error lists. Further lines are logged, so they need no memory.
 const maxProblems = 1000
 
-// sorter checks the events that are imported from another event store ("foreign" events). They may not fit into memory,
-// so the sorter sorts one portion at a time by sort key (foreign_order.go), and writes each portion to a temporary
-// file. Such a file is called a run.
+// sorter checks the events that are imported from another event store ("foreign" events). It sorts them by their sort
+// keys (foreign_order.go).
 type sorter struct {
 	*layout
 	logger *slog.Logger
 	report *ImportReport
 	// withoutTenants and withoutAggregates are the tenants and aggregate types that the restore leaves out.
 	withoutTenants, withoutAggregates []string
-	// streams contains the last event of each stream. The keys are hashes, so that ten million streams fit into memory.
-	// A collision is reported as a wrong version. It happens in about one of 400,000 imports of that size, and the next
-	// attempt uses another seed.
-	streams map[uint64]lastEvent
-	seed    maphash.Seed
+	// streams contains the lastEvent of each stream.
+	streams spill.Map[event.Address]
 	// positioned is true if the input has source positions. The first event determines this. It is nil until that event
 	// has been read.
 	positioned *bool
 	// highestKey is the highest sort key in the current file.
 	highestKey int64
 
-	// current collects the events of the command that is being read.
-	current command
-	// buffered contains the complete commands for the next run. bytes is their approximate size in memory.
-	buffered []*command
-	bytes    int
-	runs     []*run
+	// current collects the events of the command that is being read. currentBytes is their approximate size in memory.
+	current      command
+	currentBytes int
+	sorted       externalSort
 
 	// problems describes the first maxProblems invalid lines. problemCount counts all invalid lines.
 	problems     []string
@@ -64,20 +51,22 @@ type lastEvent struct {
 	sortKey int64
 }
 
+func (e lastEvent) value() spill.Value { return spill.Value{int64(e.version), e.sortKey} }
+
 // sortForeign checks all lines of the files, and sets the runs and the report. An error names each invalid line.
 func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 	r.Import = &ImportReport{}
 	eventSorter := &sorter{
-		layout:  &r.layout,
-		logger:  r.Logger,
-		report:  r.Import,
-		streams: map[uint64]lastEvent{},
-		seed:    maphash.MakeSeed(),
+		layout: &r.layout,
+		logger: r.Logger,
+		report: r.Import,
+		sorted: externalSort{compare: bySortKey},
 
 		withoutTenants:    r.WithoutTenants,
 		withoutAggregates: r.WithoutAggregates,
 	}
-	defer func() { r.runs = eventSorter.runs }() // also after an error, because their files must be closed
+	defer eventSorter.streams.Close()
+	defer func() { r.runs = eventSorter.sorted.runs }() // also after an error, because their files must be closed
 
 	for i, path := range files {
 		r.Progress("reading files", int64(i), int64(len(files)))
@@ -89,7 +78,7 @@ func (r *Restorer) sortForeign(ctx context.Context, files []string) error {
 	r.Progress("reading files", int64(len(files)), int64(len(files)))
 
 	if eventSorter.problemCount == 0 {
-		return eventSorter.flush()
+		return eventSorter.sorted.flush(ctx)
 	}
 
 	if more := eventSorter.problemCount - len(eventSorter.problems); more > 0 {
@@ -108,20 +97,17 @@ func (s *sorter) readFile(ctx context.Context, path string) error {
 	var fatal error
 	err := eachForeignLine(path, func(number int, text []byte) bool {
 		file.Lines++
-		if err := s.add(text); err != nil {
-			s.addProblem(fmt.Sprintf("%s, line %d: %v", path, number, err))
-			s.current = command{}
-		}
-
-		fatal = ctx.Err()
-		if fatal != nil {
+		problem := s.add(text)
+		if fatal = cmp.Or(ctx.Err(), s.streams.Err()); fatal != nil {
 			return false
 		}
 
-		if s.bytes >= runBytes {
-			fatal = s.flush()
+		if problem != nil {
+			s.addProblem(fmt.Sprintf("%s, line %d: %v", path, number, problem))
+			s.current = command{}
 		}
 
+		fatal = s.sorted.flushIfFull(ctx)
 		return fatal == nil
 	})
 	if fatal != nil {
@@ -189,7 +175,7 @@ func (s *sorter) add(text []byte) error {
 
 	s.truncateTimes(&envelope)
 	s.current.events = append(s.current.events, envelope)
-	s.bytes += len(text) + sortOverhead
+	s.currentBytes += len(text) + sortOverhead
 	if envelope.LastOfCommand {
 		s.endCommand()
 	}
@@ -224,15 +210,16 @@ func (s *sorter) eventOf(line *foreignLine) (event.Envelope, error) {
 }
 
 // streamKey returns the key of an event's stream in s.streams.
-func (s *sorter) streamKey(e *event.Envelope) uint64 {
+func (s *sorter) streamKey(e *event.Envelope) event.Address {
 	a, _ := s.address(e.Address()) // layout.place reports the error
-	return maphash.Comparable(s.seed, a)
+	return a
 }
 
 // advance records the version of an event, and returns the previous event of its stream.
 func (s *sorter) advance(e *event.Envelope) lastEvent {
 	key := s.streamKey(e)
-	previous, known := s.streams[key]
+	value, known := s.streams.Get(key)
+	previous := lastEvent{version: event.Version(value[0]), sortKey: value[1]}
 	if !known {
 		previous.sortKey = math.MinInt64
 	}
@@ -242,7 +229,7 @@ func (s *sorter) advance(e *event.Envelope) lastEvent {
 		version = previous.version + 1
 	}
 
-	s.streams[key] = lastEvent{version: version, sortKey: previous.sortKey}
+	s.streams.Set(key, lastEvent{version: version, sortKey: previous.sortKey}.value())
 	return previous
 }
 
@@ -286,7 +273,7 @@ func (s *sorter) endCommand() {
 	key := slices.MaxFunc(events, func(a, b event.Envelope) int { return cmp.Compare(a.Offset, b.Offset) }).Offset
 	for i := range events {
 		events[i].Offset = key
-		s.streams[s.streamKey(&events[i])] = lastEvent{version: events[i].Version, sortKey: key}
+		s.streams.Set(s.streamKey(&events[i]), lastEvent{version: events[i].Version, sortKey: key}.value())
 	}
 
 	if key < s.highestKey && !*s.positioned {
@@ -295,37 +282,10 @@ func (s *sorter) endCommand() {
 
 	s.highestKey = max(s.highestKey, key)
 
-	s.buffered = append(s.buffered, &command{events: events})
+	if s.problemCount == 0 { // Otherwise nothing will be imported.
+		s.sorted.add(&command{events: events}, s.currentBytes)
+	}
+
+	s.currentBytes = 0
 	s.current = command{}
-}
-
-// flush sorts the buffered commands and writes them as a run. If any line was invalid, nothing will be imported, so
-// flush discards the commands instead.
-func (s *sorter) flush() error {
-	commands := s.buffered
-	s.buffered = nil
-	s.bytes = 0
-	if s.problemCount > 0 {
-		return nil
-	}
-
-	slices.SortStableFunc(commands, bySortKey)
-	out, err := os.CreateTemp("", "cqrsflow-restore-*.jsonl.zst")
-	if err != nil {
-		return err
-	}
-
-	s.runs = append(s.runs, &run{sorted: out})
-	// Unlink the file now, so that it disappears even after a crash. On systems that cannot remove an open file,
-	// Restorer.Close removes it.
-	_ = os.Remove(out.Name())
-
-	w := newFileWriter(out, "")
-	for _, c := range commands {
-		if err := w.write(c); err != nil {
-			return err
-		}
-	}
-
-	return w.zip.Close()
 }

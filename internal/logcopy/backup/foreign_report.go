@@ -1,16 +1,10 @@
 package backup
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // ImportReport describes an import of another store's events, for a comparison with that store.
@@ -30,7 +24,8 @@ type ImportReport struct {
 	Raised         RaisedTimes `json:"raisedTimes"`
 	// Duplicates are the violations of unique constraints in the states after the last event.
 	Duplicates []Duplicate `json:"duplicates,omitempty"`
-	// Unchecked contains an error for each stream with unique fields whose state could not be computed.
+	// Unchecked contains an error for each stream with unique fields whose state could not be computed. After 1,000
+	// errors, a last entry has the number of the others.
 	Unchecked []string `json:"unchecked,omitempty"`
 }
 
@@ -65,106 +60,4 @@ func (r *RaisedTimes) add(e *event.Envelope, increase time.Duration) {
 type Duplicate struct {
 	Field   string   `json:"field"`
 	Streams []string `json:"streams"`
-}
-
-// importSurvey counts the imported streams and events. For aggregate types with unique fields, it also computes the
-// state of each stream, to find duplicate values.
-type importSurvey struct {
-	types   map[string]*aggregates.Type
-	streams map[string]int64
-	events  map[string]int64
-	states  map[event.Address]any
-	// failed contains the error of each stream whose state could not be computed.
-	failed map[event.Address]string
-}
-
-func newImportSurvey(types map[string]*aggregates.Type) *importSurvey {
-	return &importSurvey{
-		types:   types,
-		streams: map[string]int64{},
-		events:  map[string]int64{},
-		states:  map[event.Address]any{},
-		failed:  map[event.Address]string{},
-	}
-}
-
-// add counts and applies the events of one command, in their restored form.
-func (s *importSurvey) add(placed []event.Envelope) {
-	for i := range placed {
-		envelope := &placed[i]
-		s.events[envelope.Type]++
-		if envelope.Version == 1 {
-			s.streams[envelope.Aggregate]++
-		}
-
-		aggregate := s.types[envelope.Aggregate]
-		stream := envelope.Address()
-		if len(aggregate.Unique) == 0 || s.failed[stream] != "" {
-			continue
-		}
-
-		if err := s.fold(aggregate, envelope); err != nil {
-			s.failed[stream] = fmt.Sprintf("%s, version %d: %v", stream, envelope.Version, err)
-			delete(s.states, stream)
-		}
-	}
-}
-
-// fold applies an event to the state of its stream.
-func (s *importSurvey) fold(aggregate *aggregates.Type, envelope *event.Envelope) (err error) {
-	defer func() { // the application's handlers may not expect another store's data
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the handler of %s panicked: %v", envelope.Type, reason)
-		}
-	}()
-
-	if personal.IsEncrypted(envelope.Data) {
-		return errors.New("its personal fields are encrypted")
-	}
-
-	state, known := s.states[envelope.Address()]
-	if !known {
-		state = aggregate.Initial()
-	}
-
-	s.states[envelope.Address()], err = aggregate.Replay(state, envelope)
-	return err
-}
-
-// complete adds the results to a report.
-func (s *importSurvey) complete(report *ImportReport) {
-	report.Streams = s.streams
-	report.Events = s.events
-	report.Unchecked = slices.Sorted(maps.Values(s.failed))
-	report.Duplicates = s.duplicates()
-}
-
-// duplicates returns the unique values that occur in more than one stream, in a deterministic order.
-func (s *importSurvey) duplicates() []Duplicate {
-	type value struct {
-		// recordKey is the scope of the constraint: the tenant, and the partition key if there is one.
-		recordKey, aggregate string
-		claim                aggregates.Claim
-	}
-	holders := map[value][]string{}
-	for stream, state := range s.states {
-		typ := s.types[stream.Aggregate]
-		for claim := range typ.Claims(state) {
-			v := value{typ.RecordKey(stream), stream.Aggregate, claim}
-			holders[v] = append(holders[v], stream.String())
-		}
-	}
-
-	var all []Duplicate
-	for v, streams := range holders {
-		if len(streams) > 1 {
-			slices.Sort(streams)
-			all = append(all, Duplicate{Field: v.claim.Field, Streams: streams})
-		}
-	}
-
-	slices.SortFunc(all, func(a, b Duplicate) int {
-		return cmp.Or(slices.Compare(a.Streams, b.Streams), cmp.Compare(a.Field, b.Field))
-	})
-	return all
 }

@@ -7,10 +7,10 @@ import (
 	"io"
 	"iter"
 	"math"
-	"os"
 	"path/filepath"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 )
 
 // run is a sequence of files whose commands are in order: the files of a former partition, or a sorted portion of
@@ -22,9 +22,8 @@ type run struct {
 	// isKeyed is true if the log was a keyed boundary.
 	isKeyed bool
 	paths   []string
-	// sorted replaces paths for another store's events. The file is already unlinked, so it disappears when the process
-	// ends, even after a crash.
-	sorted *os.File
+	// sorted replaces paths for another store's events.
+	sorted *spill.File
 }
 
 // eachLine calls f with the lines of all files of the run, in order.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -139,14 +138,7 @@ func NewRestorer(s System, o Options) *Restorer {
 
 // Close removes the Restorer's temporary files, and closes its connections. It may be called more than once.
 func (r *Restorer) Close() {
-	for _, run := range r.runs {
-		if run.sorted != nil {
-			// The file's content is no longer needed, so errors do not matter.
-			_ = run.sorted.Close()
-			_ = os.Remove(run.sorted.Name())
-		}
-	}
-
+	discardRuns(r.runs)
 	r.runs = nil
 	if r.keys != nil {
 		r.keys.Close()
@@ -361,8 +353,13 @@ func (r *Restorer) eachRestoredCommand(
 	visit func(cmd *command, placed []event.Envelope) error,
 ) error {
 	r.commandCounts = map[event.Position]int64{}
+	defer exclusions.origins.Close()
 	return r.eachCommand(func(cmd *command) (err error) {
-		if !exclusions.apply(cmd) {
+		isRestored := exclusions.apply(cmd)
+		if err := exclusions.origins.Err(); err != nil {
+			return err
+		}
+		if !isRestored {
 			return ctx.Err()
 		}
 
@@ -414,6 +411,7 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 	r.want = map[event.Position]tally{}
 	var buf []byte
 	survey := newImportSurvey(r.types)
+	defer survey.close()
 	tenantAssigned := false
 	excluded := newExcluder(r.Options)
 	for _, name := range r.Program.Removed { // The backup may have left such a type out already.
@@ -444,7 +442,7 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 
 		r.want[partition] = want
 		if r.Import != nil {
-			survey.add(placed)
+			return survey.add(ctx, placed)
 		}
 
 		return nil
@@ -469,7 +467,9 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 
 	r.Exclusions = excluded.Exclusions
 	if r.Import != nil {
-		survey.complete(r.Import)
+		if err := survey.complete(ctx, r.Import); err != nil {
+			return "", err
+		}
 	}
 
 	return r.computePlanChecksum(), nil

@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"strconv"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -26,8 +26,8 @@ type sequence struct {
 	at event.Position
 	// isKeyed is true if the log is a keyed boundary.
 	isKeyed bool
-	// versions contains the last version of each stream. Its keys are hashes, so that millions fit into memory.
-	versions map[[2]uint64]event.Version
+	// versions contains the last version of each stream.
+	versions spill.Map[event.Address]
 	events   int64
 	// nextOffset is the lowest offset that the next event may have.
 	nextOffset int64
@@ -39,10 +39,6 @@ type sequence struct {
 	commandBytes int64
 	// These are the sizes, in bytes, of the largest command, line and zstd window so far. See mergeMemory.
 	largestCommand, largestLine, largestWindow int64
-}
-
-func newSequence(v *verifier, at event.Position) *sequence {
-	return &sequence{verifier: v, at: at, versions: map[[2]uint64]event.Version{}}
 }
 
 // mergeMemory returns the maximum memory, in bytes, that the partition needs while a restore merges it with the others.
@@ -201,8 +197,8 @@ func (s *sequence) addEventless(l *line) error {
 // addEvent checks the version, the offset and the data of an event.
 func (s *sequence) addEvent(e *event.Envelope) error {
 	stream := e.Address()
-	key := [2]uint64{maphash.Comparable(s.seeds[0], stream), maphash.Comparable(s.seeds[1], stream)}
-	if next := s.versions[key] + 1; e.Version != next {
+	last, _ := s.versions.Get(stream)
+	if next := event.Version(last[0]) + 1; e.Version != next {
 		return fmt.Errorf("it has version %d of %s, but the next version is %d: a line is missing, repeated or moved",
 			e.Version, stream, next)
 	}
@@ -211,7 +207,7 @@ func (s *sequence) addEvent(e *event.Envelope) error {
 		return fmt.Errorf("it has offset %d after offset %d: a line is repeated or moved", e.Offset, s.nextOffset-1)
 	}
 
-	s.versions[key] = e.Version
+	s.versions.Set(stream, spill.Value{int64(e.Version)})
 	s.nextOffset = e.Offset + 1
 	s.events++
 	return s.checkData(e)

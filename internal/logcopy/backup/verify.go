@@ -2,10 +2,10 @@ package backup
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"path/filepath"
 
@@ -35,8 +35,7 @@ const (
 	eventOverhead = 1 << 10
 )
 
-// verifier checks the lines of a backup. It keeps only one line in memory at a time, together with the versions of the
-// streams of one partition.
+// verifier checks the lines of a backup. It keeps only one line in memory at a time.
 type verifier struct {
 	types      map[string]*aggregates.Type
 	eventBytes int
@@ -47,11 +46,7 @@ type verifier struct {
 	// mergeLimit is the memory that a restore may need for all partitions, and mergeBytes is the memory that the
 	// partitions checked so far need.
 	mergeLimit, mergeBytes int64
-	// seeds are for the two hashes that identify a stream in sequence.versions.
-	seeds [2]maphash.Seed
 }
-
-func newSeeds() [2]maphash.Seed { return [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()} }
 
 // verify checks the checksums of all files, and then that their lines form a log that a processor could have written.
 // If the application does not define the type of an event, only the event's envelope is checked.
@@ -61,7 +56,6 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 		eventBytes: int(s.Settings.Processor.EventBytes),
 		logs:       map[string]string{},
 		mergeLimit: max(minMergeLimit, mergeLimitInEvents*int64(s.Settings.Processor.EventBytes)),
-		seeds:      newSeeds(),
 	}
 
 	history := map[event.Position][]partitionInIncrement{}
@@ -111,13 +105,13 @@ type partitionInIncrement struct {
 
 // checkPartition checks the lines of one partition through all increments.
 func (v *verifier) checkPartition(ctx context.Context, increments []partitionInIncrement) error {
-	seq := newSequence(v, increments[0].at(0))
-	seq.isKeyed = increments[0].Keyed
+	seq := &sequence{verifier: v, at: increments[0].at(0), isKeyed: increments[0].Keyed}
+	defer seq.versions.Close()
 	for _, partition := range increments {
 		for _, f := range partition.Files {
 			err := seq.checkFile(ctx, filepath.Join(partition.dir, f.Name), f)
-			if ctx.Err() != nil {
-				return ctx.Err()
+			if err := cmp.Or(ctx.Err(), seq.versions.Err()); err != nil { // The backup may be intact.
+				return err
 			}
 			if err != nil {
 				return damagedError(partition.number, err)

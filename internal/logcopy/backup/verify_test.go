@@ -210,8 +210,8 @@ func TestAHugeLineIsRejectedInBoundedMemory(t *testing.T) {
 func TestAnEndlessCommandIsRejected(t *testing.T) {
 	t.Parallel()
 	v := &verifier{partitions: map[string]int32{"purse": 1}, logs: map[string]string{}, mergeLimit: 100 << 10}
-	v.seeds = newSeeds()
-	s := newSequence(v, event.Position{Aggregate: "purse"})
+	s := &sequence{verifier: v, at: event.Position{Aggregate: "purse"}}
+	defer s.versions.Close()
 
 	const format = `{"type":"x","subject":"purse/a","streamversion":%[1]d,"offset":%[1]d,` +
 		`"recordedtime":"2020-01-01T00:00:00Z","continued":true}`

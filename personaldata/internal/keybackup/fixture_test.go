@@ -32,6 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embeddedkafka "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -76,6 +77,7 @@ var programs = map[string][]cqrsflow.Part{
 }
 
 func TestMain(m *testing.M) {
+	spill.MemoryEntries = 2 // so that the tests use temporary files
 	if name := os.Getenv(programVariable); name != "" {
 		cli.Main(append(programs[name], personaldata.Part(), embedded.Part())...)
 	}

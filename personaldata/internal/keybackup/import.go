@@ -57,13 +57,13 @@ func (s source) eachRow(ctx context.Context, visit func(keystore.Row) error) err
 	return nil
 }
 
-// check reads the whole file, and checks that the wrapping keys open all keys to import. It returns the sorted IDs of
-// these keys. wrapper is nil if no wrapping key is configured.
-func (s source) check(ctx context.Context, wrapper *keystore.Wrapper) (ids []encryption.KeyID, err error) {
+// check reads the whole file, and checks that the wrapping keys open all keys to import. It calls visit with the IDs
+// of these keys. wrapper is nil if no wrapping key is configured.
+func (s source) check(ctx context.Context, wrapper *keystore.Wrapper, visit func(encryption.KeyID)) error {
 	// A damaged file is reported as such, so the first problem with a key is kept until the checksum has been read.
 	var problem error
-	err = s.eachRow(ctx, func(row keystore.Row) error {
-		ids = append(ids, row.ID)
+	err := s.eachRow(ctx, func(row keystore.Row) error {
+		visit(row.ID)
 		if problem == nil && row.IsLive() {
 			problem = s.checkKey(&row, wrapper)
 		}
@@ -71,10 +71,10 @@ func (s source) check(ctx context.Context, wrapper *keystore.Wrapper) (ids []enc
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 
-	return ids, problem
+	return problem
 }
 
 // checkKey checks that a live key can be unwrapped.
@@ -184,7 +184,7 @@ func Import(
 	}
 
 	keys := source{File: file, place: func(a event.Address) (event.Address, bool) { return a, true }}
-	if _, err := keys.check(ctx, store.Wrapper()); err != nil {
+	if err := keys.check(ctx, store.Wrapper(), func(encryption.KeyID) {}); err != nil {
 		return Imported{}, err
 	}
 

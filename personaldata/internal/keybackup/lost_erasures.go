@@ -1,13 +1,14 @@
 package keybackup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
@@ -44,24 +45,37 @@ func (l laterErasures) addTo(batch *keystore.Erasures, events []*event.Envelope)
 	return nil
 }
 
+// lastErasures contains the time of the last Forgotten event of streams, by their addresses without a boundary.
+type lastErasures struct{ spill.Map[event.Address] }
+
+func (l *lastErasures) add(forgotten *event.Envelope) {
+	stream := event.Address{Tenant: forgotten.Tenant, Aggregate: forgotten.Aggregate, Stream: forgotten.Stream}
+	l.Set(stream, spill.Value{forgotten.RecordedTime.UnixMicro()})
+}
+
+// covers reports whether a stream has a Forgotten event at or after a time.
+func (l *lastErasures) covers(stream event.Address, erasedAt time.Time) bool {
+	last, found := l.Get(stream)
+	return found && erasedAt.UnixMicro() <= last[0]
+}
+
 // Recovered implements app.Feature.Recovered.
 func Recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, err error) {
 	if err := keystore.Migrate(ctx, system.Settings.Postgres.Database(), namesOf(system)); err != nil {
 		return nil, err
 	}
 
-	return recordLostErasures(ctx, system, loss.Since, nil, nil)
+	return recordLostErasures(ctx, system, loss.Since, nil, &lastErasures{})
 }
 
 // recordLostErasures makes the command processors repeat the erasures that happened at or after a time, and those of
-// further Forgotten events. It returns a sentence for the operator unless the log is known to have them all. inLog
-// contains the time of the last Forgotten event of streams in the log, by their addresses without a boundary.
+// further Forgotten events. It returns a sentence for the operator unless inLog has them all.
 func recordLostErasures(
 	ctx context.Context,
 	system app.BackupSystem,
 	since time.Time,
 	forgotten []*event.Envelope,
-	inLog map[event.Address]time.Time,
+	inLog *lastErasures,
 ) (notes []string, err error) {
 	var further keystore.Erasures
 	for _, e := range forgotten {
@@ -72,20 +86,23 @@ func recordLostErasures(
 
 	since = since.Add(-wire.MaxClockSkew) // the erasures have the times of other machines
 	database := system.Settings.Postgres.Database()
-	streams, err := keystore.RecordLostErasures(ctx, database, namesOf(system), since, &further)
-	if err != nil {
+	lacking := 0
+	countLacking := func(stream event.Address, erasedAt time.Time) {
+		if !inLog.covers(stream, erasedAt) {
+			lacking++
+		}
+	}
+	err = keystore.RecordLostErasures(ctx, database, namesOf(system), since, &further, countLacking)
+	if err := cmp.Or(err, inLog.Err()); err != nil {
 		return nil, err
 	}
-
-	isInLog := func(stream event.Address, erasedAt time.Time) bool { return !erasedAt.After(inLog[stream]) }
-	maps.DeleteFunc(streams, isInLog)
-	if len(streams) == 0 {
+	if lacking == 0 {
 		return nil, nil
 	}
 
 	note := fmt.Sprintf("%d streams have erasures that the log may lack. Repeat these erasures, so that all "+
 		"consumers get their Forgotten events. If inbound topics, reactors, subscribers or schedules derive the "+
-		"erased data again, it is erased at once.", len(streams))
+		"erased data again, it is erased at once.", lacking)
 	if system.Program.StoresForeignRecords() {
 		note += " The stored records of inbound topics are clear text until they are processed or dropped."
 	}

@@ -1,13 +1,13 @@
 package keybackup
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
@@ -17,8 +17,8 @@ import (
 // missingKeys counts the keys that events need, but that are neither in a key file nor in PostgreSQL. An erased or lost
 // key is not missing.
 type missingKeys struct {
-	// inFile contains the sorted IDs of the key file, which take 16 MB for a million keys.
-	inFile []encryption.KeyID
+	// inFile contains the IDs of the key file. Whoever fills it must close it.
+	inFile spill.Map[encryption.KeyID]
 	// table is nil if PostgreSQL is not searched.
 	table *keystore.Reader
 	// pending contains the keys that are not in the file, and have not been looked up in PostgreSQL yet.
@@ -29,6 +29,9 @@ type missingKeys struct {
 	first keystore.Row
 }
 
+// addToFile notes that the key file has a key.
+func (m *missingKeys) addToFile(id encryption.KeyID) { m.inFile.Set(id, spill.Value{}) }
+
 // add looks for the keys of an event.
 func (m *missingKeys) add(ctx context.Context, e *event.Envelope) error {
 	body, err := parseBody(e)
@@ -36,9 +39,8 @@ func (m *missingKeys) add(ctx context.Context, e *event.Envelope) error {
 		return err
 	}
 
-	compare := func(a, b encryption.KeyID) int { return bytes.Compare(a[:], b[:]) }
 	for _, ciphertext := range body.Subjects {
-		if _, found := slices.BinarySearchFunc(m.inFile, ciphertext.KeyID, compare); !found {
+		if !m.inFile.Has(ciphertext.KeyID) {
 			m.pending = append(m.pending, keystore.LostRow(ciphertext.KeyID, ciphertext.Subject, e))
 		}
 	}
@@ -52,6 +54,10 @@ func (m *missingKeys) add(ctx context.Context, e *event.Envelope) error {
 
 // flush looks up the pending keys. Call it after the last event.
 func (m *missingKeys) flush(ctx context.Context) (err error) {
+	if err := m.inFile.Err(); err != nil {
+		return err
+	}
+
 	var known map[encryption.KeyID]bool
 	if m.table != nil {
 		if known, err = m.table.Known(ctx, idsOf(m.pending)); err != nil {
@@ -120,13 +126,14 @@ func Verify(ctx context.Context, path string, events app.Events) (app.KeyFile, e
 	defer file.Close()
 
 	var missing missingKeys
+	defer missing.inFile.Close()
 	for row, err := range file.Rows {
 		if err != nil {
 			return described, err
 		}
 
 		count(&described, &row)
-		missing.inFile = append(missing.inFile, row.ID)
+		missing.addToFile(row.ID)
 	}
 
 	if err := events(func(e *event.Envelope) error { return missing.add(ctx, e) }); err != nil {

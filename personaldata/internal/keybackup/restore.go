@@ -1,9 +1,9 @@
 package keybackup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -35,15 +35,14 @@ type restorer struct {
 	// from is the input of the restore, and later indexes its field LaterErasures.
 	from  app.KeySource
 	later laterErasures
-	// forgottenAt contains the time of the last Forgotten event of each restored stream that has one.
-	forgottenAt map[event.Address]time.Time
+	// forgotten describes the restored events.
+	forgotten lastErasures
 }
 
 // Restore implements app.KeyBackup.Restore.
 func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyRestorer, err error) {
 	r := &restorer{Target: target, keys: source{place: from.Place}, migration: newMigration(target.BackupSystem)}
 	r.from = from
-	r.forgottenAt = map[event.Address]time.Time{}
 	r.later = newLaterErasures(from.LaterErasures)
 	if from.Path != "" {
 		if r.keys.File, err = keyfile.Open(from.Path); err != nil {
@@ -62,6 +61,7 @@ func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyR
 // check checks the wrapping keys, the key file and the events, in this order.
 func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
 	var missing missingKeys
+	defer missing.inFile.Close()
 	if r.Settings.Has("postgres.url") {
 		if missing.table, err = newReader(ctx, r.BackupSystem); err != nil {
 			return err
@@ -74,7 +74,7 @@ func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
 	}
 
 	if r.keys.File != nil {
-		if missing.inFile, err = r.keys.check(ctx, r.Wrapper); err != nil {
+		if err := r.keys.check(ctx, r.Wrapper, missing.addToFile); err != nil {
 			return err
 		}
 	}
@@ -85,12 +85,12 @@ func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
 		}
 
 		if e.Type == personal.ForgottenType {
-			r.forgottenAt[event.Address{Tenant: e.Tenant, Aggregate: e.Aggregate, Stream: e.Stream}] = e.RecordedTime
+			r.forgotten.add(e)
 		}
 
 		return r.migration.check(e)
 	})
-	if err != nil {
+	if err := cmp.Or(err, r.forgotten.Err()); err != nil {
 		return err
 	}
 
@@ -157,7 +157,7 @@ func (r *restorer) Import(ctx context.Context) (notes []string, err error) {
 		return nil, nil
 	}
 
-	return recordLostErasures(ctx, r.BackupSystem, r.from.Taken, r.from.LaterErasures, r.forgottenAt)
+	return recordLostErasures(ctx, r.BackupSystem, r.from.Taken, r.from.LaterErasures, &r.forgotten)
 }
 
 // Prepare implements app.KeyRestorer.
@@ -200,6 +200,7 @@ func (r *restorer) Prepare(ctx context.Context, events []*event.Envelope) error 
 
 // Close implements app.KeyRestorer.
 func (r *restorer) Close() {
+	r.forgotten.Close()
 	if r.keys.File != nil {
 		r.keys.Close()
 	}

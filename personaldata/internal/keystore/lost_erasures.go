@@ -17,18 +17,18 @@ func lostErasuresTable(names pgschema.Names) string {
 }
 
 // RecordLostErasures records the erasures that the log may lack: those of the keys that were erased at or after a time,
-// and further Forgotten events. It returns the time of the last such erasure of each stream, by the stream's address
-// without a boundary. It can be repeated. The tables must exist.
+// and further Forgotten events. It calls visit with the time of the last such erasure of each stream, whose address
+// has no boundary. It can be repeated. The tables must exist.
 func RecordLostErasures(
 	ctx context.Context, database pgschema.Database, names pgschema.Names, since time.Time, further *Erasures,
-) (map[event.Address]time.Time, error) {
+	visit func(stream event.Address, erasedAt time.Time),
+) error {
 	conn, err := database.Connect(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { _ = conn.Close(ctx) }()
 
-	latest := map[event.Address]time.Time{}
 	var batch pgx.Batch
 	batch.Queue(Durable)
 	batch.Queue(`
@@ -48,13 +48,13 @@ func RecordLostErasures(
 		var erasedAt time.Time
 		columns := []any{&stream.Tenant, &stream.Aggregate, &stream.Stream, &erasedAt}
 		_, err := pgx.ForEachRow(rows, columns, func() error {
-			latest[stream] = erasedAt
+			visit(stream, erasedAt)
 			return nil
 		})
 		return err
 	})
 	err = conn.SendBatch(ctx, &batch).Close()
-	return latest, readstore.StoreError(ctx, "record the erasures that the log lacks", err)
+	return readstore.StoreError(ctx, "record the erasures that the log lacks", err)
 }
 
 // LostErasures returns the erasures that RecordLostErasures has recorded.
