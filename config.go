@@ -102,6 +102,10 @@ type Config struct {
 	// default is 30 days, or no limit with the embedded Kafka. Aggregates with personal fields have at most 7 days.
 	// Events are always kept.
 	CommandRetention time.Duration `key:"command_retention"`
+	// RejectionRetention is how long the history keeps the outcomes of commands that appended no events, such as
+	// rejections and denials: at least 24 h and Processor.DedupAge, or negative for no limit. The default is 90 days,
+	// or no limit with embedded servers.
+	RejectionRetention time.Duration `key:"history.rejection_retention"`
 	// SchemaRegistry configures an optional schema registry.
 	SchemaRegistry SchemaRegistryConfig
 

@@ -145,6 +145,7 @@ func (p *Process) startProjections(context.Context) error {
 		return pgstore.Migrate(ctx, database)
 	})
 
+	p.Group.Go(lifecycle.Intake, "expiry of outcomes", p.expireOutcomes)
 	p.Group.Task(lifecycle.Intake, "removed read models", p.consumers.WithdrawRemoved)
 	return nil
 }

@@ -63,6 +63,13 @@ func (s *Settings) check(errs *problems) {
 	if retention := s.Topology.CommandRetention; retention >= 0 && retention < minRetention {
 		errs.add("command_retention is %v: it must be at least 24h, or negative for no limit", retention)
 	}
+
+	// A caller who may still repeat a command must also be able to look up its outcome.
+	least := max(minRetention, s.Processor.DedupAge)
+	if retention := s.History.RejectionRetention; retention >= 0 && retention < least {
+		errs.add("history.rejection_retention is %v: it must be at least 24h and processor.dedup_age, or negative "+
+			"for no limit", retention)
+	}
 }
 
 // RunningRoles returns the roles of this process.

@@ -235,6 +235,14 @@ func TestErrors(t *testing.T) {
 			Input{Flags: map[string]string{"command-retention": "1h"}},
 			[]string{"command_retention is 1h0m0s: it must be at least 24h"},
 		},
+		"no retention of rejections": {
+			Input{Flags: map[string]string{"history-rejection-retention": "0s"}},
+			[]string{"history.rejection_retention is 0s: it must be at least 24h"},
+		},
+		"rejections expire within the deduplication window": {
+			Input{Flags: map[string]string{"history-rejection-retention": "48h", "processor-dedup-age": "72h"}},
+			[]string{"history.rejection_retention is 48h0m0s", "processor.dedup_age"},
+		},
 		"zero replication": {Input{Flags: map[string]string{"replication": "0"}}, []string{"replication is 0"}},
 		"path with ~":      {Input{Flags: map[string]string{"data": "~/x"}}, []string{"--data", "write $HOME"}},
 		"half of mTLS": {

@@ -34,6 +34,7 @@ type Settings struct {
 	Principals Principals `title:"Principals" about:"Signatures that prove the sender of a command. See docs/guides/policies.md."`
 	Policies   Policies   `title:"Policies" about:"Authorization of commands and queries. See docs/guides/policies.md."`
 	Processor  Processor  `title:"Command processor" about:"The role 'command', which decides commands and appends their events."`
+	History    History    `title:"History" about:"The built-in read model with all events and outcomes, which the role 'project' writes."`
 
 	schema *Schema
 	// values contains the struct of each section of the schema.
@@ -146,6 +147,11 @@ type Processor struct {
 	Reject         []string      `key:"processor.reject" help:"Commands to reject without running the aggregate, because it hangs or crashes on them. An entry is a position as shown in log messages (order/3@17), a stream (order/o-1) or a command type (order.v1.PayOrder)."`
 	EventBytes     Size          `key:"processor.event_bytes" default:"900KiB" min:"1KiB" max:"100MiB" help:"Maximum size of an event; the brokers' message.max.bytes must be larger."`
 	CacheBytes     Size          `key:"processor.cache_bytes" default:"128MiB" min:"2MiB" max:"1024GiB" help:"Memory for caches: half for decoded states, and half for reads from the local stores of all partitions. Write buffers use another 16 MiB for each partition that has been busy, and up to 32 MiB if the disk falls behind."`
+}
+
+// History configures the read model "history".
+type History struct {
+	RejectionRetention time.Duration `key:"history.rejection_retention" default:"2160h" dev:"-1s" help:"How long the history keeps the outcomes of commands that appended no events, such as rejections and denials: at least 24h and processor.dedup_age, or negative for no limit. Events and their outcomes are always kept."`
 }
 
 // The names of the core's roles, as in the setting "roles".

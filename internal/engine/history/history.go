@@ -71,6 +71,7 @@ func (Model) Views() map[string]string {
 // Indexes returns the indexes for readers. Events are indexed by command, correlation ID and origin, and events of
 // transactions also by target. Outcomes without events are indexed by stream and command. Unsuccessful outcomes, whose
 // "kind" column is greater than 1, are also indexed by command ID alone, correlation ID and origin.
+// DeleteExpired uses the index by age.
 func (Model) Indexes() map[string]string {
 	return map[string]string{
 		"events_causation":   "events (causation_id)",
@@ -79,6 +80,7 @@ func (Model) Indexes() map[string]string {
 		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
 		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
 		"eventless_command":  "eventless (aggregate, stream, tenant, command_id)",
+		"eventless_age":      "eventless (recorded_time)",
 		"eventless_id":       "eventless (command_id) WHERE kind > 1",
 		"eventless_refused":  "eventless (correlation_id COLLATE \"C\") WHERE kind > 1 AND correlation_id IS NOT NULL",
 	}

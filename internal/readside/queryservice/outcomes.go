@@ -23,7 +23,7 @@ import (
 // the outcome.
 const LookupTimeout = time.Second
 
-// ErrNoOutcome means that a command has no outcome yet, or none that the caller may see.
+// ErrNoOutcome means that a command has no outcome yet, an expired one, or none that the caller may see.
 var ErrNoOutcome = fmt.Errorf("%w: the command has no outcome", event.ErrNotFound)
 
 // OutcomesQuery selects a page of the outcomes of a stream's commands, latest first.

@@ -120,7 +120,7 @@ var ProblemKinds = []ProblemKind{
 	{CodeNotFound, 404, "Not found", "The ID or the path does not exist."},
 	{CodeUnknownAggregate, 404, "Unknown aggregate", "No aggregate type has that name."},
 	{CodeUnknownCommand, 404, "Unknown command", "The aggregate type has no public command of that name."},
-	{CodeCommandNotFound, 404, "Command not found", "The command is unknown, or it has no outcome yet."},
+	{CodeCommandNotFound, 404, "Command not found", "The command is unknown, or its outcome is pending or expired."},
 	{CodeNotYet, 404, "Not yet", "The aggregate exists, but not at the requested version or time."},
 	{
 		CodeMethod,
@@ -295,7 +295,7 @@ func ProblemOf(err error) *Problem {
 	case errors.As(err, &search):
 		return NewProblem(CodeMalformed, search.Message, event.FieldError{Field: "q", Message: search.Message})
 	case errors.Is(err, queryservice.ErrNoOutcome):
-		return NewProblem(CodeCommandNotFound, "The command is unknown, or it has no outcome yet.")
+		return NewProblem(CodeCommandNotFound, "The command is unknown, or its outcome is pending or expired.")
 	case errors.As(err, &tooLarge):
 		return TooLarge(tooLarge.Limit)
 	case errors.As(err, &badSort):
