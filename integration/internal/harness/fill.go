@@ -35,7 +35,8 @@ const (
 // Fill writes the log that a processor would have written for the given number of orders, each placed and then paid.
 // partitions must be the number of partitions of the topics. The order aggregate's Decide creates the events. Fill does
 // not write the processor's local stores, which would take longer than everything else. No processor may be running.
-func (s *System) Fill(t *testing.T, partitions, orders int) {
+// producing contains further options of the Kafka clients.
+func (s *System) Fill(t *testing.T, partitions, orders int, producing ...kgo.Opt) {
 	t.Helper()
 	typ, ok := shoptest.Lookup("order")
 	if !ok {
@@ -43,7 +44,7 @@ func (s *System) Fill(t *testing.T, partitions, orders int) {
 	}
 
 	topics := topology.TopicsOf(s.Prefix, typ.Name)
-	opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	opts := append([]kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner())}, producing...)
 	group, ctx := errgroup.WithContext(t.Context())
 	decided := kadm.Offsets{}
 	writers := make([]*writer, partitions)

@@ -25,6 +25,8 @@ type Feed struct {
 	log                 *slog.Logger
 	// shared is true for a feed from NewFeed, and false for the private feed of a runner.
 	shared bool
+	// isOrdered is true for the private feed of an ordered runner.
+	isOrdered bool
 	// awaitMemory waits until there is memory for more records. It returns the maximum number of records to poll, or 0
 	// for no limit.
 	awaitMemory func(context.Context) int
@@ -251,6 +253,13 @@ func (f *fetcher) adjust(wanted map[partitionKey]*cursor) bool {
 	return true
 }
 
+// An ordered runner needs some records of every partition, not many records of one. So its partitions get equal parts
+// of a fetch. The parts are not smaller than necessary, because each fetch from tiered storage is slow.
+const (
+	orderedFetchBytes        = 512 << 10
+	minOrderedPartitionBytes = 32 << 10
+)
+
 // connect creates the client, and reports whether that succeeded.
 func (f *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 	from := map[string]map[int32]kgo.Offset{}
@@ -271,6 +280,11 @@ func (f *fetcher) connect(wanted map[partitionKey]*cursor) bool {
 	}
 
 	options := append(slices.Clip(f.options), kgo.ConsumePartitions(from))
+	if f.isOrdered {
+		partitionBytes := max(orderedFetchBytes/max(len(wanted), 1), minOrderedPartitionBytes)
+		options = append(options, kgo.FetchMaxPartitionBytes(int32(partitionBytes)))
+	}
+
 	client, err := kafkaclient.NewReader(f.connection, options...)
 	if err != nil { // unlikely, because the group's client was created from the same options
 		f.log.Error("cannot create a Kafka client", "error", err)

@@ -61,9 +61,6 @@ const (
 	// ownFeedMaxWait is how long a fetch of the private feed waits for new records. It is short, because a resumed
 	// partition must wait until the current fetch returns.
 	ownFeedMaxWait = 250 * time.Millisecond
-	// orderedFetchBytes limits a fetch for each partition. An ordered runner needs some records of every partition, not
-	// many records of one.
-	orderedFetchBytes = 32 << 10
 	// maxHeartbeatInterval is the longest time between two heartbeats to the consumer group.
 	maxHeartbeatInterval = 1500 * time.Millisecond
 )
@@ -106,12 +103,9 @@ func New(cfg Config) (*Runner, error) {
 		r.lane = newLane(r)
 	}
 
-	fetchOptions := []kgo.Opt{kgo.FetchMaxWait(ownFeedMaxWait)}
-	if cfg.Ordered {
-		fetchOptions = append(fetchOptions, kgo.FetchMaxPartitionBytes(orderedFetchBytes))
-	}
-
-	r.ownFeed = newFeed(cfg.Client, cfg.Logger.With("consumer", cfg.Name), r.awaitMemory, fetchOptions...)
+	log := cfg.Logger.With("consumer", cfg.Name)
+	r.ownFeed = newFeed(cfg.Client, log, r.awaitMemory, kgo.FetchMaxWait(ownFeedMaxWait))
+	r.ownFeed.isOrdered = cfg.Ordered
 	r.mu.workers = map[partitionKey]*worker{}
 	r.mu.reachedTarget = map[partitionKey]bool{}
 	return r, nil
