@@ -15,7 +15,7 @@ jobs:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
           [release, race, recovery, robustness, takeover, keyed, acl, kafka3, three-brokers, broker-faults, late-requests,
-          erasure, topics, webhooks, commit, platforms, clients, browser, long-log, soak, random, mutants]
+          erasure, topics, webhooks, rebuilds, commit, platforms, clients, browser, long-log, soak, random, mutants]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
