@@ -95,8 +95,13 @@ type entryWriter interface {
 // Load writes everything into the store. If it fails, the store must be rebuilt.
 func (l *Loader) Load(ctx context.Context) error {
 	large := l.fresh || len(l.streams.runs) > 0
+	withReads := l.store.WithRandomReads // its Bloom filters are faster for the few streams of a small load
+	if large {
+		withReads = l.store.WithOrderedReads
+	}
+
 	err := l.store.write(ctx, l.streams.dir, large, l.fresh, func(to entryWriter) error {
-		return l.store.WithOrderedReads(func() error { return l.write(ctx, to) })
+		return withReads(func() error { return l.write(ctx, to) })
 	})
 	if err != nil {
 		return err

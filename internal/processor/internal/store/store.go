@@ -23,6 +23,9 @@ type Pool struct {
 	// cause that store to be closed soon. Both fields can be changed before the first store is opened.
 	FS         vfs.FS
 	OnDiskFull func(error)
+	// CompactsLess lets twice as many flushes overlap before a store is compacted, so that a read searches more tables.
+	// It is for processes that follow: compactions are the largest part of a follower's work.
+	CompactsLess bool
 
 	cache    *pebble.Cache
 	throttle throttle
@@ -146,6 +149,10 @@ func (p *Pool) Open(dir string) (*Store, error) {
 		MaxOpenFiles:                256,
 		Logger:                      p.log,
 	}
+	if p.CompactsLess {
+		opts.L0CompactionThreshold *= 2
+	}
+
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 	}
