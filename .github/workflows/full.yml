@@ -14,7 +14,8 @@ jobs:
       matrix:
         # The parts "servers" and "cluster" are missing, because they need start scripts from outside the repository.
         part:
-          [release, race, recovery, robustness, takeover, scale-out, keyed, acl, kafka3, three-brokers, broker-faults, late-requests,
+          [release, race, recovery, robustness, takeover, warm-stores, scale-out, keyed, acl, kafka3, three-brokers,
+          broker-faults, late-requests,
           erasure, topics, webhooks, commit, platforms, tiered, clients, browser, long-log, rebuilds, soak, random, mutants]
     steps:
       - uses: actions/checkout@v5

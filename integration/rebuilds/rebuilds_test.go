@@ -98,11 +98,12 @@ func (s *system) await(query string) {
 func (s *system) databaseCPU() time.Duration {
 	const tick = 10 * time.Millisecond
 	var ticks int64
-	err := s.db.QueryRow(s.t.Context(), `SELECT sum(ticks::bigint)::bigint
+	const query = `SELECT sum(ticks::bigint)::bigint
 		FROM (SELECT pid FROM pg_ls_dir('/proc') AS pid WHERE pid ~ '^[0-9]+$') AS processes,
-		unnest((string_to_array(pg_read_file('/proc/' || pid || '/stat', 0, 1000, true), ' '))[14:17]) AS ticks`).
-		Scan(&ticks)
-	require.NoError(s.t, err)
+		unnest((string_to_array(pg_read_file('/proc/' || pid || '/stat', 0, 1000, true), ' '))[14:17]) AS ticks`
+	harness.Eventually(s.t, harness.Timeout, "no process ends while its CPU time is read", func() error {
+		return s.db.QueryRow(s.t.Context(), query).Scan(&ticks)
+	})
 	return time.Duration(ticks) * tick
 }
 
