@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -101,7 +102,8 @@ func (r *release) finish(t *testing.T, l *load) {
 		{"stream", "verify", "order/web-0"},
 		{"topology", "verify"},
 	} {
-		r.Must(t, args...)
+		result := harness.RunProgram(t, cmp.Or(r.upgraded, harness.Binary(t)), r.Settings, "", args...)
+		assert.Zero(t, result.Code, "%v: %s", args, result)
 	}
 
 	t.Logf("%d orders, %d commands completed; sent again: %d after a 503, %d after a 504, %d connections broken; "+
@@ -114,7 +116,7 @@ func (r *release) finish(t *testing.T, l *load) {
 // no request, and loses and duplicates no command. Afterwards, `helm test` passes.
 func TestUpgrade(t *testing.T) {
 	r := install(t)
-	r.loadImage(t, "cqrsflow:cluster-2", harness.OrderVersionFlag(t, 2), harness.Program)
+	r.upgraded = r.loadImage(t, "cqrsflow:cluster-2", harness.OrderVersionFlag(t, 2), harness.Program)
 	l := r.load(t)
 	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	began := time.Now()

@@ -170,6 +170,8 @@ type release struct {
 	harness.Target
 	name string
 	args []string
+	// upgraded is the path of the program after an upgrade, or empty. Only that program can verify its read models.
+	upgraded string
 }
 
 // install installs the chart with --wait: when it returns, every pod is ready.

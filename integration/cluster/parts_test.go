@@ -81,8 +81,8 @@ func TestCustomParts(t *testing.T) {
 }
 
 // loadImage builds and loads an image, which is cqrsflow's image with another program. buildArgs are the last arguments
-// of go build.
-func (r *release) loadImage(t *testing.T, image string, buildArgs ...string) {
+// of go build. It returns the path of the program.
+func (r *release) loadImage(t *testing.T, image string, buildArgs ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	build := []string{"CGO_ENABLED=0", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir + "/program"}
@@ -93,6 +93,7 @@ func (r *release) loadImage(t *testing.T, image string, buildArgs ...string) {
 	}
 
 	r.must(t, filepath.Join(os.Getenv(scriptsEnv), "load.sh"), image)
+	return dir + "/program"
 }
 
 // post sends a command of the organisation acme, and waits until the lists and the history contain its effect.

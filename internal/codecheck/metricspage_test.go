@@ -53,7 +53,7 @@ var metricSections = []struct {
 	},
 	{
 		"Command processor", "The role `command` exports these metrics.",
-		[]string{"command_", "caused_", "decider_", "transaction_", "streams_", "restore"},
+		[]string{"command_", "caused_", "decider_", "transaction_", "streams_", "restore", "store_", "warming_"},
 	},
 	{
 		"Consumers",
