@@ -50,6 +50,10 @@ func coldStores(stores []processor.FollowedStore) (cold []consumerstate.ColdStor
 
 // describeWarmUp returns the progress of a warm-up, for /readyz.
 func describeWarmUp(stores []processor.FollowedStore) string {
+	if len(stores) == 0 {
+		return "warming up; looking for the partitions"
+	}
+
 	var lag int64
 	var failure string
 	for _, store := range stores {

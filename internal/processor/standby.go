@@ -183,7 +183,8 @@ func (s *standby) onLookupError(ctx context.Context, topic string, err error) {
 // time, the only owner may just be restarting, and would serve the partitions much sooner than this process.
 func (s *standby) awaitWarmUp(ctx context.Context) error {
 	log := s.p.cfg.Logger
-	log.Info("warming up the local stores; other processes decide the commands meanwhile")
+	log.Info("warming up the local stores; other processes decide the commands meanwhile",
+		"instance", s.p.cfg.Instance)
 	began := time.Now()
 	ownerSeenAt := began
 	for backoff.Sleep(ctx, joinCheckInterval) == nil {

@@ -134,6 +134,10 @@ const bloomBitsPerKey = 10
 
 // Open opens or creates the store in dir. Before using the store, call Resume, or replace its contents with a loader.
 func (p *Pool) Open(dir string) (*Store, error) {
+	if err := checkUndamaged(dir); err != nil {
+		return nil, err
+	}
+
 	disk := newFallbackFS(p.FS, p.OnDiskFull)
 	fs := newThrottledFS(disk, &p.throttle)
 	fs.compensation.cache = p.cache
@@ -148,6 +152,7 @@ func (p *Pool) Open(dir string) (*Store, error) {
 		L0StopWritesThreshold:       24,
 		MaxOpenFiles:                256,
 		Logger:                      p.log,
+		EventListener:               &pebble.EventListener{DataCorruption: p.onCorruption(dir)},
 	}
 	if p.CompactsLess {
 		opts.L0CompactionThreshold *= 2

@@ -130,9 +130,10 @@ func (t *tableWriter) close() (err error) {
 }
 
 // workspace creates an empty directory beside the store, on the same disk. The returned function deletes the directory.
+// If the store's parent directory has been deleted, it fails, so that the store does not count as up to date.
 func (s *Store) workspace() (dir string, remove func(), err error) {
 	dir = s.dir + ".restore"
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 		return "", nil, fmt.Errorf("create a folder for restoring: %w", err)
 	}
 
