@@ -22,6 +22,7 @@ func metrics(t *testing.T) map[string]bool {
 	for _, file := range []string{
 		"internal/app/metrics/metrics.go",
 		"internal/app/metrics/consumers.go",
+		"internal/app/metrics/stores.go",
 		"web/gateway/gateway.go",
 		"internal/app/workers.go",
 		"consumers/inbound/internal/engine/metrics.go",
