@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -20,8 +21,7 @@ func bonuses() cqrsflow.Part {
 			return payBonus(ctx, e.Stream, body.Ref)
 		}),
 		subscriber.On(func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
-			fee := &bankv1.Credit{Ref: body.Ref + "/fee", Amount: -body.Amount}
-			return sendCredit(ctx, event.StreamID(body.Account), fee)
+			return chargeFee(ctx, body)
 		}),
 	}}
 	if release() == 2 {
@@ -33,6 +33,18 @@ func bonuses() cqrsflow.Part {
 	}
 
 	return subscriber.Part(spec)
+}
+
+// chargeFee names an overdraft in its error, for the operator. If the process dies between a rejection and its dead
+// letter, the next call gets only the code of that rejection.
+func chargeFee(ctx context.Context, paid *bankv1.Paid) error {
+	fee := &bankv1.Credit{Ref: paid.Ref + "/fee", Amount: -paid.Amount}
+	err := sendCredit(ctx, event.StreamID(paid.Account), fee)
+	if rejection, ok := errors.AsType[*event.Rejection](err); ok && rejection.Code == "insufficient_funds" {
+		return fmt.Errorf("%s cannot take %d from %s (%w)", fee.Ref, paid.Amount, paid.Account, err)
+	}
+
+	return err
 }
 
 func payBonus(ctx context.Context, account event.StreamID, ref string) error {
