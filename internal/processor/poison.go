@@ -148,7 +148,7 @@ func (w *worker) openCrashMarker() (closeMarker func()) {
 	if r, typ := w.crashMarker.read(); r != nil {
 		w.log.Error("the last process ended while it was deciding this command; if that happens at every start, the "+
 			"aggregate crashes on it: "+w.rejectHint(r),
-			"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "key", string(r.Key), "command", typ)
+			"topic", r.Topic, "partition", r.Partition, "offset", r.Offset, "stream", record.KeyOf(r), "command", typ)
 		w.crashMarker.clear()
 	}
 
