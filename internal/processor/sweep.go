@@ -134,10 +134,12 @@ func (p *partition) trackStaleness(isUpdated bool, now time.Time) (since time.Ti
 	case isStale && wasStale:
 		return time.Parse(time.RFC3339, string(note))
 	case isStale:
-		return now, errors.Join(p.store.SetNote(store.StaleSince, now.AppendFormat(nil, time.RFC3339)), p.store.Flush())
+		err = p.store.SetNote(store.StaleSince, now.AppendFormat(nil, time.RFC3339))
 	case wasStale:
-		return now, errors.Join(p.store.DeleteNote(store.StaleSince), p.store.Flush())
+		err = p.store.DeleteNote(store.StaleSince)
 	default:
 		return now, nil
 	}
+
+	return now, errors.Join(err, p.store.Flush())
 }

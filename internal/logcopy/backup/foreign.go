@@ -98,7 +98,8 @@ func (s *sorter) readFile(ctx context.Context, path string) error {
 	err := eachForeignLine(path, func(number int, text []byte) bool {
 		file.Lines++
 		problem := s.add(text)
-		if fatal = cmp.Or(ctx.Err(), s.streams.Err()); fatal != nil {
+		fatal = cmp.Or(ctx.Err(), s.streams.Err())
+		if fatal != nil {
 			return false
 		}
 
