@@ -123,9 +123,9 @@ func (s *system) rebuild(description string) time.Duration {
 }
 
 // awaitReady tolerates the paused consumers, unlike harness.AwaitReady.
-func awaitReady(t *testing.T, process *harness.Role) {
+func awaitReady(t *testing.T, opsURL string) {
 	harness.Eventually(t, harness.Timeout, "a process becomes ready", func() error {
-		response, err := harness.Request(t.Context(), http.MethodGet, process.Ops+"/readyz", "")
+		response, err := harness.Request(t.Context(), http.MethodGet, opsURL+"/readyz", "")
 		if err == nil && response.Status != http.StatusOK {
 			return fmt.Errorf("not ready: %s", response.Body)
 		}
@@ -159,7 +159,7 @@ func TestFourProcessesShareARebuild(t *testing.T) {
 
 		others := []*harness.Role{s.Serve(t, "project"), s.Serve(t, "project"), s.Serve(t, "project")}
 		for _, process := range others {
-			awaitReady(t, process)
+			awaitReady(t, process.Ops)
 		}
 
 		before := applied(t, s.first)
@@ -179,6 +179,33 @@ func TestFourProcessesShareARebuild(t *testing.T) {
 	slices.Sort(ratios)
 	t.Logf("PostgreSQL's CPU time, four processes to one: %.2f", ratios)
 	assert.LessOrEqual(t, ratios[1], 1.2, "the median ratio")
+}
+
+// On a small machine, PostgreSQL limits a rebuild. With a tenth of a core for each process, the processes do.
+func TestLimitedProcessesRebuildFasterTogether(t *testing.T) {
+	s := newSystem(t, 50_000, false)
+	s.first.Stop(t)
+	addAndRebuild := func(count int, description string) time.Duration {
+		added := make([]*harness.Limited, count)
+		for i := range added {
+			added[i] = s.Limited(t, 1<<30, "project")
+			added[i].Cores = 0.1
+			added[i].Start(t)
+		}
+
+		for _, process := range added {
+			awaitReady(t, process.Ops)
+		}
+
+		s.Settings = append(s.Settings, "CQRSFLOW_OPS_URL="+added[0].Ops)
+		began := time.Now()
+		s.rebuild(description)
+		return time.Since(began)
+	}
+
+	alone := addAndRebuild(1, "one process")
+	together := addAndRebuild(3, "four processes")
+	assert.Less(t, together, alone)
 }
 
 func TestAProcessIsKilledWhileItCreatesAnIndexThroughPgBouncer(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // startProcessor starts the "command" role.
@@ -75,6 +76,11 @@ func (p *Process) startProcessor(ctx context.Context) error {
 	p.Group.Go(lifecycle.Drain, "command processor", proc.Run)
 
 	if settings.Follow {
+		p.members.WatchBeforeJoining(topology.ProcessorGroup(cfg.Prefix), func() bool {
+			_, joined, joinErr := proc.Status()
+			return !joined && joinErr == nil
+		})
+
 		if err := p.reportStores(proc); err != nil {
 			return err
 		}

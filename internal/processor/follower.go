@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -52,14 +54,14 @@ type follower struct {
 	topics topology.Topics
 	number int32
 	// updating is standby.updating. wake signals that there was an observation.
-	updating chan struct{}
+	updating *semaphore.Weighted
 	wake     chan struct{}
 	// progress is the offset up to which the events topic has been read.
 	progress atomic.Int64
 
 	// storeLock is a lock for which callers can wait with a context. It is held during an update, and while a worker
 	// has the store. It guards the fields up to mu.
-	storeLock chan struct{}
+	storeLock *semaphore.Weighted
 	part      *partition // nil while the store is closed
 	release   func() error
 	// nextSnapshot is the offset in the snapshots topic from which to look for markers, or 0 before the first search.
@@ -87,7 +89,7 @@ type loadedPosition struct {
 	records int64
 }
 
-func newFollower(p *Processor, tp topicPartition, updating chan struct{}) *follower {
+func newFollower(p *Processor, tp topicPartition, updating *semaphore.Weighted) *follower {
 	typ := p.types[tp.topic]
 	return &follower{
 		p:         p,
@@ -96,7 +98,7 @@ func newFollower(p *Processor, tp topicPartition, updating chan struct{}) *follo
 		number:    tp.number,
 		updating:  updating,
 		wake:      make(chan struct{}, 1),
-		storeLock: make(chan struct{}, 1),
+		storeLock: semaphore.NewWeighted(1),
 	}
 }
 
@@ -134,22 +136,20 @@ func (f *follower) onObservationError(err error) {
 	f.mu.observationErr = err
 }
 
-// trySend sends to a channel unless that would block, and reports whether it has.
-func trySend(channel chan<- struct{}) bool {
+// trySend sends to a channel unless that would block.
+func trySend(channel chan<- struct{}) {
 	select {
 	case channel <- struct{}{}:
-		return true
 	default:
-		return false
 	}
 }
 
 // run updates the store after each observation, until ctx ends.
 func (f *follower) run(ctx context.Context) {
 	// Lock the store now. While it waits for its first update, it could otherwise be deleted as unused (sweep.go).
-	if trySend(f.storeLock) {
+	if f.storeLock.TryAcquire(1) {
 		_ = f.openStore(ctx) // the first update tries again, and reports the error
-		<-f.storeLock
+		f.storeLock.Release(1)
 	}
 
 	failures := 0
@@ -182,17 +182,15 @@ func (f *follower) run(ctx context.Context) {
 
 // updateUnlessLent loads the last readable cut, if there is a new one, and records the result.
 func (f *follower) updateUnlessLent(ctx context.Context) error {
-	select {
-	case f.updating <- struct{}{}:
-		defer func() { <-f.updating }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := f.updating.Acquire(ctx, 1); err != nil {
+		return err
 	}
+	defer f.updating.Release(1)
 
-	if !trySend(f.storeLock) {
+	if !f.storeLock.TryAcquire(1) {
 		return nil
 	}
-	defer func() { <-f.storeLock }()
+	defer f.storeLock.Release(1)
 
 	f.mu.Lock()
 	next := f.mu.readable
@@ -318,7 +316,7 @@ func (f *follower) lend(ctx context.Context) (*partition, error) {
 		err = f.part.store.DeleteNote(store.StaleSince) // an owner misses no erasure
 	}
 	if err != nil {
-		<-f.storeLock
+		f.storeLock.Release(1)
 		return nil, err
 	}
 
@@ -335,12 +333,14 @@ func (f *follower) lend(ctx context.Context) (*partition, error) {
 // lockForWorker takes storeLock. The error is errNotReturned, or that of ctx.
 func (f *follower) lockForWorker(ctx context.Context) error {
 	for {
-		select {
-		case f.storeLock <- struct{}{}:
+		attemptCtx, cancel := context.WithTimeout(ctx, f.p.cfg.TransactionTimeout)
+		err := f.storeLock.Acquire(attemptCtx, 1)
+		cancel()
+		if err == nil {
 			return nil
-		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
 			return ctx.Err()
-		case <-time.After(f.p.cfg.TransactionTimeout):
 		}
 
 		if _, isFollowed := f.status(); !isFollowed {
@@ -351,7 +351,7 @@ func (f *follower) lockForWorker(ctx context.Context) error {
 
 // takeBack ends a worker's use of the store.
 func (f *follower) takeBack() error {
-	defer func() { <-f.storeLock }()
+	defer f.storeLock.Release(1)
 	f.part.abort()
 	f.part.replaceCache(new(budget))
 	f.nextSnapshot = 0

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
@@ -35,7 +36,7 @@ const (
 type standby struct {
 	p *Processor
 	// updating limits how many followers update their stores at the same time, because that takes memory.
-	updating chan struct{}
+	updating *semaphore.Weighted
 	running  sync.WaitGroup
 	// hasAllFollowers is set once every partition has a follower. hasWarmedUp is set once all were warm together.
 	hasAllFollowers, hasWarmedUp atomic.Bool
@@ -52,7 +53,7 @@ type standby struct {
 func newStandby(p *Processor) *standby {
 	return &standby{
 		p:         p,
-		updating:  make(chan struct{}, maxConcurrentRebuilds),
+		updating:  semaphore.NewWeighted(maxConcurrentRebuilds),
 		started:   map[*follower]bool{},
 		followers: map[topicPartition]*follower{},
 	}

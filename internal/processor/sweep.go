@@ -29,12 +29,22 @@ var storeFolder = regexp.MustCompile(`^\d+(?:\.\d+)?(\.(?:restore|old|deleted|lo
 // sweepStores deletes unused stores with personal data until ctx ends.
 func (p *Processor) sweepStores(ctx context.Context) {
 	for backoff.Sleep(ctx, sweepInterval) == nil {
-		// Until the workers have their partitions, it is unknown which stores they need. Followers have locked all
-		// stores by now, unless they are suspended.
-		if _, joined, _ := p.Status(); joined || p.cfg.Follow {
+		if p.hasLockedItsStores() {
 			p.deleteUnusedStores(time.Now().Add(-personal.UnusedStoreAge))
 		}
 	}
+}
+
+// hasLockedItsStores reports whether a store without a lock is one that this process does not need now. Until the
+// workers have their partitions or the followers have started, that is unknown.
+func (p *Processor) hasLockedItsStores() bool {
+	if _, joined, _ := p.Status(); joined || !p.cfg.Follow {
+		return joined
+	}
+
+	followers := p.standby.Load()
+	isSuspended := followers == nil
+	return isSuspended || followers.hasAllFollowers.Load()
 }
 
 // deleteUnusedStores deletes the folders with personal data that are not in use, and were last changed before cutoff.

@@ -56,8 +56,9 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model pgmod
 		}
 
 		if hasDeclaration {
-			return fmt.Errorf("%w: %s was filled for other fields (List, Search) or relations than this program "+
-				"declares; raise cqrsflow.ListVersion of the aggregate to rebuild it", event.ErrConfig, model.Name())
+			return fmt.Errorf("%w: %s was filled for other fields of Search (in a search index, also of List) or "+
+				"other relations than this program declares; raise cqrsflow.ListVersion of the aggregate to rebuild it",
+				event.ErrConfig, model.Name())
 		}
 
 		return fmt.Errorf("%w: read model %s: its tables were created with another %s; raise its SchemaVersion "+

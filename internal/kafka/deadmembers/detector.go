@@ -55,6 +55,8 @@ type detector struct {
 	wronglyRemoved map[string]bool
 	// pausedUntil is the time when removals resume after a wrong proof.
 	pausedUntil time.Time
+	// awaited is a group that the current process is about to join, or empty.
+	awaited string
 }
 
 // newDetector returns a detector for the current process, which self identifies.
@@ -71,7 +73,11 @@ func newDetector(self Process) *detector {
 // discards the counts of refused connections for all other processes. It returns no peers while removals are paused.
 func (d *detector) peers(groups map[string][]member, now time.Time) []peer {
 	next := map[peer]bool{}
-	for _, members := range groups {
+	for group, members := range groups {
+		if group == d.awaited {
+			members = d.asIfJoined(members)
+		}
+
 		if p, ok := d.next(members); ok && !d.wronglyRemoved[p.Nonce] && !now.Before(d.pausedUntil) {
 			next[p] = true
 		}
@@ -79,6 +85,16 @@ func (d *detector) peers(groups map[string][]member, now time.Time) []peer {
 
 	maps.DeleteFunc(d.refusals, func(p peer, _ int) bool { return !next[p] })
 	return slices.Collect(maps.Keys(next))
+}
+
+// asIfJoined returns the members with the current process. Its host is not known yet, so it gets that of a member. If
+// that is wrong, a probe of a loopback address never returns the member's nonce, and so proves nothing.
+func (d *detector) asIfJoined(members []member) []member {
+	if len(members) == 0 {
+		return nil
+	}
+
+	return append(slices.Clip(members), member{Process: d.self, host: members[0].host})
 }
 
 // next returns the process that follows the current process in a group. Members form a ring that is ordered by nonce.

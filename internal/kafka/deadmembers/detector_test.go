@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // nthProcess returns the n-th process that was started. Its operations port listens on all addresses.
@@ -272,4 +274,19 @@ func TestLivingProcessIsRemovedOnce(t *testing.T) {
 			t.Errorf("after %v, the detector probes %+v, want %d peers", later, probed, want)
 		}
 	}
+}
+
+func TestAProofContinuesWhenTheProcessJoinsAnAwaitedGroup(t *testing.T) {
+	d := newDetector(nthProcess(2))
+	d.awaited = "processor"
+	groups := map[string][]member{"processor": {memberOf(1, "a")}}
+	peers := d.peers(groups, time.Now())
+	require.Len(t, peers, 1)
+	owner := peers[0]
+	require.False(t, d.recordProbe(owner, probeResult{nonce: owner.Nonce}))
+	require.False(t, d.recordProbe(owner, probeResult{refused: true}))
+
+	groups["processor"] = append(groups["processor"], memberOf(2, "b"))
+	require.Equal(t, peers, d.peers(groups, time.Now()))
+	require.True(t, d.recordProbe(owner, probeResult{refused: true}))
 }

@@ -43,6 +43,9 @@ type Watcher struct {
 
 	mu      sync.Mutex
 	clients map[*kgo.Client]string // the consumer group of each client
+	// awaited and isWaiting are the arguments of WatchBeforeJoining.
+	awaited   string
+	isWaiting func() bool
 
 	// Only Run uses the following fields, so they need no lock.
 	kafka    *kgo.Client
@@ -82,6 +85,27 @@ func (w *Watcher) OnClientClosed(cl *kgo.Client) {
 	delete(w.clients, cl)
 }
 
+// WatchBeforeJoining also watches a group while isWaiting reports that this process is about to join it. Otherwise
+// there could be no proof for the death of a member that dies during that time.
+func (w *Watcher) WatchBeforeJoining(group string, isWaiting func() bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.awaited = group
+	w.isWaiting = isWaiting
+}
+
+// awaitedGroup returns the group that this process is about to join, or "".
+func (w *Watcher) awaitedGroup() string {
+	w.mu.Lock()
+	group, isWaiting := w.awaited, w.isWaiting
+	w.mu.Unlock()
+	if group == "" || !isWaiting() {
+		return ""
+	}
+
+	return group
+}
+
 // Run watches until ctx ends, and then returns nil. kafka is any client for the same brokers. A failed check is retried
 // after a second.
 func (w *Watcher) Run(ctx context.Context, kafka *kgo.Client) error {
@@ -119,7 +143,12 @@ func (w *Watcher) generations() map[string]int32 {
 
 // checkMembers probes the peers once, and removes the processes that are proven to be dead.
 func (w *Watcher) checkMembers(ctx context.Context) error {
+	w.detector.awaited = w.awaitedGroup()
 	generations := w.generations()
+	if w.detector.awaited != "" {
+		generations[w.detector.awaited] = -1
+	}
+
 	maps.DeleteFunc(w.groups, func(group string, _ []member) bool {
 		_, isMember := generations[group]
 		return !isMember

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -163,6 +164,9 @@ func (p *Pool) Open(dir string) (*Store, error) {
 	}
 
 	opts.EnsureDefaults()
+	// The tables of level 0 are soon compacted, so compressing them would cost more than it saves.
+	opts.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
+
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return nil, fmt.Errorf("open the local store %s: %w", dir, err)

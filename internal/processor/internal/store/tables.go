@@ -32,8 +32,9 @@ type tableWriter struct {
 	count int
 }
 
-// tableBytes is the uncompressed size at which a table ends and the next table begins.
-const tableBytes = 128 << 20
+// tableBytes is the uncompressed size at which a table ends and the next table begins. A compaction rewrites each
+// table that it overlaps as a whole.
+const tableBytes = 16 << 20
 
 // Set adds an entry. The options are ignored.
 func (t *tableWriter) Set(key, value []byte, _ *pebble.WriteOptions) error {
