@@ -26,7 +26,7 @@ func main() {
 		Name:        "cqrsflow-bench",
 		Description: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
 		Grammar: func(program *app.Program) (any, []kong.Option) {
-			return bench.Grammar(search.Command(program)), nil
+			return bench.Grammar(program, search.Command(program)), nil
 		},
 	}
 

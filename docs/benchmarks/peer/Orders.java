@@ -126,20 +126,8 @@ public final class Orders {
         ended.set(System.nanoTime());
       }
     };
-    var folder = Files.createTempDirectory("orders");
-    Properties settings = new Properties();
-    settings.putAll(Map.of("application.id", id, "bootstrap.servers", BROKERS, "processing.guarantee", "exactly_once_v2",
-        "num.stream.threads", "2", "auto.offset.reset", "earliest", "state.dir", folder.toString(), "replication.factor", "1",
-        "producer.compression.type", "snappy", "producer.batch.size", "262144", "producer.linger.ms", "5"));
-    // As a team would tune it for a backlog: fewer commits, larger polls, and a cache for all hot states.
-    settings.putAll(Map.of("commit.interval.ms", "1000", "statestore.cache.max.bytes", "134217728", "max.poll.records", "5000"));
-    Topology topology = new Topology();
-    topology.addSource("commands", new StringDeserializer(), new ByteArrayDeserializer(), topic);
-    topology.addProcessor("decide", () -> new Decide(count), "commands");
-    topology.addStateStore(Stores.keyValueStoreBuilder(Stores.persistentKeyValueStore("orders"), Serdes.String(), Serdes.ByteArray())
-        .withCachingEnabled(), "decide");
-    topology.addSink("events", id + "-events", new StringSerializer(), new ByteArraySerializer(), "decide");
-    topology.addSink("outcomes", id + "-outcomes", new StringSerializer(), new ByteArraySerializer(), "decide");
+    Properties settings = settings(BROKERS, id);
+    Topology topology = topology(topic, id, List.of("events", "outcomes"), count);
     var process = (com.sun.management.OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean();
     long cpu = process.getProcessCpuTime();
     KafkaStreams streams = new KafkaStreams(topology, settings);
@@ -153,6 +141,30 @@ public final class Orders {
     System.out.printf("%.0f %.1f%n", commands / ((ended.get() - began.get()) / 1e9), cpu / 1e3 / commands);
   }
 
+  static Properties settings(String brokers, String id) throws Exception {
+    var folder = Files.createTempDirectory("orders");
+    Properties settings = new Properties();
+    settings.putAll(Map.of("application.id", id, "bootstrap.servers", brokers, "processing.guarantee", "exactly_once_v2",
+        "num.stream.threads", "2", "auto.offset.reset", "earliest", "state.dir", folder.toString(), "replication.factor", "1",
+        "producer.compression.type", "snappy", "producer.batch.size", "262144", "producer.linger.ms", "5"));
+    // As a team would tune it for a backlog: fewer commits, larger polls, and a cache for all hot states.
+    settings.putAll(Map.of("commit.interval.ms", "1000", "statestore.cache.max.bytes", "134217728", "max.poll.records", "5000"));
+    return settings;
+  }
+
+  /** Each output is the topic ID-OUTPUT. "events" and "outcomes" are required, and "states" is optional. */
+  static Topology topology(String commands, String id, List<String> outputs, Runnable count) {
+    Topology topology = new Topology();
+    topology.addSource("commands", new StringDeserializer(), new ByteArrayDeserializer(), commands);
+    topology.addProcessor("decide", () -> new Decide(count, outputs.contains("states")), "commands");
+    topology.addStateStore(Stores.keyValueStoreBuilder(Stores.persistentKeyValueStore("orders"), Serdes.String(), Serdes.ByteArray())
+        .withCachingEnabled(), "decide");
+    for (String output : outputs) {
+      topology.addSink(output, id + "-" + output, new StringSerializer(), new ByteArraySerializer(), "decide");
+    }
+    return topology;
+  }
+
   /** Decides the commands of some partitions. */
   private static final class Decide implements Processor<String, byte[], String, byte[]> {
     private static final Pattern CUSTOMER = Pattern.compile("(?![.]+$)[A-Za-z0-9._:-]{1,128}");
@@ -160,10 +172,12 @@ public final class Orders {
     private static final Pattern CURRENCY = Pattern.compile("[A-Z]{3}");
 
     private final Runnable count;
+    private final boolean publishesStates;
     private ProcessorContext<String, byte[]> context;
     private KeyValueStore<String, byte[]> orders;
 
-    Decide(Runnable count) {
+    Decide(Runnable count, boolean publishesStates) {
+      this.publishesStates = publishesStates;
       this.count = count;
     }
 
@@ -214,7 +228,11 @@ public final class Orders {
         event = OrderPaid.newBuilder().setCustomer(placed.getCustomer()).setTotal(placed.getTotal())
             .setUnits(placed.getLinesList().stream().mapToInt(Line::getQuantity).sum()).setPaidAt(command.timestamp()).build();
       }
-      orders.put(command.key(), next.build().toByteArray());
+      byte[] encoded = next.build().toByteArray();
+      orders.put(command.key(), encoded);
+      if (publishesStates) {
+        context.forward(command.withValue(encoded).withHeaders(new RecordHeaders()), "states");
+      }
       context.forward(command.withValue(event.toByteArray()).withHeaders(headers(command, next.getVersion())), "events");
       answer(command, outcome.setVersion(next.getVersion()));
     }

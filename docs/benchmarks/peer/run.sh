@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Measures `cqrsflow-bench commands` beside Kafka Streams (Orders.java), in turns, on one broker. It needs Go, a JDK 17 and
-# Maven.
+# Measures cqrsflow beside Kafka Streams, in turns, on one broker. It needs Go, a JDK 17 and Maven.
 #
-#   CQRSFLOW_KAFKA_BROKERS=HOST:PORT docs/benchmarks/peer/run.sh
+#   CQRSFLOW_KAFKA_BROKERS=HOST:PORT docs/benchmarks/peer/run.sh    the processors alone (Orders.java)
+#   docs/benchmarks/peer/run.sh pipeline [FLAGS]                    to the rows (Projections.java); also set CQRSFLOW_POSTGRES_URL
 #
-# Settings: ROUNDS (3), COMMANDS (1000000).
+# Settings of the first form: ROUNDS (3), COMMANDS (1000000).
 set -euo pipefail
 : "${CQRSFLOW_KAFKA_BROKERS:?run.sh: set it to the broker, HOST:PORT}"
 rounds=${ROUNDS:-3} commands=${COMMANDS:-1000000}
@@ -15,7 +15,13 @@ trap 'rm -rf "$work"' EXIT
 go build -o "$work/cqrsflow-bench" ../../../cmd/cqrsflow-bench
 mvn -q -B -Dtarget="$work" compile org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
   -DincludeScope=runtime -DoutputDirectory="$work/libs" >&2
-peer() { java -XX:+UseParallelGC -cp "$work/classes:$work/libs/*" peer.Orders "$@"; }
+export CLASSPATH="$work/classes:$work/libs/*" JAVA_TOOL_OPTIONS="-XX:+UseParallelGC '-Djava.io.tmpdir=$work'"
+if [ $# -gt 0 ]; then
+  "$work/cqrsflow-bench" "$@" --peer "java -Xms1g peer.Projections"
+  exit
+fi
+
+peer() { java peer.Orders "$@"; }
 numbers() { sed -n "s/.*\"$1\": \([0-9.]*\).*/\1/p" "$work/report" | paste -sd' '; } # ours, then the bare loop's
 median() { sort -n | awk '{ a[NR] = $1 } END { print (a[int((NR + 1) / 2)] + a[int(NR / 2) + 1]) / 2 }'; }
 

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -21,6 +22,8 @@ type benchCmd struct {
 	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a table of events with an outbox."`
+	Pipeline benchPipelineCmd `cmd:"" help:"Measure a backlog from the commands topic to the list and the history, and a rebuild of both."`
+	YCSB     benchYCSBCmd     `cmd:"" name:"ycsb" help:"Measure YCSB-T: transfers between two accounts, from Kafka to Kafka, with one kill."`
 	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
 	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
 	States   benchStatesCmd   `cmd:"" help:"Measure the CPU time of a command over HTTP, by the size of the state that it changes."`
@@ -28,10 +31,12 @@ type benchCmd struct {
 	kong.Plugins
 }
 
-// Grammar returns the kong grammar of cqrsflow-bench. Each plugin adds the benchmarks of a feature that this package
-// does not import.
-func Grammar(plugins ...any) any {
+// Grammar returns the kong grammar of cqrsflow-bench. Each plugin adds the benchmarks of another package.
+func Grammar(program *app.Program, plugins ...any) any {
+	allServers := subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch")
 	return &benchCmd{
+		Pipeline: benchPipelineCmd{Settings: allServers},
+		YCSB:     benchYCSBCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 		Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 		SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
@@ -46,7 +51,7 @@ func Grammar(plugins ...any) any {
 // benchFlags are the flags of all benchmarks.
 type benchFlags struct {
 	subcommand.OutputFlags
-	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof."`
+	CPUProfile string `name:"cpu-profile" placeholder:"FILE" help:"Write a CPU profile of this program, for go tool pprof. A child process writes FILE.ROLE."`
 }
 
 // Result is a report, which is written as a table or as JSON.
@@ -54,25 +59,16 @@ type Result interface{ Table(io.Writer) error }
 
 // Measure runs a benchmark. Only the report goes to standard output; progress and logs go to standard error.
 func (f *benchFlags) Measure(env *subcommand.Env, run func(Run) (Result, error)) error {
-	if f.CPUProfile != "" {
-		file, err := os.Create(f.CPUProfile)
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		if err := pprof.StartCPUProfile(file); err != nil {
-			return err
-		}
-		defer pprof.StopCPUProfile()
+	stopProfile, err := f.startProfile("")
+	if err != nil {
+		return err
 	}
+	defer stopProfile()
 
 	bars := progress.New(env.Stderr).Steps()
 	defer bars.End()
 	show := func(step string, done, total int) { bars.Show(step, int64(min(done, total)), int64(total)) }
-	result, err := run(Run{
-		Progress: show,
-		Logger:   slog.New(slog.NewTextHandler(bars.Display, &slog.HandlerOptions{Level: slog.LevelWarn})),
-	})
+	result, err := run(Run{Progress: show, Logger: newLogger(bars.Display)})
 	if err != nil {
 		return err
 	}
@@ -84,6 +80,31 @@ func (f *benchFlags) Measure(env *subcommand.Env, run func(Run) (Result, error))
 	}
 
 	return tableErr
+}
+
+// startProfile starts the CPU profile if it is requested. The suffix is appended to the name of its file.
+func (f *benchFlags) startProfile(suffix string) (stop func(), err error) {
+	if f.CPUProfile == "" {
+		return func() {}, nil
+	}
+
+	file, err := os.Create(f.CPUProfile + suffix)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := pprof.StartCPUProfile(file); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+
+	return func() {
+		pprof.StopCPUProfile()
+		_ = file.Close() // the writes were not buffered
+	}, nil
+}
+
+func newLogger(w io.Writer) *slog.Logger {
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
 // checkNotNegative returns a usage error if a flag is negative. Zero selects the default.

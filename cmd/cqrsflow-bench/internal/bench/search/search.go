@@ -1,20 +1,15 @@
-// Package search benchmarks the projection into Elasticsearch. It is a separate package, so that the other benchmarks
-// do not depend on that feature.
+// Package search benchmarks the projection into Elasticsearch.
 package search
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
-	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
@@ -45,12 +40,9 @@ func (c *searchCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	cfg := config.Of[elasticsearch.Config](settings)
-	server := elastic.Config{URLs: cfg.URL, APIKey: cfg.APIKey}
-	if cfg.CA != "" {
-		if server.CA, err = os.ReadFile(cfg.CA); err != nil {
-			return settings.InvalidValue("elasticsearch.ca_file", err)
-		}
+	server, err := bench.ElasticConfig(settings)
+	if err != nil {
+		return err
 	}
 
 	return c.Measure(env, func(run bench.Run) (bench.Result, error) {
@@ -104,7 +96,7 @@ func measure(ctx context.Context, cfg bench.SQL, server elastic.Config) (*bench.
 		if err := db.Store.Reset(ctx, index, 1); err != nil {
 			return 0, err
 		}
-		defer removeIndexes(ctx, db.Run, client)
+		defer db.RemoveIndexes(ctx, client)
 		sink, err := versions.Prepare(ctx, 1)
 		if err != nil {
 			return 0, err
@@ -117,24 +109,10 @@ func measure(ctx context.Context, cfg bench.SQL, server elastic.Config) (*bench.
 		if _, err := client.Create(ctx, index, db.List); err != nil {
 			return 0, err
 		}
-		defer removeIndexes(ctx, db.Run, client)
+		defer db.RemoveIndexes(ctx, client)
 		return sendAll(ctx, client, index, requests)
 	}
 	return db.Compare(ctx, "search", ours, bare)
-}
-
-// removeIndexes removes the benchmark's indexes, even if it was interrupted.
-func removeIndexes(ctx context.Context, run bench.Run, client *elastic.Client) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	names, err := client.List(ctx, "")
-	for _, index := range names {
-		err = errors.Join(err, client.Delete(ctx, index))
-	}
-
-	if err != nil {
-		run.Logger.Warn("cannot remove the benchmark's indexes", "error", err)
-	}
 }
 
 // document is the Elasticsearch document of a row.

@@ -1,0 +1,279 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// paymentDelay is the number of orders that are placed between an order of a backlog and its payment.
+const paymentDelay = 1000
+
+// backlog is a commands topic in which each order is placed and paid.
+type backlog struct {
+	*sandbox
+	names  pgschema.Names
+	orders int
+	// lastOrders contains the last order of each partition.
+	lastOrders []string
+	// processes are the running processes, by name.
+	processes map[string]*process
+}
+
+// resultTables are the tables in which a backlog ends.
+type resultTables struct {
+	// list and history are quoted names.
+	list, history string
+	// isOrderEvent is the condition on the history that a search by stream needs to use the primary key.
+	isOrderEvent string
+}
+
+func publishBacklog(ctx context.Context, s *sandbox, orders int) (*backlog, error) {
+	s.env.topics = topology.TopicsOf(s.env.prefix, orderType.Name)
+	counts, err := s.env.partitionCounts(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	partitions := counts[s.env.topics.Commands]
+	b := &backlog{
+		sandbox:    s,
+		names:      pgschema.Names{Prefix: s.env.prefix},
+		orders:     orders,
+		lastOrders: make([]string, partitions),
+		processes:  map[string]*process{},
+	}
+	load := &traffic{environment: s.env, Commands: Commands{Run: s.Run, Count: b.commands(), Partitions: partitions}}
+	load.source = b.source()
+	if err := load.publish(ctx, b.commands()); err != nil {
+		return nil, err
+	}
+	if slices.Contains(b.lastOrders, "") {
+		return nil, fmt.Errorf("%w: a partition has no order; raise --orders", event.ErrConfig)
+	}
+
+	s.db.checkpoint(ctx)
+	return b, nil
+}
+
+func (b *backlog) commands() int { return 2 * b.orders }
+
+// source returns a function that generates the commands. Each order has one line and no note.
+func (b *backlog) source() func() (wire.Command, proto.Message) {
+	generator := orderGenerator{rand.New(rand.NewPCG(1, 2))}
+	commandFor := func(order int, body proto.Message) (wire.Command, proto.Message) {
+		stream := event.StreamID("order-" + strconv.Itoa(order))
+		b.lastOrders[topology.PartitionOf(stream, int32(len(b.lastOrders)))] = string(stream)
+		return wire.Command{Type: codec.Name(body), Stream: stream}, body
+	}
+
+	var placed, paid int
+	return func() (wire.Command, proto.Message) {
+		if placed == b.orders || placed > paid+paymentDelay {
+			paid++
+			return commandFor(paid, &orderv1.PayOrder{})
+		}
+
+		placed++
+		order := generator.place()
+		return commandFor(placed, &orderv1.PlaceOrder{Customer: order.Customer, Lines: order.Lines[:1]})
+	}
+}
+
+func (b *backlog) runRole(ctx context.Context, role string) error {
+	child, err := b.startRole(ctx, role)
+	if err != nil {
+		return err
+	}
+
+	b.processes[role] = child
+	return nil
+}
+
+func (b *backlog) stopProcesses() {
+	for _, p := range b.processes {
+		p.close()
+	}
+
+	clear(b.processes)
+}
+
+func (b *backlog) models() []pgmodel.Indexed {
+	return []pgmodel.Indexed{lists.Model{List: b.db.List}, history.Model{}}
+}
+
+func (b *backlog) tablesOf(version int) resultTables {
+	return resultTables{
+		list:         pgx.Identifier{b.names.Version("orders", version), "states"}.Sanitize(),
+		history:      pgx.Identifier{b.names.Version("history", version), "events"}.Sanitize(),
+		isOrderEvent: "aggregate = 'order'",
+	}
+}
+
+// measureLive starts the processor when the empty read models have all their indexes.
+func (b *backlog) measureLive(ctx context.Context, hasSearch bool) (PipelineRun, error) {
+	if err := b.runRole(ctx, "project"); err != nil {
+		return PipelineRun{}, err
+	}
+
+	for _, model := range b.models() {
+		const exists = `SELECT EXISTS (SELECT FROM pg_indexes WHERE schemaname = $1 AND indexname = $2)`
+		for index := range model.Indexes() {
+			if err := b.await(ctx, exists, b.names.Version(model.Name(), 1), index); err != nil {
+				return PipelineRun{}, err
+			}
+		}
+	}
+
+	return b.measure(ctx, liveRun, b.tablesOf(1), func() error {
+		if err := b.runRole(ctx, "command"); err != nil || !hasSearch {
+			return err
+		}
+
+		const isIndexed = `SELECT coalesce(sum(command_offset + 1), 0) = $1 FROM {meta}.checkpoints
+			WHERE consumer = 'orders_search'`
+		return b.await(ctx, isIndexed, b.commands())
+	})
+}
+
+// measureRebuild rebuilds all read models after measureLive. A version becomes active only when it has its indexes.
+func (b *backlog) measureRebuild(ctx context.Context) (PipelineRun, error) {
+	b.processes["command"].close()
+	delete(b.processes, "command")
+	store, err := pgstore.Open(ctx, pgstore.Config{URL: b.db.URL, Prefix: b.env.prefix, Logger: b.Logger})
+	if err != nil {
+		return PipelineRun{}, err
+	}
+	defer store.Close()
+
+	b.db.checkpoint(ctx)
+	return b.measure(ctx, rebuildRun, b.tablesOf(2), func() error {
+		for _, model := range b.models() {
+			versions, err := store.Versions(model)
+			if err != nil {
+				return err
+			}
+
+			if _, _, err := versions.Begin(ctx); err != nil {
+				return err
+			}
+		}
+
+		return b.await(ctx, `SELECT bool_and(active_version = 2) FROM {meta}.consumers`)
+	})
+}
+
+// measurePeer runs another program on the backlog. Its time begins only when it has created its tables.
+func (b *backlog) measurePeer(ctx context.Context, commandLine string) (PipelineRun, error) {
+	database := b.db.Store.Pool().Config().ConnConfig
+	jdbc := url.URL{
+		Scheme:   "jdbc:postgresql",
+		Host:     net.JoinHostPort(database.Host, strconv.Itoa(int(database.Port))),
+		Path:     database.Database,
+		RawQuery: url.Values{"user": {database.User}, "password": {database.Password}}.Encode(),
+	}
+	args := append(strings.Fields(commandLine), strings.Join(b.settings.Kafka.Brokers, ","), jdbc.String(),
+		b.env.topics.Commands, strconv.Itoa(len(b.lastOrders)))
+	peer, err := b.start(ctx, peerRun, args, b.parent.Stderr)
+	if err != nil {
+		return PipelineRun{}, err
+	}
+	defer peer.kill()
+
+	b.processes[peerRun] = peer
+	tables := resultTables{list: "peer.orders", history: "peer.events", isOrderEvent: "true"}
+	const exist = `SELECT to_regclass($1) IS NOT NULL AND to_regclass($2) IS NOT NULL`
+	if err := b.await(ctx, exist, tables.list, tables.history); err != nil {
+		return PipelineRun{}, err
+	}
+
+	return b.measure(ctx, peerRun, tables, func() error { return nil })
+}
+
+// measure times work, and the wait until the last rows of all partitions can be read. Then it checks the tables.
+func (b *backlog) measure(
+	ctx context.Context, name string, tables resultTables, work func() error,
+) (PipelineRun, error) {
+	b.Progress(name, 0, 1)
+	before := readUsage(b.processes)
+	began := time.Now()
+	if err := work(); err != nil {
+		return PipelineRun{}, err
+	}
+
+	for _, lastRows := range []string{
+		tables.list + ` WHERE id = ANY ($1)`,
+		tables.history + ` WHERE stream = ANY ($1) AND ` + tables.isOrderEvent,
+	} {
+		query := `SELECT count(*) = cardinality($1::text[]) FROM ` + lastRows + ` AND version = 2`
+		if err := b.await(ctx, query, b.lastOrders); err != nil {
+			return PipelineRun{}, err
+		}
+	}
+
+	run := PipelineRun{Name: name, Rate: rate(b.commands(), time.Since(began))}
+	run.CPU = readUsage(b.processes).perCommand(before, b.commands())
+	b.Progress(name, 1, 1)
+
+	var paid, events int
+	err := b.db.Store.Pool().QueryRow(ctx, `SELECT
+		(SELECT count(*) FROM `+tables.list+` WHERE version = 2), (SELECT count(*) FROM `+tables.history+`),
+		pg_total_relation_size($1::text::regclass) / $3, pg_total_relation_size($2::text::regclass) / $3`,
+		tables.list, tables.history, b.commands()).Scan(&paid, &events, &run.ListBytes, &run.HistoryBytes)
+	if err == nil && (paid != b.orders || events != b.commands()) {
+		err = fmt.Errorf("%s: there are %d paid orders and %d events, but there should be %d and %d",
+			name, paid, events, b.orders, b.commands())
+	}
+
+	return run, err
+}
+
+// await waits until a query returns true. The query is planned each time, because the tables grow.
+func (b *backlog) await(ctx context.Context, query string, args ...any) error {
+	const interval = 100 * time.Millisecond // rarely enough not to add to PostgreSQL's CPU time
+	args = slices.Concat([]any{pgx.QueryExecModeDescribeExec}, args)
+	for {
+		var isTrue bool
+		if err := b.db.Store.Pool().QueryRow(ctx, b.names.SQL(query), args...).Scan(&isTrue); err != nil || isTrue {
+			return err
+		}
+
+		if err := backoff.Sleep(ctx, interval); err != nil {
+			return err
+		}
+	}
+}
+
+// removeIndexes removes the backlog's indexes from Elasticsearch.
+func (b *backlog) removeIndexes(ctx context.Context, server elastic.Config) {
+	server.Prefix = b.env.prefix
+	client, err := elastic.Connect(server)
+	if err != nil {
+		return // the role project has failed for the same reason
+	}
+	defer client.Close()
+
+	b.RemoveIndexes(ctx, client)
+}

@@ -1,0 +1,186 @@
+package bench
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+)
+
+// A benchmark that measures or kills single roles runs them as child processes. A child gets the arguments and the
+// environment of its parent, so it finds the same servers, and a childSpec in a hidden flag.
+
+// childSpec describes the role that a child process runs.
+type childSpec struct {
+	Role, Prefix, Database, Dir string
+}
+
+// childFlags are the flags of a benchmark with child processes.
+type childFlags struct {
+	benchFlags
+	Child string `hidden:""`
+}
+
+// process is a running child process.
+type process struct {
+	cmd *exec.Cmd
+	// stop asks the process to end.
+	stop     context.CancelFunc
+	ended    chan struct{}
+	isKilled atomic.Bool
+}
+
+// stopTimeout is how long a process may take to end before it is killed.
+const stopTimeout = 20 * time.Second
+
+// start starts a program. If it ends by itself, the measurement fails. The caller must call close or kill.
+func (s *sandbox) start(ctx context.Context, name string, args []string, stdout io.Writer) (*process, error) {
+	ctx, stop := context.WithCancel(ctx)
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // the user names the program
+	cmd.Env = s.parent.Environ
+	cmd.Stdout = stdout
+	cmd.Stderr = s.parent.Stderr
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd.WaitDelay = stopTimeout
+
+	// The pipe closes if this process is killed, which also ends a child (see runChild).
+	_, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		stop()
+		return nil, fmt.Errorf("start the process %s: %w", name, err)
+	}
+
+	p := &process{cmd: cmd, stop: stop, ended: make(chan struct{})}
+	go func() {
+		defer close(p.ended)
+		_ = cmd.Wait() // ProcessState has the result
+		if ctx.Err() == nil && !p.isKilled.Load() {
+			s.fail(fmt.Errorf("the process %s has ended early: %s", name, cmd.ProcessState))
+		}
+	}()
+	return p, nil
+}
+
+// startRole starts a role of the benchmark's application, and waits until it is ready.
+func (s *sandbox) startRole(ctx context.Context, role string) (*process, error) {
+	executable, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+
+	spec, err := json.Marshal(childSpec{Role: role, Prefix: s.env.prefix, Database: s.db.name, Dir: s.env.dir})
+	if err != nil {
+		return nil, err
+	}
+
+	output, stdout, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer output.Close()
+
+	args := slices.Concat([]string{executable}, s.parent.Args, []string{"--child", string(spec)})
+	child, err := s.start(ctx, role, args, stdout)
+	_ = stdout.Close() // the child has its own copy
+	if err != nil {
+		return nil, err
+	}
+
+	if !bufio.NewScanner(output).Scan() {
+		child.close()
+		return nil, fmt.Errorf("the process %s has ended before it was ready", role)
+	}
+
+	return child, nil
+}
+
+// close stops the process, and waits until it has ended.
+func (p *process) close() {
+	p.stop()
+	<-p.ended
+}
+
+// kill ends the process as a crash would.
+func (p *process) kill() {
+	p.isKilled.Store(true)
+	_ = p.cmd.Process.Kill() // fails only if the process has already ended
+	p.close()
+}
+
+// runChild runs the role in f.Child, until a signal arrives or the parent ends. It prints a line when it is ready.
+func (f *childFlags) runChild(env *subcommand.Env, settings *config.Settings, parts ...cqrsflow.Part) error {
+	var spec childSpec
+	if err := json.Unmarshal([]byte(f.Child), &spec); err != nil {
+		return subcommand.UsageErrorf("--child: %w", err)
+	}
+
+	cfg, err := spec.config(settings)
+	if err != nil {
+		return err
+	}
+
+	cfg.Logger = newLogger(env.Stderr).With("role", spec.Role)
+	application, err := cqrsflow.New(cfg, parts...)
+	if err != nil {
+		return err
+	}
+
+	stopProfile, err := f.startProfile("." + spec.Role)
+	if err != nil {
+		return err
+	}
+	defer stopProfile()
+
+	ctx, cancel := context.WithCancel(env.Ctx)
+	defer cancel()
+	go func() { // ends with the process
+		_, _ = io.Copy(io.Discard, env.Stdin)
+		cancel()
+	}()
+	go func() {
+		if application.Ready(ctx) == nil {
+			fmt.Fprintln(env.Stdout, "ready")
+		}
+	}()
+	return application.Run(ctx)
+}
+
+// config returns the configuration of the child's application. All other settings come from the environment variables
+// or from the defaults, as in any application.
+func (s childSpec) config(settings *config.Settings) (cqrsflow.Config, error) {
+	kafka, err := settings.Kafka.Options()
+	if err != nil {
+		return cqrsflow.Config{}, err
+	}
+
+	postgres, err := pgschema.Database{URL: settings.Postgres.URL}.Config()
+	if err != nil {
+		return cqrsflow.Config{}, err
+	}
+
+	postgres.ConnConfig.Database = s.Database
+	return cqrsflow.Config{
+		Kafka:        kafka,
+		Postgres:     postgres,
+		Prefix:       s.Prefix,
+		DataDir:      s.Dir,
+		ProcessRoles: []string{s.Role},
+		OpsAddr:      "127.0.0.1:0",
+		PolicyMode:   "off",
+		Processor:    cqrsflow.ProcessorConfig{Instance: "bench"},
+	}, nil
+}

@@ -1,0 +1,69 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+)
+
+// servers runs measurements with child processes on the configured servers.
+type servers struct {
+	Run
+	parent   *subcommand.Env
+	settings *config.Settings
+	// parts are the application that the children run.
+	parts []cqrsflow.Part
+}
+
+// sandbox has the topics and the database of one such measurement.
+type sandbox struct {
+	servers
+	env *environment
+	db  *Database
+	// fail ends the measurement.
+	fail context.CancelCauseFunc
+}
+
+// inSandbox calls measure with new topics and a new database, and removes them afterwards.
+func (s servers) inSandbox(ctx context.Context, measure func(context.Context, *sandbox) error) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+
+	kafka, err := s.settings.Kafka.Options()
+	if err != nil {
+		return err
+	}
+
+	brokers, err := countBrokers(ctx, kafka)
+	if err != nil {
+		return fmt.Errorf("%w: Kafka: %w", event.ErrUnavailable, err)
+	}
+
+	db, err := SQL{Run: Run{Logger: s.Logger}, Orders: Orders{Count: 1}, URL: s.settings.Postgres.URL}.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	env, err := s.newEmptyEnvironment(kafka, Name("-"))
+	if err != nil {
+		return err
+	}
+	defer env.close()
+
+	cfg := cqrsflow.Config{Kafka: kafka, Prefix: env.prefix, Replication: min(brokers, 3)}
+	if err := applyTopology(ctx, env, cfg, s.parts); err != nil {
+		return err
+	}
+
+	err = measure(ctx, &sandbox{servers: s, env: env, db: db, fail: fail})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+
+	return err
+}
