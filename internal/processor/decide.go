@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -68,6 +67,8 @@ type scratch struct {
 	refs     []event.Ref
 	attempt  attempt
 	decision decision
+	// validBody is the body of the command if the predecoder has already validated it, and otherwise nil.
+	validBody *validBody
 	// digestInput holds the bytes that the digest is computed from.
 	digestInput []byte
 	// sender is the result of verifying the command's signature.
@@ -251,7 +252,7 @@ func (s *step) decide(
 	outcome.Version = target.Version
 	// Temporal queries require that recorded times never decrease within a stream, even after a clock was wrong.
 	outcome.RecordedTime = latest(outcome.RecordedTime, target.RecordedTime)
-	s.scratch.digest = s.scratch.digestOf(cmd, senderInput(&commandType, body), rec.Value)
+	s.scratch.setDigest(cmd, &commandType, body, rec.Value)
 	outcome.Digest = s.scratch.digest[:]
 
 	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
@@ -507,13 +508,11 @@ func (s *step) decodeBody(
 	contentType string,
 	data []byte,
 ) (body any, fields []event.FieldError, err error) {
-	err = usercode.Catch(func() (err error) {
-		if body, err = typ.Codec.DecodeCommand(cmd.Type, contentType, data); err == nil {
-			fields = typ.Codec.ValidateCommand(body)
-		}
+	if s.scratch.validBody != nil {
+		return s.scratch.validBody.message, nil, nil
+	}
 
-		return err
-	})
+	body, fields, err = decodeAndValidate(typ, cmd.Type, contentType, data)
 	if s.reportIfPanic(part, cmd, "", err) {
 		return nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 	}

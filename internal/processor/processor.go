@@ -80,7 +80,6 @@ func NewProcessor(cfg Config) (*Processor, error) {
 		diskFilled: make(chan struct{}, 1),
 	}
 	p.stores.OnDiskFull = p.onDiskFull
-	p.stores.CompactsLess = cfg.Follow
 	p.budget.bytes = int64(cfg.CacheBytes)
 	p.mu.ids = maps.Clone(cfg.TopicIDs)
 	if p.mu.ids == nil {

@@ -168,7 +168,10 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 // decideRecords decides the records that have not been decided before.
 func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopicPartition) error {
 	w := t.w
-	for _, rec := range fetched.Records {
+	predecoded := w.step.startPredecoder(owned.part.typ, fetched.Records)
+	defer predecoded.stop()
+
+	for i, rec := range fetched.Records {
 		if rec.Offset < owned.next {
 			continue
 		}
@@ -180,6 +183,7 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		}
 
 		keysBefore := len(owned.part.overlay.keys)
+		w.step.scratch.validBody = predecoded.take(i)
 		w.deciding.Store(rec)
 		w.crashMarker.set(rec)
 		outcome, err := w.step.processCommand(owned.part, rec, t.now)

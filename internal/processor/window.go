@@ -112,6 +112,16 @@ func senderInput(commandType *aggregates.Command, body any) any {
 	return prepared.Cleared(body.(proto.Message))
 }
 
+// setDigest sets the digest of the current command.
+func (s *scratch) setDigest(cmd *wire.Command, commandType *aggregates.Command, body any, data []byte) {
+	if s.validBody != nil {
+		s.digest = s.validBody.digest
+		return
+	}
+
+	s.digest = s.digestOf(cmd, senderInput(commandType, body), data)
+}
+
 // digestOf returns the digest of a command's type, time and body. If the body is a protobuf message, the digest depends
 // on its content and not on its encoding: JSON or protobuf, with or without defaults, in any field order. Other bodies
 // are compared byte by byte.

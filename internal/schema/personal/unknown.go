@@ -5,6 +5,8 @@ import (
 	"google.golang.org/protobuf/reflect/protopath"
 	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/cqrsflow/cqrsflow/internal/schema/plain"
 )
 
 // WithoutUnknown returns a message without unknown fields, at any depth and inside each Any. It returns a copy if there
@@ -12,7 +14,7 @@ import (
 //
 // An unknown field may be personal in an earlier or a later release. This release could neither encrypt nor clear it.
 func WithoutUnknown(message proto.Message) proto.Message {
-	if !hasUnknown(message.ProtoReflect(), maxDepth) {
+	if plain.Is(message) || !hasUnknown(message.ProtoReflect(), maxDepth) {
 		return message
 	}
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/schema/plain"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 )
 
@@ -30,7 +31,7 @@ const (
 //
 // Check is fast, because it visits only the fields whose types can cause these problems.
 func Check(m proto.Message) error {
-	if f := findUnusable(m.ProtoReflect(), MaxDepth, anyMessage); f != nil {
+	if f := inspect(m, MaxDepth, anyMessage); f != nil {
 		return fmt.Errorf("%w: %s: %s %s", event.ErrInvalid, Name(m), f.Field, f.Message)
 	}
 
@@ -48,6 +49,15 @@ const (
 // tooDeep is the message that findUnusable reports for excessive nesting. The error names only the outermost field,
 // because the full path would be very long.
 const tooDeep = "has too many levels of nested messages"
+
+// inspect is findUnusable for an outermost message.
+func inspect(m proto.Message, levels int, kind messageKind) *event.FieldError {
+	if plain.Is(m) {
+		return nil
+	}
+
+	return findUnusable(m.ProtoReflect(), levels, kind)
+}
 
 // findUnusable returns the first field that fails Check, or nil. levels is the remaining nesting depth, including m.
 func findUnusable(m protoreflect.Message, levels int, kind messageKind) (found *event.FieldError) {

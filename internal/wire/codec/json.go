@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -24,11 +25,12 @@ import (
 // [Check], the error wraps [event.ErrInvalid].
 func JSON(m proto.Message) ([]byte, error) {
 	// The JSON parsers of Go and PostgreSQL also limit the nesting depth.
-	if f := findUnusable(m.ProtoReflect(), MaxDepth, anyMessage); f != nil && f.Message == tooDeep {
+	if f := inspect(m, MaxDepth, anyMessage); f != nil && f.Message == tooDeep {
 		return nil, Check(m)
 	}
 
-	out, err := appendMessage(nil, m.ProtoReflect())
+	const usualBytes = 384
+	out, err := appendMessage(make([]byte, 0, usualBytes), m.ProtoReflect())
 	if err != nil {
 		return nil, fmt.Errorf("%w: render %s: %w", event.ErrInvalid, m.ProtoReflect().Descriptor().FullName(), err)
 	}
@@ -81,18 +83,14 @@ func appendTime(buf []byte, t *timestamppb.Timestamp) ([]byte, error) {
 		return buf, withoutProtoPrefix(err)
 	}
 
-	layout := "2006-01-02T15:04:05"
-	switch n := t.GetNanos(); {
-	case n == 0:
-	case n%1_000_000 == 0:
-		layout += ".000"
-	case n%1_000 == 0:
-		layout += ".000000"
-	default:
-		layout += ".000000000"
+	// Package time formats RFC 3339 several times faster than other layouts, but omits all trailing zeros.
+	start := len(buf)
+	buf = t.AsTime().AppendFormat(append(buf, '"'), time.RFC3339Nano)
+	buf = buf[:len(buf)-len("Z")]
+	for digits := len(buf) - start - len(`"2006-01-02T15:04:05.`); digits > 0 && digits%3 != 0; digits++ {
+		buf = append(buf, '0')
 	}
 
-	buf = t.AsTime().AppendFormat(append(buf, '"'), layout)
 	return append(buf, 'Z', '"'), nil
 }
 
@@ -163,6 +161,10 @@ func appendMap(buf []byte, field protoreflect.FieldDescriptor, entries protorefl
 }
 
 func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protoreflect.Value) ([]byte, error) {
+	if field.Kind() == protoreflect.StringKind { // Interface would allocate
+		return appendString(buf, value.String())
+	}
+
 	switch v := value.Interface().(type) {
 	case bool:
 		return strconv.AppendBool(buf, v), nil
@@ -186,8 +188,6 @@ func appendValue(buf []byte, field protoreflect.FieldDescriptor, value protorefl
 		return appendFloat(buf, float64(v), 32), nil
 	case float64:
 		return appendFloat(buf, v, 64), nil
-	case string:
-		return appendString(buf, v)
 	case []byte:
 		buf = append(buf, '"')
 		buf = base64.StdEncoding.AppendEncode(buf, v)

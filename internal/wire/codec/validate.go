@@ -32,7 +32,7 @@ var validator = sync.OnceValues(func() (protovalidate.Validator, error) { return
 // It returns nil if m is valid, and otherwise at most 100 errors, in schema order. The Field of an error is a JSON path
 // such as "lines[0].total.amount", or is empty if the rule applies to the whole message.
 func Validate(m proto.Message) []event.FieldError {
-	if f := findUnusable(m.ProtoReflect(), MaxCommandDepth, commandMessage); f != nil {
+	if f := inspect(m, MaxCommandDepth, commandMessage); f != nil {
 		return []event.FieldError{*f}
 	}
 

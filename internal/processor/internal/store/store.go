@@ -24,9 +24,6 @@ type Pool struct {
 	// cause that store to be closed soon. Both fields can be changed before the first store is opened.
 	FS         vfs.FS
 	OnDiskFull func(error)
-	// CompactsLess lets twice as many flushes overlap before a store is compacted, so that a read searches more tables.
-	// It is for processes that follow: compactions are the largest part of a follower's work.
-	CompactsLess bool
 
 	cache    *pebble.Cache
 	throttle throttle
@@ -123,8 +120,8 @@ func (s *Store) Flush() error {
 }
 
 // compactionThreshold is Pebble's L0CompactionThreshold. Pebble compacts a store once half this number of flushes
-// overlap.
-const compactionThreshold = 4
+// overlap. With Pebble's default of 4, a read searches fewer tables, but compactions are twice as frequent.
+const compactionThreshold = 8
 
 // memtableBytes is Pebble's MemTableSize: the maximum size of a buffer for data that is not on disk yet. A busy store
 // has two such buffers, and up to four while its background writes are behind.
@@ -155,10 +152,6 @@ func (p *Pool) Open(dir string) (*Store, error) {
 		Logger:                      p.log,
 		EventListener:               &pebble.EventListener{DataCorruption: p.onCorruption(dir)},
 	}
-	if p.CompactsLess {
-		opts.L0CompactionThreshold *= 2
-	}
-
 	for i := range opts.Levels {
 		opts.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
 	}

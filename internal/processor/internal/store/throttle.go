@@ -101,7 +101,7 @@ func (fs *throttledFS) isBehind() bool {
 	// Compensate at most for the two memtables that the store keeps after it has caught up.
 	fs.compensation.set(min(2*memtableBytes, int(metrics.MemTable.Size+metrics.MemTable.ZombieSize)))
 	flushesBehind := metrics.MemTable.Count > 2
-	compactionsBehind := metrics.Levels[0].Sublevels > 2*compactionThreshold
+	compactionsBehind := metrics.Levels[0].Sublevels > compactionThreshold
 	return flushesBehind || compactionsBehind
 }
 
