@@ -7,11 +7,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
 // asProgram makes the test's binary run main.
@@ -22,7 +27,7 @@ func TestMain(m *testing.M) {
 		main()
 	}
 
-	m.Run()
+	pgtest.Main(m)
 }
 
 func run(t *testing.T, environ []string, args ...string) (code int, stdout, stderr string) {
@@ -39,7 +44,8 @@ func run(t *testing.T, environ []string, args ...string) (code int, stdout, stde
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
-func TestBench(t *testing.T) {
+// startKafka returns the environment that selects a new broker.
+func startKafka(t *testing.T) []string {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -49,8 +55,43 @@ func TestBench(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = broker.Close() }()
-	kafka := []string{"CQRSFLOW_KAFKA_BROKERS=" + broker.Addr()}
+	t.Cleanup(func() { _ = broker.Close() })
+	return []string{"CQRSFLOW_KAFKA_BROKERS=" + broker.Addr()}
+}
+
+func TestBenchmarksWithChildProcesses(t *testing.T) {
+	servers := append(startKafka(t), "CQRSFLOW_POSTGRES_URL="+pgtest.URL(t))
+
+	t.Run("pipeline", func(t *testing.T) {
+		code, out, errs := run(t, servers, "pipeline", "--orders=1500", "--rounds=1", "--json")
+		require.Zero(t, code, errs)
+		var report bench.PipelineReport
+		require.NoError(t, json.Unmarshal([]byte(out), &report))
+		require.Len(t, report.Runs, 2)
+		for _, measured := range report.Runs {
+			assert.Positive(t, measured.Rate)
+			assert.Positive(t, measured.ListBytes)
+			assert.Equal(t, runtime.GOOS == "linux", measured.CPU["project"] > 0)
+		}
+	})
+	t.Run("a peer that ends is an error", func(t *testing.T) {
+		code, _, errs := run(t, servers, "pipeline", "--orders=20", "--peer", os.Args[0]+" --help")
+		assert.Equal(t, 1, code)
+		assert.Contains(t, errs, "the process peer has ended early")
+	})
+	t.Run("ycsb", func(t *testing.T) {
+		code, out, errs := run(t, servers, "ycsb", "--accounts=20", "--rates=200", "--zipf=1", "--turn=1s", "--json")
+		require.Zero(t, code, errs)
+		var report bench.YCSBReport
+		require.NoError(t, json.Unmarshal([]byte(out), &report))
+		require.Len(t, report.Turns, 2)
+		assert.True(t, report.Turns[1].Killed)
+		assert.Positive(t, report.Turns[1].P50Ms)
+	})
+}
+
+func TestBench(t *testing.T) {
+	kafka := startKafka(t)
 	few := []string{"--commands", "300", "--partitions", "2", "--rounds", "1"}
 	for name, c := range map[string]struct {
 		args []string

@@ -15,8 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgcopy"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 //go:embed migrations/*.sql
@@ -27,9 +29,9 @@ var migrations embed.FS
 type Model struct{}
 
 var (
-	_ pgmodel.Indexed  = Model{}
-	_ pgmodel.Retained = Model{}
-	_ pgmodel.Queued   = Model{}
+	_ pgmodel.Indexed    = Model{}
+	_ pgmodel.Upgradable = Model{}
+	_ pgmodel.Queued     = Model{}
 )
 
 // Projection returns the projection for Model. It reads all events and outcomes.
@@ -41,7 +43,7 @@ func Projection() pgmodel.Projection {
 func (Model) Name() string { return "history" }
 
 // SchemaVersion returns the version of the tables' layout. Raising it causes a rebuild.
-func (Model) SchemaVersion() int { return 6 }
+func (Model) SchemaVersion() int { return 7 }
 
 // Migrations returns the migrations that create the tables.
 func (Model) Migrations() fs.FS {
@@ -63,7 +65,7 @@ func (Model) Views() map[string]string {
 		"all_history_events":   "served_events",
 		"all_history_outcomes": "served_outcomes",
 
-		"all_history_events_with_deleted":   "events",
+		"all_history_events_with_deleted":   "complete_events",
 		"all_history_outcomes_with_deleted": "outcomes",
 	}
 }
@@ -89,6 +91,9 @@ func (Model) Indexes() map[string]string {
 // RetainedTables implements pgmodel.Retained. Outcomes expire from the log, so a rebuild cannot restore all rows of the
 // "eventless" table.
 func (Model) RetainedTables() []string { return []string{"eventless"} }
+
+// InheritsFrom implements pgmodel.Upgradable.
+func (Model) InheritsFrom(schemaVersion int) bool { return schemaVersion == 6 }
 
 // Inherit implements pgmodel.Retained. It copies the outcomes that have expired from the log. They are taken from
 // oldSchema, which contains the tables of the previous version.
@@ -190,25 +195,26 @@ func appendRows(
 	count int,
 	fill func(i int, row []any) error,
 ) error {
-	row := make([]any, len(columns))
-	next := 0
-	source := pgx.CopyFromFunc(func() ([]any, error) {
-		if next == count {
-			return nil, nil
+	err := pgcopy.Copy(ctx, tx, table, columns, func(rows *pgcopy.Writer) error {
+		row := make([]any, len(columns))
+		for i := range count {
+			if err := fill(i, row); err != nil {
+				return err
+			}
+
+			if err := rows.Row(row...); err != nil {
+				return err
+			}
 		}
 
-		err := fill(next, row)
-		next++
-		return row, err
+		return nil
 	})
 
 	const uniqueViolation = "23505"
-	_, err := tx.CopyFrom(ctx, pgx.Identifier{table}, columns, source)
 	if pgerror.Code(err) == uniqueViolation {
 		return fmt.Errorf("%w: append to history %s: the log repeats rows that are already there: %w",
 			event.ErrCorrupt, table, err)
 	}
-
 	if err != nil {
 		return fmt.Errorf("append to history %s: %w", table, err)
 	}
@@ -254,7 +260,20 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 
 	var metadata any // nil is stored as NULL
 	if len(envelope.Metadata) > 0 {
-		metadata, _ = json.Marshal(envelope.Metadata) // a map of strings can always be encoded
+		encoded, _ := json.Marshal(envelope.Metadata) // a map of strings can always be encoded
+		metadata = json.RawMessage(encoded)
+	}
+
+	// The view complete_events fills in the usual values.
+	var effectiveTime, contentType, reactions any
+	if !envelope.Time.Equal(envelope.RecordedTime) {
+		effectiveTime = envelope.Time
+	}
+	if envelope.ContentType != codec.ContentTypeProtobuf {
+		contentType = projection.CleanText(envelope.ContentType)
+	}
+	if envelope.Reactions != 0 {
+		reactions = int64(envelope.Reactions)
 	}
 
 	copy(row, []any{
@@ -262,9 +281,9 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 		string(envelope.Stream),
 		int64(envelope.Version),
 		projection.CleanText(envelope.Type),
-		envelope.Time,
+		effectiveTime,
 		envelope.RecordedTime,
-		projection.CleanText(envelope.ContentType),
+		contentType,
 		data,
 		nullableText(envelope.CausationID),
 		nullableText(envelope.CorrelationID),
@@ -282,7 +301,7 @@ func fillEventRow(envelope *event.Envelope, row []any) {
 		nullableText(envelope.Transaction.Aggregate),
 		nullableText(string(envelope.Transaction.Stream)),
 		metadata,
-		int64(envelope.Reactions),
+		reactions,
 	})
 }
 
@@ -334,7 +353,7 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 			return fmt.Errorf("field errors of command %s: %w", outcome.CommandID, err)
 		}
 
-		fields = encoded
+		fields = json.RawMessage(encoded)
 	}
 
 	if len(outcome.Events) > 0 {
@@ -353,7 +372,7 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 			return fmt.Errorf("events of command %s: %w", outcome.CommandID, err)
 		}
 
-		events = encoded
+		events = json.RawMessage(encoded)
 	}
 
 	copy(row, []any{

@@ -11,31 +11,36 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
-// oldModel is the history of a release without metadata.
-type oldModel struct {
+// nextModel is the history of a later release, which adds a column without a rebuild.
+type nextModel struct {
 	history.Model
 	files fs.FS
 }
 
-func (m oldModel) Migrations() fs.FS { return m.files }
+func (m nextModel) Migrations() fs.FS { return m.files }
 
-func (oldModel) Views() map[string]string {
-	return map[string]string{"history_events": "tenant_events", "all_history_events": "events"}
-}
+// nextMigration locks the views before their table, in the order of readers.
+const nextMigration = `-- +goose Up
+LOCK TABLE tenant_events;
+ALTER TABLE events ADD COLUMN added bigint;
+CREATE OR REPLACE VIEW served_events AS SELECT *, 0 AS added FROM complete_events;
+CREATE OR REPLACE VIEW tenant_events AS SELECT * FROM served_events;
+`
 
-// oldInsert stores the event with the version $1 as a release without metadata does.
+// oldInsert stores the event with the version $1 as a release without that column does.
 const oldInsert = `INSERT INTO cqrsflow_history_v1.events (aggregate, stream, version, type, time, recorded_time,
 	content_type, data, command_offset, last_of_command, partition, event_offset)
 	VALUES ('order', 'o-1', $1, 'order.v1.OrderPlaced', now(), now(), 'application/json', '{}', $1, true, 0, $1)`
 
-// oldDatabase is a database that has been created for oldModel, and contains one event.
+// oldDatabase is a database that has been created for history.Model, and contains one event.
 type oldDatabase struct {
 	config pgstore.Config
-	model  oldModel
+	next   nextModel
 	store  *pgstore.Store
 }
 
@@ -49,9 +54,9 @@ func newOldDatabase(t *testing.T) *oldDatabase {
 
 	db := &oldDatabase{
 		config: pgstore.Config{URL: pgtest.URL(t)},
-		model:  oldModel{files: fstest.MapFS{names[0]: {Data: first}}},
+		next:   nextModel{files: fstest.MapFS{names[0]: {Data: first}, "00002_next.sql": {Data: []byte(nextMigration)}}},
 	}
-	require.NoError(t, pgstore.Migrate(t.Context(), db.config, db.model))
+	require.NoError(t, pgstore.Migrate(t.Context(), db.config, history.Model{}))
 
 	db.store, err = pgstore.Open(t.Context(), db.config)
 	require.NoError(t, err)
@@ -63,7 +68,7 @@ func newOldDatabase(t *testing.T) *oldDatabase {
 }
 
 func (db *oldDatabase) upgrade(ctx context.Context) error {
-	return pgstore.Migrate(ctx, db.config, history.Model{})
+	return pgstore.Migrate(ctx, db.config, db.next)
 }
 
 // lock executes a statement in a transaction that stays open, and so keeps its locks.
@@ -87,20 +92,20 @@ func (db *oldDatabase) awaitBlocked(t *testing.T, n int) {
 	})
 }
 
-// requireEvents checks that both views of events have the new columns, and checks their number of rows.
+// requireEvents checks that both views of events have the new column, and checks their number of rows.
 func (db *oldDatabase) requireEvents(t *testing.T, want int) {
 	t.Helper()
 	for _, view := range []string{"history_events", "all_history_events"} {
-		query := "SELECT count(*) FROM cqrsflow_views." + view + " WHERE metadata IS NULL AND reactions = 0"
+		query := "SELECT count(*) FROM cqrsflow_views." + view + " WHERE added = 0"
 		require.Equal(t, want, count(t, db.store, query), view)
 	}
 }
 
-func TestUpgradeToMetadata(t *testing.T) {
+func TestUpgradeThatAddsAColumn(t *testing.T) {
 	t.Run("the old release still starts and writes", func(t *testing.T) {
 		db := newOldDatabase(t)
 		require.NoError(t, db.upgrade(t.Context()))
-		require.NoError(t, pgstore.Migrate(t.Context(), db.config, db.model))
+		require.NoError(t, pgstore.Migrate(t.Context(), db.config, history.Model{}))
 
 		_, err := db.store.Pool().Exec(t.Context(), oldInsert, 2)
 		require.NoError(t, err)
@@ -135,4 +140,35 @@ func TestUpgradeToMetadata(t *testing.T) {
 		require.NoError(t, <-errs)
 		db.requireEvents(t, 1)
 	})
+}
+
+// formerModel has the previous schema version of the history.
+type formerModel struct{ history.Model }
+
+func (formerModel) SchemaVersion() int { return 6 }
+
+func TestExpiredOutcomesSurviveTheNewSchemaVersion(t *testing.T) {
+	ctx := t.Context()
+	config := pgstore.Config{URL: pgtest.URL(t)}
+	require.NoError(t, pgstore.Migrate(ctx, config, formerModel{}))
+	store, err := pgstore.Open(ctx, config)
+	require.NoError(t, err)
+	defer store.Close()
+	_, err = store.Pool().Exec(ctx, `INSERT INTO cqrsflow_history_v1.eventless (aggregate, stream, command_id, kind,
+		version, replayed, recorded_time, partition, command_offset, outcome_offset, dead_lettered)
+		VALUES ('order', 'o-1', 'old', 2, 0, false, now(), 0, 1, 1, false)`)
+	require.NoError(t, err)
+
+	versions, err := store.Versions(history.Model{})
+	require.NoError(t, err)
+	next, _, err := versions.Begin(ctx)
+	require.NoError(t, err)
+	_, err = versions.Prepare(ctx, next.Number)
+	require.NoError(t, err)
+	emptyLog := func(context.Context) ([]runner.End, error) { return []runner.End{{}}, nil }
+	switched, err := versions.Switch(ctx, next.Number, emptyLog)
+	require.NoError(t, err)
+	require.True(t, switched)
+
+	require.Equal(t, 1, count(t, store, `SELECT count(*) FROM cqrsflow_views.history_outcomes`))
 }

@@ -29,13 +29,12 @@ import (
 //go:embed states.sql.tmpl
 var migration string
 
-// withoutStatistics keeps ANALYZE from copying states and their words into PostgreSQL's catalog, where they would
+// withoutStatistics keeps ANALYZE from copying the words of states into PostgreSQL's catalog, where they would
 // outlive an erasure. Filters and sorting use the statistics of the expression indexes, which are still collected.
 //
 // It must not be applied to an existing table, because ANALYZE would then never replace the old statistics.
 const withoutStatistics = `
-ALTER TABLE states ALTER state SET STATISTICS 0, ALTER snapshot SET STATISTICS 0, ALTER words SET STATISTICS 0,
-    ALTER state_times SET STATISTICS 0;
+ALTER TABLE states ALTER words SET STATISTICS 0;
 `
 
 // Model is the read model of a list.
@@ -50,7 +49,7 @@ var (
 
 // Projection returns the projection for the list's Model.
 func Projection(list *listing.List) pgmodel.Projection {
-	return pgmodel.Projection{Model: Model{list}, Aggregates: []string{list.Type.Name}}
+	return pgmodel.Projection{Model: Model{list}, Aggregates: []string{list.Type.Name}, Coalesces: true}
 }
 
 // Name returns the plural name of the aggregate type, such as "orders".
@@ -108,9 +107,9 @@ func (m Model) Declares() string {
 func (m Model) Indexes() map[string]string {
 	indexes := map[string]string{}
 	if len(m.List.SearchFields) > 0 {
-		// With fastupdate, PostgreSQL collects new words in a pending list. Occasionally, one transaction would then
-		// spend half a second on moving the words of thousands of other transactions into the index.
-		indexes["states_words_idx"] = "states USING gin (words) WITH (fastupdate = off)"
+		// PostgreSQL collects new words in a pending list, and moves them into the index together, for a third of the
+		// CPU time. The list is small (in KiB), because every search reads it, and one writer waits for the move.
+		indexes["states_words_idx"] = "states USING gin (words) WITH (gin_pending_list_limit = 128)"
 	}
 
 	addIndex := func(definition string) { indexes[listing.IndexName(definition)] = definition }
@@ -119,7 +118,7 @@ func (m Model) Indexes() map[string]string {
 	}
 
 	addIndex(m.List.SortIndex("created_at"))
-	addIndex(m.List.SortIndex("updated_at"))
+	addIndex(m.List.LookupIndex("updated_at")) // rows with the same time usually come from one Kafka transaction
 	for _, relation := range m.List.Type.Relations {
 		addIndex(m.List.RelationIndex(relation))
 	}
@@ -167,7 +166,12 @@ const maxStreamsInMemory = 500
 
 // Apply implements pgmodel.ReadModel.
 func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	for _, events := range groupByStream(b.Events, maxStreamsInMemory) {
+	remaining, err := m.copyNewStreams(ctx, tx, b)
+	if err != nil {
+		return err
+	}
+
+	for _, events := range groupByStream(remaining, maxStreamsInMemory) {
 		var q pgx.Batch
 		if err := m.fold(ctx, &q, b, events, pgmodel.Tables{DB: tx}); err != nil {
 			return err
@@ -183,16 +187,23 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 
 // Queue implements pgmodel.Queued.
 func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
-	groups := groupByStream(b.Events, len(b.Events)) // one group with all events
-	return m.fold(ctx, q, b, groups[0], current)
+	return m.fold(ctx, q, b, eventsOf(b), current)
+}
+
+func eventsOf(batch *runner.Batch) []*event.Recorded {
+	events := make([]*event.Recorded, len(batch.Events))
+	for i := range events {
+		events[i] = &batch.Events[i]
+	}
+
+	return events
 }
 
 // groupByStream divides events into groups of at most maxStreams streams. All events of a stream are in the same group,
 // so that each row is written once.
-func groupByStream(events []event.Recorded, maxStreams int) (groups [][]*event.Recorded) {
+func groupByStream(events []*event.Recorded, maxStreams int) (groups [][]*event.Recorded) {
 	groupOf := make(map[streamID]int, len(events))
-	for i := range events {
-		recorded := &events[i]
+	for _, recorded := range events {
 		group, seen := groupOf[streamIDOf(recorded)]
 		if !seen {
 			group = len(groupOf) / maxStreams
@@ -223,27 +234,31 @@ func (m Model) fold(
 	}
 
 	for _, recorded := range events {
-		target := rows[streamIDOf(recorded)]
-		isNew, err := batch.Follows(recorded, target.Version)
-		if err != nil {
+		if err := m.applyEvent(batch, rows[streamIDOf(recorded)], recorded); err != nil {
 			return err
-		}
-		if !isNew {
-			continue
-		}
-		if target.created.IsZero() {
-			target.created = recorded.RecordedTime
-		}
-
-		target.last = recorded
-		target.Snapshot = aggregates.Snapshot{
-			State:        m.List.Type.Update(target.State, recorded.Body),
-			Version:      recorded.Version,
-			RecordedTime: recorded.RecordedTime,
 		}
 	}
 
 	return m.store(statements, rows)
+}
+
+// applyEvent applies an event to its row, unless the row already includes the event.
+func (m Model) applyEvent(batch *runner.Batch, target *row, recorded *event.Recorded) error {
+	isNew, err := batch.Follows(recorded, target.Version)
+	if err != nil || !isNew {
+		return err
+	}
+	if target.created.IsZero() {
+		target.created = recorded.RecordedTime
+	}
+
+	target.last = recorded
+	target.Snapshot = aggregates.Snapshot{
+		State:        m.List.Type.Update(target.State, recorded.Body),
+		Version:      recorded.Version,
+		RecordedTime: recorded.RecordedTime,
+	}
+	return nil
 }
 
 // load returns the rows as they are before the events. A stream whose first event is among the events needs no query.
@@ -265,19 +280,7 @@ func (m Model) load(ctx context.Context, tables pgmodel.Tables, events []*event.
 	}
 
 	slices.SortFunc(stored, streamID.compare)
-	ids := make([]string, len(stored))
-	tenants := make([]string, len(stored))
-	for i, s := range stored {
-		ids[i] = string(s.id)
-		tenants[i] = s.tenant
-	}
-
-	where := `id = ANY($1)`
-	args := []any{ids}
-	if m.List.Type.Tenanted {
-		where = `(id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`
-		args = append(args, tenants)
-	}
+	where, args := m.selecting(stored)
 
 	var statements pgx.Batch
 	table := "states"
@@ -296,6 +299,22 @@ func (m Model) load(ctx context.Context, tables pgmodel.Tables, events []*event.
 	}
 
 	return rows, nil
+}
+
+// selecting returns the condition that selects the rows of some streams, and its arguments.
+func (m Model) selecting(streams []streamID) (condition string, args []any) {
+	ids := make([]string, len(streams))
+	tenants := make([]string, len(streams))
+	for i, s := range streams {
+		ids[i] = string(s.id)
+		tenants[i] = s.tenant
+	}
+
+	if m.List.Type.Tenanted {
+		return `(id, tenant) IN (SELECT * FROM unnest($1::text[], $2::text[]))`, []any{ids, tenants}
+	}
+
+	return `id = ANY($1)`, []any{ids}
 }
 
 // scan copies the stored states from the result of a query into rows.
@@ -347,14 +366,14 @@ func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 	times := make([]*string, count)
 	for i, changedRow := range changed {
 		encoded, err := m.encode(changedRow)
-		if err != nil { // such as a time after the year 9999
-			return runner.Reject(changedRow.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
+		if err != nil {
+			return changedRow.rejectEncoding(err)
 		}
 
 		snapshots[i] = encoded.snapshot
-		states[i] = encoded.view
-		words[i] = encoded.words
-		times[i] = encoded.times
+		states[i] = nullableText(encoded.viewJSON)
+		words[i] = m.List.Vector(changedRow.id, encoded.view)
+		times[i] = nullableText(encoded.times)
 		ids[i] = string(changedRow.id)
 		versions[i] = int64(changedRow.Version)
 		created[i] = changedRow.created
@@ -374,6 +393,14 @@ func (m Model) store(statements *pgx.Batch, rows map[streamID]*row) error {
 
 	statements.Queue(m.upsertSQL(), args...)
 	return nil
+}
+
+func nullableText(text []byte) *string {
+	if text == nil {
+		return nil
+	}
+
+	return new(string(text))
 }
 
 // upsertSQL returns the statement that writes rows. Its arguments are arrays with an element for each row: one array
@@ -409,10 +436,16 @@ func (m Model) upsertSQL() string {
 
 // encodedState contains the values of the columns that are derived from a stream's state.
 type encodedState struct {
-	snapshot []byte  // the complete state, from which the next batch continues
-	view     *string // JSON, or nil if the state has no view
-	words    string  // the tsvector for full-text search
-	times    *string // JSON of listing.TimesOf, or nil if the view is the state itself
+	snapshot []byte // the complete state, from which the next batch continues
+	// view and viewJSON are nil if the state has no view.
+	view     proto.Message
+	viewJSON []byte
+	times    []byte // JSON of listing.TimesOf, or nil if the view is the state itself
+}
+
+// rejectEncoding rejects the row's last event after an error of encode, such as for a time after the year 9999.
+func (r *row) rejectEncoding(err error) error {
+	return runner.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
 }
 
 // encode returns the columns that are derived from a row's state.
@@ -430,7 +463,7 @@ func (m Model) encode(changed *row) (encodedState, error) {
 			return encodedState{}, err
 		}
 
-		encoded.times = new(string(times))
+		encoded.times = times
 	}
 
 	view := aggregate.View(changed.State)
@@ -443,8 +476,8 @@ func (m Model) encode(changed *row) (encodedState, error) {
 		return encodedState{}, err
 	}
 
-	encoded.view = new(string(projection.CleanJSON(viewJSON)))
-	encoded.words = m.List.Vector(changed.id, view.(proto.Message)) // listing.New checks this type
+	encoded.view = view.(proto.Message) // listing.New checks this type
+	encoded.viewJSON = projection.CleanJSON(viewJSON)
 	return encoded, nil
 }
 

@@ -130,8 +130,21 @@ type Retained interface {
 	RetainedTables() []string
 	// Inherit copies rows from the previous version, whose tables are in previousSchema. It copies only the rows that
 	// can no longer be rebuilt from the log. It is called when readers switch to a version with the same schema
-	// version.
+	// version, and for those that Upgradable permits.
 	Inherit(ctx context.Context, tx pgx.Tx, previousSchema string) error
+}
+
+// Upgradable is a Retained model whose retained tables are the same as in some other schema versions.
+type Upgradable interface {
+	Retained
+	// InheritsFrom reports whether Inherit can read the tables of another schema version.
+	InheritsFrom(schemaVersion int) bool
+}
+
+// CanInherit reports whether a model can copy its retained tables from a version with the given schema version.
+func CanInherit(model Retained, schemaVersion int) bool {
+	upgradable, ok := model.(Upgradable)
+	return schemaVersion == model.SchemaVersion() || (ok && upgradable.InheritsFrom(schemaVersion))
 }
 
 // MirrorSuffix ends the name of a read model that mirrors the rows of another read model: orders_search mirrors orders.

@@ -16,11 +16,12 @@ type Projection struct {
 	// Aggregates are the aggregate types or whole boundaries to read. If it is empty, the projection reads all
 	// aggregates of the base configuration (see Config).
 	Aggregates []string
-	// Wants, Filter, Sources and Raw are copied to the fields of runner.Config with the same names.
-	Wants   map[string][]string
-	Filter  func(*event.Envelope) bool
-	Sources []runner.Source
-	Raw     bool
+	// Wants, Filter, Sources, Raw and Coalesces are copied to the fields of runner.Config with the same names.
+	Wants     map[string][]string
+	Filter    func(*event.Envelope) bool
+	Sources   []runner.Source
+	Raw       bool
+	Coalesces bool
 }
 
 // Config returns the configuration of the projection's runners, without Version and Sink. base contains the fields that
@@ -32,6 +33,7 @@ func (p Projection) Config(base runner.Config) (runner.Config, error) {
 	base.Filter = p.Filter
 	base.Sources = p.Sources
 	base.Raw = p.Raw
+	base.Coalesces = p.Coalesces
 	base.Ordered = !IsParallel(p.Model)
 	if len(p.Aggregates) == 0 {
 		return base, nil

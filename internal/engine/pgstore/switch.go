@@ -65,7 +65,7 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return errBehind
 		}
 
-		if m, ok := v.model.(pgmodel.Retained); ok && old.SchemaVersion == building.SchemaVersion {
+		if m, ok := v.model.(pgmodel.Retained); ok && pgmodel.CanInherit(m, old.SchemaVersion) {
 			if err := v.inherit(ctx, tx, m, old.Number, version); err != nil {
 				return err
 			}

@@ -50,6 +50,12 @@ func (w *worker) resetDraft() *Batch {
 	clear(w.newlyBlocked)
 	clear(w.removals)
 
+	// After a backlog, a small batch releases the memory that the large ones needed.
+	const maxUnusedEvents = 5000
+	if count := len(batch.Events); count > 0 && cap(batch.Events) > 2*count+maxUnusedEvents {
+		batch.Events = nil
+	}
+
 	partition := w.partition
 	partition.TopicID = w.topicID
 	*batch = Batch{

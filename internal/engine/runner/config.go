@@ -69,8 +69,11 @@ type Config struct {
 	NewLogs []string
 
 	// BatchRecords (default 5,000) is the maximum number of records in a partition's batch. A batch is also limited to
-	// 8 MiB of memory.
+	// 8 MiB of memory, or to QueueBytes if that is more.
 	BatchRecords int
+	// Coalesces is for an unordered sink that writes each stream once for each batch, and so gains from large batches.
+	// On a backlog, the runner then waits until a batch is full. The defaults become 12,000 records and 16 MiB.
+	Coalesces bool
 	// QueueBytes (default 8 MiB) is how far a partition may read ahead of its sink before it is paused. The actual
 	// limit may be lower: the runners of a process share 64 MiB equally, and one partition may use at most half of its
 	// runner's share.
@@ -118,6 +121,11 @@ type Progress struct {
 
 // withDefaults returns a copy of the configuration in which unset fields have their default values.
 func (c Config) withDefaults() Config {
+	if c.Coalesces {
+		c.BatchRecords = cmp.Or(c.BatchRecords, 12_000)
+		c.QueueBytes = cmp.Or(c.QueueBytes, 16<<20)
+	}
+
 	c.Version = cmp.Or(c.Version, 1)
 	c.Prefix = cmp.Or(c.Prefix, topology.DefaultPrefix)
 	c.BatchRecords = cmp.Or(c.BatchRecords, 5000)

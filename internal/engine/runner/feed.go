@@ -180,12 +180,27 @@ func (f *Feed) run(ended chan struct{}) {
 		f.mu.Unlock()
 
 		if wanted == nil || fetch.adjust(wanted) {
-			maxRecords := f.awaitMemory(pollCtx)
-			fetch.deliver(fetch.client.PollRecords(pollCtx, maxRecords))
+			fetch.poll(pollCtx)
 		}
 
 		cancel()
 	}
+}
+
+// poll delivers the next records. ctx ends when the subscriptions change.
+//
+// The client fetches ahead, and a poll drops what it has fetched for paused partitions. So there is no poll while all
+// partitions are paused.
+func (f *fetcher) poll(ctx context.Context) {
+	for _, c := range f.cursors {
+		if !c.paused {
+			maxRecords := f.awaitMemory(ctx)
+			f.deliver(f.client.PollRecords(ctx, maxRecords))
+			return
+		}
+	}
+
+	<-ctx.Done()
 }
 
 // cursorsOf returns where each partition must be read to serve all subscriptions.

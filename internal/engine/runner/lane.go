@@ -52,6 +52,8 @@ const (
 	// minParallelEvents is the size of a large iteration. With at least this many events, the partitions are applied in
 	// parallel, each in a separate transaction.
 	minParallelEvents = 2000
+	// maxFillDelay is how long after an iteration a lane may wait for full batches. See Config.Coalesces.
+	maxFillDelay = 250 * time.Millisecond
 )
 
 func newLane(r *Runner) *lane { return &lane{runner: r, wake: make(chan struct{}, 1)} }
@@ -169,6 +171,11 @@ func (l *lane) returnLeavingWorkers(buffer []*worker) []*worker {
 // plan drafts the batches of the next iteration, and returns their workers. If there are none, wait is how long the
 // lane may wait.
 func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait time.Duration) {
+	fillDelay := maxFillDelay - now.Sub(l.lastApplied)
+	if l.runner.cfg.Coalesces && fillDelay > 0 && slices.ContainsFunc(workers, (*worker).isFilling) {
+		return nil, fillDelay
+	}
+
 	ordered := l.runner.cfg.Ordered
 	wait = min(l.runner.cfg.DeadLetterPollInterval, quietPeriod)
 

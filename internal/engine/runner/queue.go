@@ -193,8 +193,17 @@ func (w *worker) fetchFailed(sub *subscription, err error, offset int64) {
 	w.lane.signal()
 }
 
-// maxBatchBytes limits the memory of a partition's batch.
+// maxBatchBytes limits the memory of a partition's batch, unless Config.QueueBytes is larger.
 const maxBatchBytes = 8 << 20
+
+// isFilling reports whether the partition has a backlog, and the next fetch would make its batch larger.
+func (w *worker) isFilling() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	hasBacklog := w.mu.status.End-w.mu.next.Offset > int64(w.runner.cfg.BatchRecords)
+	hasRoom := !w.mu.full && w.runner.queued.Load() <= int64(memoryShare())
+	return w.mu.status.State == Live && hasBacklog && hasRoom && len(w.mu.queue) < w.batchLimit
+}
 
 // window is the beginning of a queue, limited to the size of a batch.
 type window struct {
@@ -215,7 +224,7 @@ func (w *worker) peek() window {
 		}
 
 		previous := w.mu.queue[n-1]
-		isFull := n >= w.runner.cfg.BatchRecords || size > maxBatchBytes
+		isFull := n >= w.runner.cfg.BatchRecords || size > max(maxBatchBytes, w.runner.cfg.QueueBytes)
 		// A full batch may not end within a transaction over several streams.
 		if (isFull && !record.Continues(previous)) || w.isThrottledAt(n, previous) {
 			return window{records: w.mu.queue[:n], through: rec.Offset}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -119,6 +120,27 @@ func TestRestartedProcessIsNotKeptWaiting(t *testing.T) {
 	first.await(t, 2)
 	first.kill()
 	join(t, brokers, "same").await(t, 2)
+}
+
+func TestAProcessThatWarmsUpRemovesADeadOwner(t *testing.T) {
+	brokers := cluster(t)
+	owner := join(t, brokers, "owner")
+	owner.await(t, 2)
+
+	client, err := kafkaclient.New(kgo.SeedBrokers(brokers...))
+	require.NoError(t, err)
+	defer client.Close()
+	w := NewWatcher(New("", "cold", "127.0.0.1:1"), slog.New(slog.DiscardHandler))
+	w.kafka = client
+	w.WatchBeforeJoining("g", func() bool { return true })
+	require.NoError(t, w.checkMembers(t.Context()))
+
+	owner.kill()
+	for range refusalsForProof {
+		require.NoError(t, w.checkMembers(t.Context()))
+	}
+
+	join(t, brokers, "cold").await(t, 2)
 }
 
 func TestProbe(t *testing.T) {

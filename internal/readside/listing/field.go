@@ -118,10 +118,7 @@ func (f Field) SQL() (expression, cast string) {
 	case Integer:
 		return "coalesce((" + f.text() + ")::numeric, 0)", "numeric"
 	case Money:
-		// An aggregate may record any text as an amount, so only texts that look like numbers are cast. The pattern
-		// uses {0,1} instead of ?, because ? is the placeholder for arguments.
-		return "CASE WHEN " + f.text() + ` ~ '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' THEN (` + f.text() +
-			")::numeric ELSE 0 END", "numeric"
+		return amountSQL(f.text()), "numeric"
 	case Float: // JSON contains NaN and the infinities as texts, which the cast accepts
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
@@ -129,6 +126,15 @@ func (f Field) SQL() (expression, cast string) {
 	}
 
 	return "left(" + f.UntruncatedSQL() + ", " + PrefixLength + ")", "text"
+}
+
+// amountSQL converts the text of an amount to a number. An aggregate may record any text, so only texts that look like
+// numbers are cast. The patterns use {0,1} instead of ?, because ? is the placeholder for arguments.
+//
+// A short text cannot have too many digits. Its pattern does not count them, which is several times faster.
+func amountSQL(text string) string {
+	return fmt.Sprintf(`CASE WHEN %[1]s ~ CASE WHEN octet_length(%[1]s) <= 20 THEN '^-{0,1}[0-9]+([.][0-9]+){0,1}$' `+
+		`ELSE '^-{0,1}[0-9]{1,60}([.][0-9]{1,20}){0,1}$' END THEN (%[1]s)::numeric ELSE 0 END`, text)
 }
 
 // Elements returns the SQL expression for the values of a Repeated field as a JSON array, exactly as the field's index

@@ -20,7 +20,7 @@ func (l *List) RelationIndex(relation aggregates.Relation) string {
 		return "states USING gin (" + RelationColumn(relation) + ") WITH (fastupdate = off)"
 	}
 
-	return l.SortIndex(RelationColumn(relation))
+	return l.LookupIndex(RelationColumn(relation))
 }
 
 // DescribeRelation returns a text that changes when a relation gets another name or type, or when its function reads

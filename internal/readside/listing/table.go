@@ -6,7 +6,7 @@ import (
 )
 
 // layoutVersion is the version of the table layout in package states. Raise it when the tables change.
-const layoutVersion = 10
+const layoutVersion = 11
 
 // maxVersion is the highest List.Version.
 const maxVersion = 999
@@ -37,6 +37,16 @@ func (l *List) SortIndex(expression string) string {
 	}
 
 	return "states ((" + expression + "), id)"
+}
+
+// LookupIndex is like SortIndex, but does not order the rows that have the same value. PostgreSQL then stores that
+// value only once, so the index has a fraction of the size. A query must sort these rows itself.
+func (l *List) LookupIndex(expression string) string {
+	if l.Type.Tenanted {
+		return "states (tenant, (" + expression + "))"
+	}
+
+	return "states ((" + expression + "))"
 }
 
 // IndexName derives the name of an index from its definition. A changed definition therefore has a new name.

@@ -2,7 +2,6 @@ package listing
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -140,37 +139,6 @@ func (l *List) Words(id event.StreamID, source Source, yield func(rank int, term
 	for i, field := range l.SearchFields {
 		source(field, func(text string) { add(l.rank(i), text) })
 	}
-}
-
-// rankLabels contains the letter by which a tsvector marks each rank.
-const rankLabels = "ABCD"
-
-// Vector returns the result of Words in the text form of a tsvector. It skips a position between two texts, so that no
-// phrase spans both texts.
-func (l *List) Vector(id event.StreamID, view proto.Message) string {
-	if len(l.SearchFields) == 0 {
-		return ""
-	}
-
-	var vector strings.Builder
-	position := 0
-	l.Words(id, inMessage(view), func(rank int, terms []fulltext.Token) {
-		for _, token := range terms {
-			position++
-			if vector.Len() > maxBytes {
-				return
-			}
-
-			writeLexeme(&vector, token.Term)
-			vector.WriteByte(':')
-			vector.WriteString(strconv.Itoa(position))
-			vector.WriteByte(rankLabels[rank])
-			vector.WriteByte(' ')
-		}
-
-		position++
-	})
-	return vector.String()
 }
 
 // Query returns the text form of a tsquery that matches rows with all these words. A query without terms, such as

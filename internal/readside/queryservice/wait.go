@@ -127,10 +127,18 @@ func (s *Service) admit(
 			event.ErrUnavailable, err)
 	}
 
-	context.AfterFunc(ctx, release)
+	// AfterFunc starts a goroutine, for which the next query would have to wait. So it is left to timeouts.
+	stopAfterFunc := context.AfterFunc(ctx, release)
+	end := func() {
+		if stopAfterFunc() {
+			release()
+		}
+
+		cancel()
+	}
 
 	// A nested read must not wait for the slots that this read holds.
-	return WithoutQuota(ctx), cancel, nil
+	return WithoutQuota(ctx), end, nil
 }
 
 // positionsOf returns the positions in the logs that a read model reads.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -105,6 +106,8 @@ type States struct {
 	hasDeadLetters string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
+	// selectRow is the statement of Get, without its WHERE clause. It needs much less CPU time than that of a page.
+	selectRow string
 	// rebuilding reports whether the active version had another schema version when it was last checked.
 	rebuilding atomic.Bool
 }
@@ -126,6 +129,8 @@ func NewStates(pool pgschema.DB, definition *listing.List) *States {
 		hasDeadLetters: "EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = '" + definition.Name() + "')",
 	}
 	s.otherSchema = fmt.Sprintf(otherSchemaSQL, definition.Name(), definition.SchemaVersion())
+	s.selectRow = pool.SQL(fmt.Sprintf("SELECT version, state, created_at, updated_at, %s, EXISTS (%s)%s",
+		s.deadLettered, s.otherSchema, s.from))
 	for _, field := range definition.Fields {
 		if !field.Repeated {
 			column, cast := field.SQL()
@@ -178,15 +183,19 @@ func (s *States) Get(ctx context.Context, id event.StreamID, scope policy.Scope)
 	var clause where
 	clause.add("id = ? AND tenant = ?", string(id), tenant)
 	clause.add(s.scopeSQL(scope, &clause))
-	rows, err := s.read(ctx, sortKey{}, clause.String(), clause.args...)
-	if err != nil {
-		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, s.wrapError(err))
-	}
-	if len(rows) == 0 {
+	row := State{ID: string(id), Tenant: tenant}
+	err = s.pool.QueryRow(ctx, s.selectRow+clause.String(), clause.args...).
+		Scan(&row.Version, (*[]byte)(&row.JSON), &row.Created, &row.Updated, &row.DeadLettered, &row.OtherSchema)
+	if errors.Is(err, pgx.ErrNoRows) {
 		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, event.ErrNotFound)
 	}
+	if err != nil {
+		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, s.wrapError(StoreError(ctx, "read a row", err)))
+	}
 
-	return rows[0].State, nil
+	row.Created = row.Created.UTC()
+	row.Updated = row.Updated.UTC()
+	return row, nil
 }
 
 // Tenants returns the tenants that have rows, sorted. It reads all rows.
@@ -446,9 +455,9 @@ func (s *States) rowsSQL(sortBy sortKey, clauses string) string {
 func collectStates(rows pgx.Rows, sortBy sortKey) ([]stateRow, error) {
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
 		var state stateRow
-		err := row.Scan(&state.ID, &state.Tenant, &state.Version, &state.JSON, &state.Created, &state.Updated,
-			&state.key, &state.DeadLettered,
-			&state.OtherSchema, &state.listHasDeadLetters)
+		text := (*[]byte)(&state.JSON) // pgx would parse the JSON for a json.RawMessage
+		err := row.Scan(&state.ID, &state.Tenant, &state.Version, text, &state.Created, &state.Updated,
+			&state.key, &state.DeadLettered, &state.OtherSchema, &state.listHasDeadLetters)
 		state.Created, state.Updated = state.Created.UTC(), state.Updated.UTC()
 		switch sortBy.column {
 		case "created_at":

@@ -10,19 +10,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
-)
-
-// The accounts of the benchmark "ycsb" are the wallets of the sample school.
-var (
-	accountAggregate = school.Wallets
-	accountType      = aggregates.MustTypeOf(accountAggregate)
 )
 
 const initialBalance = 1_000_000

@@ -127,7 +127,7 @@ func (c *benchPipelineCmd) compare(ctx context.Context, on servers) (*PipelineRe
 	}
 	sides := []func(context.Context, *backlog) ([]PipelineRun, error){c.measureOurs}
 	if c.Peer != "" {
-		sides = append(sides, c.measurePeer)
+		sides = slices.Insert(sides, 0, c.measurePeer) // first, so that a wrong command fails soon
 	}
 
 	for range c.Rounds {

@@ -2,32 +2,48 @@
 
 -- One row per event, as it is in the log. variant and origin are the headers cqrs-variant and cqrs-origin. tenant and boundary are
 -- empty if the stream has none. transaction is the command's type if that is a transaction, and subject_* the stream that it was sent to.
+-- metadata is an object of strings, or null if the event has none. reactions is the header cqrs-reactions.
+--
+-- This is the largest table. Its columns of fixed width come first, so that they need no padding, and three columns are null
+-- if they have their usual value. Readers use the view complete_events.
 CREATE TABLE events (
-    aggregate       text COLLATE "C" NOT NULL,
-    stream          text COLLATE "C" NOT NULL,
-    version         bigint      NOT NULL,
-    type            text COLLATE "C" NOT NULL,
-    time            timestamptz NOT NULL,
-    recorded_time   timestamptz NOT NULL,
-    content_type    text        NOT NULL,
-    data            bytea       NOT NULL,
-    causation_id    text COLLATE "C",
-    correlation_id  text COLLATE "C",
-    traceparent     text,
-    principal       text,
-    command_offset  bigint      NOT NULL,
-    last_of_command boolean     NOT NULL,
-    partition       integer     NOT NULL,
-    event_offset    bigint      NOT NULL,
-    variant         text,
-    origin          text COLLATE "C",
-    tenant          text COLLATE "C" NOT NULL DEFAULT '',
-    boundary        text COLLATE "C" NOT NULL DEFAULT '',
+    version           bigint      NOT NULL,
+    recorded_time     timestamptz NOT NULL,
+    command_offset    bigint      NOT NULL,
+    event_offset      bigint      NOT NULL,
+    time              timestamptz,
+    reactions         bigint,
+    partition         integer     NOT NULL,
+    last_of_command   boolean     NOT NULL,
+    aggregate         text COLLATE "C" NOT NULL,
+    stream            text COLLATE "C" NOT NULL,
+    tenant            text COLLATE "C" NOT NULL DEFAULT '',
+    boundary          text COLLATE "C" NOT NULL DEFAULT '',
+    type              text COLLATE "C" NOT NULL,
+    causation_id      text COLLATE "C",
+    correlation_id    text COLLATE "C",
+    origin            text COLLATE "C",
     transaction       text,
     subject_aggregate text COLLATE "C",
     subject_stream    text COLLATE "C",
+    traceparent       text,
+    principal         text,
+    variant           text,
+    metadata          jsonb,
+    content_type      text,
+    data              bytea       NOT NULL,
     PRIMARY KEY (aggregate, stream, tenant, version)
 );
+
+-- No query selects events by their bodies, so ANALYZE need not sort them.
+ALTER TABLE events ALTER data SET STATISTICS 0;
+
+CREATE VIEW complete_events AS
+SELECT aggregate, stream, version, type, coalesce(time, recorded_time) AS time, recorded_time,
+       coalesce(content_type, 'application/protobuf') AS content_type, data, causation_id, correlation_id, traceparent, principal,
+       command_offset, last_of_command, partition, event_offset, variant, origin, tenant, boundary, transaction, subject_aggregate,
+       subject_stream, metadata, coalesce(reactions, 0) AS reactions
+FROM events;
 
 -- One row per outcome of a command that appended no events: it was refused, had nothing to do, or repeated an accepted
 -- one. fields is [{"field", "message"}], events is [{"type", "sequence", "aggregate", "stream"}]; they are null if there are none. command is
@@ -88,6 +104,21 @@ FROM events t
 WHERE transaction IS NOT NULL
 GROUP BY subject_aggregate, subject_stream, tenant, boundary, causation_id, partition, command_offset;
 
+-- The rows of a deleted stream stay in the tables, because a subscriber that is behind may still need a past state. The views for
+-- readers leave them out. The index has one entry for each deleted stream, so that this costs little.
+CREATE INDEX events_deleted ON events (aggregate, stream, tenant) WHERE type = 'cqrsflow.v1.Deleted';
+
+CREATE VIEW served_events AS SELECT * FROM complete_events e
+WHERE NOT EXISTS (SELECT FROM events d
+                  WHERE d.type = 'cqrsflow.v1.Deleted' AND d.aggregate = e.aggregate AND d.stream = e.stream AND d.tenant = e.tenant);
+
+CREATE VIEW served_outcomes AS SELECT * FROM outcomes o
+WHERE NOT EXISTS (SELECT FROM events d
+                  WHERE d.type = 'cqrsflow.v1.Deleted' AND d.aggregate = o.aggregate AND d.stream = o.stream AND d.tenant = o.tenant);
+
 -- The rows of the SQL transaction's tenant (package tenancy); without one, those that have none.
-CREATE VIEW tenant_events AS SELECT * FROM events WHERE tenant = coalesce(current_setting('cqrsflow.tenant', true), '');
-CREATE VIEW tenant_outcomes AS SELECT * FROM outcomes WHERE tenant = coalesce(current_setting('cqrsflow.tenant', true), '');
+CREATE VIEW tenant_events AS
+SELECT * FROM served_events WHERE tenant = coalesce(current_setting('cqrsflow.tenant', true), '');
+
+CREATE VIEW tenant_outcomes AS
+SELECT * FROM served_outcomes WHERE tenant = coalesce(current_setting('cqrsflow.tenant', true), '');
