@@ -175,6 +175,7 @@ nav:
           - benchmarks/queries.md
           - benchmarks/soak.md
           - benchmarks/states.md
+          - benchmarks/pipeline.md
           - benchmarks/scaling-out.md
           - benchmarks/subscribers.md
       - Formats:

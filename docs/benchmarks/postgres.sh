@@ -4,7 +4,8 @@
 #
 #   docs/benchmarks/postgres.sh [PORT]
 #
-# The default port is 15432. Settings: PG_BIN (the directory of initdb), TMPDIR (the place for the data; use a real disk).
+# The default port is 15432. Settings: PG_BIN (the directory of initdb), TMPDIR (the place for the data; use a real disk),
+# REPLICATION_PORT (a proxy to PORT, through which the standby connects).
 set -euo pipefail
 port=${1:-15432}
 bin=${PG_BIN:-$(pg_config --bindir)}
@@ -59,7 +60,7 @@ SETTINGS
 start primary
 await "SELECT true"
 
-"${as_owner[@]}" "$bin/pg_basebackup" -h 127.0.0.1 -p "$port" -U cqrsflow -D standby --write-recovery-conf \
+"${as_owner[@]}" "$bin/pg_basebackup" -h 127.0.0.1 -p "${REPLICATION_PORT:-$port}" -U cqrsflow -D standby --write-recovery-conf \
   --checkpoint fast --no-sync
 start standby -c cluster_name=standby -c listen_addresses= -c port=$((port + 1))
 await "SELECT sync_state = 'sync' FROM pg_stat_replication WHERE application_name = 'standby'"

@@ -27,6 +27,10 @@ type account struct {
 
 // check compares the account with the state in an outcome.
 func (a account) check(outcome wire.Outcome) error {
+	if outcome.Version == 0 {
+		return fmt.Errorf("account %s does not exist: %s %v", outcome.Stream, outcome.Message, outcome.Fields)
+	}
+
 	var wallet schoolv1.Wallet
 	if err := proto.Unmarshal(outcome.State, &wallet); err != nil {
 		return fmt.Errorf("the state of account %s: %w", outcome.Stream, err)
@@ -137,7 +141,7 @@ func (l *ledger) send(ctx context.Context, cmd wire.Command, body proto.Message,
 		}
 	}
 	l.pending.Add(1)
-	err = l.publisher.Enqueue(ctx, cmd, accountType.Log(), record.Protobuf, data, onDone)
+	err = l.publisher.Enqueue(ctx, cmd, accountType.Name, record.Protobuf, data, onDone)
 	if err != nil {
 		l.pending.Done()
 	}

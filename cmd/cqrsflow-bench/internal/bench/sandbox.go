@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -49,7 +50,7 @@ func (s servers) inSandbox(ctx context.Context, measure func(context.Context, *s
 	}
 	defer db.Close()
 
-	env, err := s.newEmptyEnvironment(kafka, Name("-"))
+	env, err := s.newEmptyEnvironment(kafka, strings.ReplaceAll(db.name, "_", "-"))
 	if err != nil {
 		return err
 	}
