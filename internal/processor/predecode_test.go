@@ -23,7 +23,12 @@ func depositRecord(number int, body []byte) *kgo.Record {
 func TestPredecoderReturnsOnlyValidBodies(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	tooLarge := append(amount(1), bytes.Repeat([]byte(" "), maxPredecodedBody)...)
-	records := []*kgo.Record{depositRecord(0, amount(-1)), depositRecord(1, []byte("{")), depositRecord(2, tooLarge), {}}
+	records := []*kgo.Record{
+		depositRecord(0, amount(-1)),
+		depositRecord(1, []byte("{")),
+		depositRecord(2, tooLarge),
+		{},
+	}
 	firstValid := len(records)
 	for i := firstValid; i < minPredecodedCommands; i++ {
 		records = append(records, depositRecord(i, amount(i)))

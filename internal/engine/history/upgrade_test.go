@@ -54,7 +54,10 @@ func newOldDatabase(t *testing.T) *oldDatabase {
 
 	db := &oldDatabase{
 		config: pgstore.Config{URL: pgtest.URL(t)},
-		next:   nextModel{files: fstest.MapFS{names[0]: {Data: first}, "00002_next.sql": {Data: []byte(nextMigration)}}},
+		next: nextModel{files: fstest.MapFS{
+			names[0]:         {Data: first},
+			"00002_next.sql": {Data: []byte(nextMigration)},
+		}},
 	}
 	require.NoError(t, pgstore.Migrate(t.Context(), db.config, history.Model{}))
 
