@@ -214,13 +214,11 @@ func (s *step) decide(
 		return invalid(code, reason, nil)
 	}
 
-	streamKey := cmd.Address().Key()
-	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
 	if s.reject.matches(part, cmd, rec.Offset) { // before any function of the aggregate is called
-		return s.rejectForOperator(part, cmd, key, outcome)
+		return s.answerListed(part, cmd, contentType, rec.Value, outcome)
 	}
 
-	body, fields, err := s.decodeBody(part, typ, cmd, contentType, rec.Value)
+	body, violation, err := s.decodeBody(part, typ, cmd, contentType, rec.Value)
 	commandType, _ := typ.CommandOf(cmd.Type)
 	switch {
 	case errors.Is(err, event.ErrUnknownType):
@@ -234,6 +232,8 @@ func (s *step) decide(
 			"send it over HTTP or with cqrsflow.Client, and repeat it if an update is in progress", nil)
 	}
 
+	streamKey := cmd.Address().Key()
+	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
 	s.scratch.setDigest(cmd, &commandType, body, rec.Value)
 	previous, err := s.previousOf(part, cmd, key)
 	if err != nil {
@@ -242,14 +242,14 @@ func (s *step) decide(
 
 	// Another release may have accepted this command, or a rule may depend on the time. If a retry were refused, its
 	// sender would send a corrected command, which would take effect again.
-	if code, reason := schemaViolation(body, fields); code != "" && !s.isRetry(cmd, previous) {
-		return invalid(code, reason, fields)
+	if violation != nil && !s.isRetry(cmd, previous) {
+		return invalid(violation.Code, violation.Message, violation.Fields)
 	}
 
 	// 2. Load and replay.
 	target, err := part.load(streamKey)
 	if err != nil && isUnreadable(err) {
-		s.rejectForUnreadableStream(cmd, previous, outcome)
+		s.answerUnreadable(cmd, previous, outcome)
 		return nil
 	}
 
@@ -508,35 +508,41 @@ func (s *step) decodeBody(
 	cmd *wire.Command,
 	contentType string,
 	data []byte,
-) (body any, fields []event.FieldError, err error) {
+) (body any, violation *event.Rejection, err error) {
 	if s.scratch.validBody != nil {
 		return s.scratch.validBody.message, nil, nil
 	}
 
-	body, fields, err = decodeAndValidate(typ, cmd.Type, contentType, data)
+	body, violation, err = decodeAndValidate(typ, cmd.Type, contentType, data)
 	if s.reportIfPanic(part, cmd, "", err) {
 		return nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
 	}
 
-	return body, fields, err
+	return body, violation, err
 }
 
-// schemaViolation returns the code and the reason why a body does not match its schema, or empty strings if it does.
-// fields are the rules that the body breaks.
-func schemaViolation(body any, fields []event.FieldError) (code, reason string) {
+// schemaViolation returns why a body does not match its schema, or nil if it does.
+func schemaViolation(typ *aggregates.Type, body any) *event.Rejection {
 	// The handler would ignore an unknown field, such as the amount that a later release adds to a refund.
 	if message, ok := body.(proto.Message); ok {
 		if field := codec.UnknownField(message); field != "" {
-			return wire.CodeUnknownField, "this release of the application does not know " + field +
-				"; repeat the command if an update is in progress"
+			return &event.Rejection{
+				Code: wire.CodeUnknownField,
+				Message: "this release of the application does not know " + field +
+					"; repeat the command if an update is in progress",
+			}
 		}
 	}
 
-	if len(fields) > 0 {
-		return wire.CodeInvalid, "the command breaks the rules of its schema"
+	if fields := typ.Codec.ValidateCommand(body); len(fields) > 0 {
+		return &event.Rejection{
+			Code:    wire.CodeInvalid,
+			Message: "the command breaks the rules of its schema",
+			Fields:  fields,
+		}
 	}
 
-	return "", ""
+	return nil
 }
 
 // attachState sets the outcome's version, and its state if the command requests the state.

@@ -79,8 +79,8 @@ func validBodyOf(rec *kgo.Record, log *aggregates.Type, names *record.Names, buf
 		return nil
 	}
 
-	body, fields, err := decodeAndValidate(typ, cmd.Type, contentType, rec.Value)
-	if err != nil || len(fields) > 0 {
+	body, violation, err := decodeAndValidate(typ, cmd.Type, contentType, rec.Value)
+	if err != nil || violation != nil {
 		return nil
 	}
 
@@ -88,18 +88,18 @@ func validBodyOf(rec *kgo.Record, log *aggregates.Type, names *record.Names, buf
 	return &validBody{message: body, digest: buffers.digestOf(&cmd, senderInput(&commandType, body), rec.Value)}
 }
 
-// decodeAndValidate returns a body and the rules that it violates. A panic of the codec becomes an error.
+// decodeAndValidate returns a body and the result of schemaViolation. A panic of the codec becomes an error.
 func decodeAndValidate(
 	typ *aggregates.Type, commandType, contentType string, data []byte,
-) (body any, fields []event.FieldError, err error) {
+) (body any, violation *event.Rejection, err error) {
 	err = usercode.Catch(func() (err error) {
 		if body, err = typ.Codec.DecodeCommand(commandType, contentType, data); err == nil {
-			fields = typ.Codec.ValidateCommand(body)
+			violation = schemaViolation(typ, body)
 		}
 
 		return err
 	})
-	return body, fields, err
+	return body, violation, err
 }
 
 // take returns the valid body of the record with an index, or nil if the worker must decode that record.

@@ -2,6 +2,8 @@ package processor
 
 import (
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -27,9 +29,8 @@ func (s *step) mayAnswerWithoutState(cmd *wire.Command) bool {
 	return isFromClient(cmd) && isIdentified && s.scratch.sender.verifyErr == nil
 }
 
-// rejectForUnreadableStream sets the outcome of a command whose stream cannot be loaded. previous is the result of
-// previousOf.
-func (s *step) rejectForUnreadableStream(cmd *wire.Command, previous *store.Accepted, outcome *wire.Outcome) {
+// answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of previousOf.
+func (s *step) answerUnreadable(cmd *wire.Command, previous *store.Accepted, outcome *wire.Outcome) {
 	if s.isRetry(cmd, previous) && s.mayAnswerWithoutState(cmd) {
 		setOwnRepetition(outcome, previous)
 		return
@@ -40,23 +41,40 @@ func (s *step) rejectForUnreadableStream(cmd *wire.Command, previous *store.Acce
 	outcome.Message = "the stream contains an event that cannot be read"
 }
 
-// rejectForOperator sets the outcome of a command that Config.Reject names. Its body must not be decoded, so a retry is
-// recognized by its ID alone. An error means that the store has failed.
-func (s *step) rejectForOperator(
-	part *partition, cmd *wire.Command, key store.CommandKey, outcome *wire.Outcome,
+// answerListed sets the outcome of a command that Config.Reject lists. An error means that the store has failed.
+func (s *step) answerListed(
+	part *partition, cmd *wire.Command, contentType string, data []byte, outcome *wire.Outcome,
 ) error {
-	accepted, err := part.lookup(key)
+	accepted, err := part.lookup(commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID))
 	if err != nil {
 		return err
 	}
 
 	if accepted != nil && s.mayAnswerWithoutState(cmd) {
-		setOwnRepetition(outcome, accepted)
-		return nil
+		decodeErr := s.scratch.decodeForDigest(part.typ.Member(cmd.Aggregate), cmd, contentType, data)
+		if decodeErr == nil && s.isRetry(cmd, accepted) {
+			setOwnRepetition(outcome, accepted)
+			return nil
+		}
 	}
 
 	outcome.Kind = event.Rejected
 	outcome.Code = wire.CodeRejectedByOperator
 	outcome.Message = "an operator has rejected the command"
 	return nil
+}
+
+// decodeForDigest sets the digest of the current command. It does not validate the body, because the operator may have
+// listed the command for a rule that hangs. A panic of the codec becomes an error.
+func (s *scratch) decodeForDigest(typ *aggregates.Type, cmd *wire.Command, contentType string, data []byte) error {
+	return usercode.Catch(func() error {
+		body, err := typ.Codec.DecodeCommand(cmd.Type, contentType, data)
+		if err != nil {
+			return err
+		}
+
+		commandType, _ := typ.CommandOf(cmd.Type)
+		s.setDigest(cmd, &commandType, body, data)
+		return nil
+	})
 }

@@ -2,6 +2,7 @@ package processor
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,9 +47,20 @@ func TestARetryGetsItsOutcomeAlthoughANewCommandIsRefused(t *testing.T) {
 			require.Equal(t, event.Accepted, retried.Kind)
 			require.Equal(t, first.Events, retried.Events)
 			require.Equal(t, code, l.do(p, command("carol", "deposit"), amount(3)).Code, "another ID")
-			if code != wire.CodeRejectedByOperator { // The body of such a command is not decoded.
-				require.Equal(t, code, l.do(p, deposit, amount(4)).Code, "another body")
-			}
+			require.Equal(t, code, l.do(p, deposit, amount(4)).Code, "another body")
 		})
 	}
+}
+
+func TestOnlyAVerifiedClientIsAnsweredWithoutTheState(t *testing.T) {
+	var s step
+	require.True(t, s.mayAnswerWithoutState(&wire.Command{}), "without permissions, nobody needs a name")
+
+	s.auth.authorize = struct{ Authorizer }{} // is never called
+	require.True(t, s.mayAnswerWithoutState(&wire.Command{Principal: "carol"}))
+	require.False(t, s.mayAnswerWithoutState(&wire.Command{}), "anonymous senders share their command IDs")
+	require.False(t, s.mayAnswerWithoutState(&wire.Command{Principal: "mails", SourceTime: time.Now()}), "a consumer")
+
+	s.scratch.sender.verifyErr = errCopiedRecord
+	require.False(t, s.mayAnswerWithoutState(&wire.Command{Principal: "carol"}), "the signature is not valid")
 }
