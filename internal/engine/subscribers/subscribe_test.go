@@ -350,9 +350,15 @@ func TestRejectedEventsAreDeadLettered(t *testing.T) {
 
 func TestADropEndsTheFailingRetryOfADeadLetter(t *testing.T) {
 	t.Parallel()
+	t.Run("without RetryFor", func(t *testing.T) { testDropDuringRetry(t, 0) })
+	t.Run("with RetryFor", func(t *testing.T) { testDropDuringRetry(t, time.Hour) })
+}
+
+func testDropDuringRetry(t *testing.T, retryFor time.Duration) {
+	t.Parallel()
 	f := newPartitionedFixture(t, 1)
 	var calls atomic.Int32
-	w := &recorder{fails: func(id string) error {
+	w := &recorder{retryFor: retryFor, fails: func(id string) error {
 		switch {
 		case id != "a/1":
 			return nil
