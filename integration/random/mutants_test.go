@@ -180,9 +180,14 @@ func forges(kind forgery) func(plan) bool {
 }
 
 // pausesContacts selects the plans in which the subscriber with personal data has stored names, and then falls behind.
+// No outage may begin before the pause ends, because the request to pause, or the erasures, would then fail.
 func pausesContacts(p plan) bool {
+	outages := append(namesOf(interruptions), "restore")
+	firstOutage := slices.IndexFunc(p, func(s step) bool { return slices.Contains(outages, s.action) })
 	return slices.ContainsFunc(p, func(s step) bool {
-		return s.action == "pause" && pausedBy(s) == bank.Contacts && s.at > 4*time.Second && s.lasts > 5*time.Second
+		isPause := s.action == "pause" && pausedBy(s) == bank.Contacts
+		isUndisturbed := firstOutage < 0 || p[firstOutage].at > s.at+s.lasts
+		return isPause && isUndisturbed && s.at > 4*time.Second && s.lasts > 5*time.Second
 	})
 }
 
