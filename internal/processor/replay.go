@@ -167,7 +167,7 @@ func (s *step) rememberAttempt(part *partition, cmd *wire.Command, outcome *wire
 // must be a hold, because the accepted command may come from an older record with the same ID, and leave the window
 // first. wire.HoldRestored also tells the sender that only the IDs of the two commands could be compared.
 func (s *step) holdAfterRepetition(part *partition, cmd *wire.Command) (wire.Hold, error) {
-	previous, err := s.previousOf(part, cmd, commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID))
+	previous, err := s.previousOf(part, cmd, windowKeyOf(cmd))
 	if err != nil {
 		return 0, err
 	}
@@ -181,7 +181,7 @@ func (s *step) holdAfterRepetition(part *partition, cmd *wire.Command) (wire.Hol
 
 // holdAfterFailure returns the hold to remember for a caused command that has just failed.
 func (s *step) holdAfterFailure(part *partition, cmd *wire.Command) (wire.Hold, error) {
-	key := commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID)
+	key := windowKeyOf(cmd)
 	accepted, acceptedErr := part.lookup(key)
 	correction, correctionErr := part.lookup(correctionKey(key))
 	earlier, earlierErr := part.lookup(attemptKey(key))

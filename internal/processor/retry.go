@@ -45,7 +45,7 @@ func (s *step) answerUnreadable(cmd *wire.Command, previous *store.Accepted, out
 func (s *step) answerListed(
 	part *partition, cmd *wire.Command, contentType string, data []byte, outcome *wire.Outcome,
 ) error {
-	accepted, err := part.lookup(commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID))
+	accepted, err := part.lookup(windowKeyOf(cmd))
 	if err != nil {
 		return err
 	}

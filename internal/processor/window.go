@@ -38,6 +38,11 @@ func commandKeyOf(stream event.StreamKey, principal, id string) store.CommandKey
 	return store.CommandKey(sum[:hashBytes])
 }
 
+// windowKeyOf returns the key of a command that is being decided.
+func windowKeyOf(cmd *wire.Command) store.CommandKey {
+	return commandKeyOf(cmd.Address().Key(), cmd.Principal, cmd.ID)
+}
+
 // signatureKey returns the key for the signature of a command that was not accepted. It cannot collide with the key of
 // a command, because the text that commandKeyOf hashes contains zero bytes, and a signature does not.
 func signatureKey(auth string) store.CommandKey {
