@@ -6,8 +6,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
@@ -75,6 +77,23 @@ func TestSpec(t *testing.T) {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
+}
+
+// The processor refuses unknown fields, which a reaction can copy with a message of its event.
+func TestACommandOmitsUnknownFields(t *testing.T) {
+	copying := func(*event.Recorded, *orderv1.OrderPaid) (event.StreamID, *customerv1.RecordPurchase) {
+		command := &customerv1.RecordPurchase{}
+		command.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, 99, protowire.VarintType), 1))
+		return "ada", command
+	}
+	spec := reactor.Spec{Name: "s", On: []reactor.Handler{reactor.On(copying)}}
+	react := reactors.ReactionOf(spec, map[string]*aggregates.Type{purchaseType: {Name: "customer"}})
+
+	commands, err := react(&event.Recorded{Body: &orderv1.OrderPaid{}})
+
+	require.NoError(t, err)
+	require.Len(t, commands, 1)
+	require.Empty(t, commands[0].Data)
 }
 
 // A reactor that is new to a running system starts at BeginAt. A reactor that has run before ignores BeginAt, even if
