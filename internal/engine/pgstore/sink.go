@@ -319,7 +319,7 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 		}
 
 		if len(batch.AddDeadLetters) > 0 {
-			s.store.queueDeadLetters(&statements, owner.key(), batch.AddDeadLetters)
+			s.store.queueDeadLetters(&statements, owner.key(), batch)
 		}
 
 		if len(batch.Waiting) > 0 {
@@ -373,8 +373,28 @@ func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *r
 	})
 }
 
-// queueDeadLetters queues the statement that inserts or updates the dead letters of a partition.
-func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []runner.DeadLetter) {
+// These statements store the dead letters of a partition. $1 to $5 are the key of its checkpoint.
+const (
+	givenDeadLetters = `unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[],
+		$12::bool[]) AS u ("offset", stream, reason, attempts, retry, dead_lettered_at, dependent)`
+
+	upsertDeadLetters = `INSERT INTO {meta}.dead_letters
+			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry,
+			dead_lettered_at, dependent)
+		SELECT $1, $2, $3, $4, $5, u.* FROM ` + givenDeadLetters + `
+		ON CONFLICT (consumer, version, aggregate, source, partition, "offset") DO UPDATE SET
+			reason = excluded.reason, attempts = excluded.attempts, dependent = excluded.dependent,
+			retry = excluded.retry, dead_lettered_at = excluded.dead_lettered_at`
+
+	updateDeadLetters = `UPDATE {meta}.dead_letters d SET
+			reason = u.reason, attempts = u.attempts, dependent = u.dependent,
+			retry = u.retry, dead_lettered_at = u.dead_lettered_at
+		FROM ` + givenDeadLetters + ` WHERE` + inPartition + `AND d."offset" = u."offset"`
+)
+
+// queueDeadLetters queues the statement that stores Batch.AddDeadLetters.
+func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, batch *runner.Batch) {
+	letters := batch.AddDeadLetters
 	n := len(letters)
 	offsets := make([]int64, n)
 	streams := make([]string, n)
@@ -393,13 +413,10 @@ func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, letters []ru
 		dependent[i] = letter.IsDependent
 	}
 
-	statements.Queue(s.SQL(`INSERT INTO {meta}.dead_letters
-			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry,
-			dead_lettered_at, dependent)
-		SELECT $1, $2, $3, $4, $5, u.*
-		FROM unnest($6::bigint[], $7::text[], $8::text[], $9::int[], $10::bool[], $11::timestamptz[], $12::bool[]) AS u
-		ON CONFLICT (consumer, version, aggregate, source, partition, "offset") DO UPDATE SET
-			reason = excluded.reason, attempts = excluded.attempts, dependent = excluded.dependent,
-			retry = excluded.retry, dead_lettered_at = excluded.dead_lettered_at`),
-		append(key, offsets, streams, reasons, attempts, retries, times, dependent)...)
+	statement := upsertDeadLetters
+	if batch.IsRetry {
+		statement = updateDeadLetters
+	}
+
+	statements.Queue(s.SQL(statement), append(key, offsets, streams, reasons, attempts, retries, times, dependent)...)
 }

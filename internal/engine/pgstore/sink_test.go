@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -152,6 +153,34 @@ func TestRetryOfAFencedSessionChangesNothing(t *testing.T) {
 	if n := count(t, store, "SELECT count(*) FROM cqrsflow_views.words"); n != 1 {
 		t.Errorf("%d rows, want 1", n)
 	}
+}
+
+func TestAFailedRetryDoesNotUndoADrop(t *testing.T) {
+	t.Parallel()
+	store, sink := open(t, words{})
+	s := session(t, sink)
+	first := batch(0, 5)
+	first.AddDeadLetters = []runner.DeadLetter{
+		{Stream: "dropped", Offset: 3, Attempts: 1},
+		{Stream: "kept", Offset: 4, Attempts: 1},
+	}
+	require.NoError(t, s.Apply(t.Context(), first))
+	_, err := store.Drop(t.Context(), pgstore.Selection{Consumer: words{}.Name(), Stream: "dropped"})
+	require.NoError(t, err)
+	retry := batch(5, 5)
+	retry.IsRetry = true
+	retry.AddDeadLetters = []runner.DeadLetter{
+		{Stream: "dropped", Offset: 3, Attempts: 2},
+		{Stream: "kept", Offset: 4, Attempts: 2},
+	}
+
+	require.NoError(t, s.Apply(t.Context(), retry))
+
+	letters, err := store.DeadLetters(t.Context(), pgstore.Selection{})
+	require.NoError(t, err)
+	require.Len(t, letters, 1)
+	require.EqualValues(t, "kept", letters[0].Stream)
+	require.Equal(t, 2, letters[0].Attempts)
 }
 
 func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {

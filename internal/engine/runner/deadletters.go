@@ -99,6 +99,20 @@ func (d *deadLetterIndex) find(stream event.StreamKey, offset int64) (DeadLetter
 	return letters[i], true
 }
 
+// containsAll reports whether each dead letter of another index is still a dead letter in this one. Dropped events do
+// not count.
+func (d *deadLetterIndex) containsAll(other *deadLetterIndex) bool {
+	for stream, entry := range other.byStream {
+		for _, letter := range entry.letters {
+			if _, found := d.find(stream, letter.Offset); !found {
+				return false
+			}
+		}
+	}
+
+	return true
+}
+
 // isBlocked reports whether the stream has dead letters, behind which its new events must wait.
 func (d *deadLetterIndex) isBlocked(stream event.StreamKey) bool {
 	return d.blockedStreams > 0 && len(d.lettersOf(stream)) > 0
@@ -119,12 +133,21 @@ func (d *deadLetterIndex) droppedOffsets(stream event.StreamKey) []int64 {
 
 // due returns up to limit dead letters of the streams that must be retried. The result is in offset order, so the limit
 // cuts off only the later dead letters of a stream.
-func (d *deadLetterIndex) due(limit int) []DeadLetter {
+func (d *deadLetterIndex) due(source Source, limit int) []DeadLetter {
 	var due []DeadLetter
 	for _, entry := range d.byStream {
-		if entry.isDue() {
-			due = append(due, entry.letters...)
+		if !entry.isDue() {
+			continue
 		}
+
+		// An outcome that fails again does not end the retry of its stream. So the outcomes before the first mark have
+		// had their attempt, and would otherwise be retried for ever.
+		first := 0
+		if source == Outcomes {
+			first = max(0, slices.IndexFunc(entry.letters, isMarked))
+		}
+
+		due = append(due, entry.letters[first:]...)
 	}
 
 	slices.SortFunc(due, compareLetters)
@@ -143,9 +166,10 @@ func (s *streamLetters) isDue() bool {
 		return false
 	}
 
-	isMarked := func(letter DeadLetter) bool { return letter.Retry }
 	return s.letters[0].Attempts == 0 || slices.ContainsFunc(s.letters, isMarked)
 }
+
+func isMarked(letter DeadLetter) bool { return letter.Retry }
 
 // compareLetters orders dead letters by offset.
 func compareLetters(a, b DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) }

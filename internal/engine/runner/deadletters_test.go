@@ -3,6 +3,7 @@ package runner_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -89,17 +90,9 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	awaitReady(t, r)
 	log.Append(t, "order", logtest.One("bad", &orderv1.OrderDelivered{}), paid("good"))
 	logtest.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 2 })
-	retry := func() {
-		sink.edit(partition0, func(s *partitionState) {
-			for o, p := range s.deadLetters {
-				p.Retry = true
-				s.deadLetters[o] = p
-			}
-		})
-	}
 
 	// The sink still rejects the event. Each retry mark causes one attempt, and the event stays dead-lettered.
-	retry()
+	markAll(sink, partition0)
 	logtest.Until(t, "the attempt is counted", func() bool { return sink.deadLetters(partition0)[0].Attempts == 2 })
 	deadLetters := sink.deadLetters(partition0)
 	if diff := cmp.Diff([]string{"bad:2", "bad:0", "bad:0"}, streamsAndAttempts(deadLetters)); diff != "" {
@@ -110,7 +103,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	}
 
 	broken.Store(false)
-	retry()
+	markAll(sink, partition0)
 	logtest.Until(t, "the stream is drained", func() bool { return len(sink.versions("bad")) == 4 })
 	if diff := cmp.Diff([]event.Version{1, 2, 3, 4}, sink.versions("bad")); diff != "" {
 		t.Errorf("the drained stream: %s", diff)
@@ -242,5 +235,41 @@ func TestManyDeadLettersDrainInSeveralBatches(t *testing.T) {
 	versions := sink.versions("bad")
 	if !slices.IsSorted(versions) {
 		t.Error("the drained events are out of order")
+	}
+}
+
+func TestEachOutcomeOfALongStreamIsRetriedOnce(t *testing.T) {
+	t.Parallel()
+	const outcomes = 501 // one more than a batch of retries
+	const partition = "order.outcomes/0"
+	log := logtest.New(t, 1, "order")
+	var commands []logtest.Command
+	for i := range outcomes {
+		commands = append(commands, logtest.Command{Stream: "bad", Outcome: fmt.Sprint("cmd-", i)})
+	}
+
+	log.Append(t, "order", commands...)
+	sink := newMemorySink()
+	sink.before = func(_ context.Context, b *runner.Batch) error {
+		var rejections []error
+		for _, o := range b.Outcomes {
+			rejection := &runner.RejectionError{Outcome: true, Offset: o.Offset, Stream: "bad", Err: errors.New("a bug")}
+			rejections = append(rejections, rejection)
+		}
+
+		return errors.Join(rejections...)
+	}
+	cfg := config(t, log, sink)
+	cfg.Sources = []runner.Source{runner.Outcomes}
+	start(t, cfg)
+	logtest.Until(t, "all outcomes are dead-lettered", func() bool { return len(sink.deadLetters(partition)) == outcomes })
+
+	markAll(sink, partition)
+
+	logtest.Until(t, "the last outcome is retried", func() bool {
+		return sink.deadLetters(partition)[outcomes-1].Attempts > 1
+	})
+	if attempts := sink.deadLetters(partition)[0].Attempts; attempts != 2 {
+		t.Errorf("the first outcome has had %d attempts, want 2", attempts)
 	}
 }

@@ -134,12 +134,7 @@ func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
 
 	fixed.Store(true)
 	cipher.Unavailable.Store(true)
-	sink.edit(partition0, func(s *partitionState) {
-		for offset, letter := range s.deadLetters {
-			letter.Retry = true
-			s.deadLetters[offset] = letter
-		}
-	})
+	markAll(sink, partition0)
 	cipher.AwaitFailures(t)
 
 	cipher.Unavailable.Store(false)

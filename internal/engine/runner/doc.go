@@ -42,7 +42,8 @@
 //
 //	idle     → drafted  there are records, retried dead letters or housekeeping to store
 //	drafted  → drafted  the attempt failed or was held; the batch is repeated after a pause
-//	drafted  → idle     the batch was stored, or was dropped to be drafted again (throttled, or in an ordered lane)
+//	drafted  → idle     the batch was stored, or was dropped to be drafted again (throttled, in an ordered lane, or
+//	                    after an operator has dropped a dead letter)
 //	any      → failed   the session is fenced, the data is corrupt, or the next event's type is not registered
 //	failed   → idle     the lane has returned the partition, and the session has ended
 //
@@ -58,7 +59,7 @@
 // deadLetterMode is how the worker finds dead letters to retry (retry.go):
 //
 //	polling   → draining  dead letters are due, and their records have been read
-//	draining  → polling   no more are due, their records cannot be read, or a session begins
+//	draining  → polling   no more are due, they or their records cannot be read, or a session begins
 //
 // # Subtleties
 //

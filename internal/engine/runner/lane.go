@@ -181,12 +181,17 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 
 	var available, withRetries []*worker
 	for _, w := range workers {
-		pause := w.attempts.notBefore.Sub(now)
-		switch {
-		case pause > 0 && ordered:
-			return nil, pause
-		case pause > 0:
+		if pause := w.attempts.notBefore.Sub(now); pause > 0 {
+			if ordered {
+				return nil, pause
+			}
+
 			wait = min(wait, pause)
+			continue
+		}
+
+		w.checkRetries()
+		switch {
 		case w.state.phase == phaseDrafted:
 			drafted = append(drafted, w)
 		case w.loadRetries():
@@ -425,6 +430,11 @@ func (l *lane) submit(drafted []*worker) error {
 
 		if err := deadLetterRejected(drafted, rejections); err != nil {
 			return err
+		}
+
+		// An operator may have dropped an event during the attempt. Its worker's batch is then submitted empty.
+		for _, w := range drafted {
+			w.checkRetries()
 		}
 	}
 }

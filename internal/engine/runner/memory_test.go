@@ -27,6 +27,8 @@ type memorySink struct {
 	// before, if set, is called with every batch before it is applied, without the lock.
 	before func(ctx context.Context, b *runner.Batch) error
 	onOpen func(p runner.Partition) error
+	// onDeadLetters, if set, is called before dead letters are read. Its error is returned by DeadLetters.
+	onDeadLetters func() error
 	// after, if set, is called after a batch was applied. Its error is returned by Apply.
 	after func() error
 }
@@ -80,6 +82,12 @@ type memorySession struct {
 func (s *memorySession) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, s.found }
 
 func (s *memorySession) DeadLetters(context.Context) ([]runner.DeadLetter, error) {
+	if s.m.onDeadLetters != nil {
+		if err := s.m.onDeadLetters(); err != nil {
+			return nil, err
+		}
+	}
+
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	var out []runner.DeadLetter
@@ -144,6 +152,10 @@ func (s *memorySession) store(b *runner.Batch) error {
 	}
 
 	for _, p := range b.AddDeadLetters {
+		if known, exists := st.deadLetters[p.Offset]; b.IsRetry && (!exists || known.Dropped) {
+			continue
+		}
+
 		st.deadLetters[p.Offset] = p
 	}
 

@@ -44,10 +44,8 @@ func (w *worker) loadRetries() bool {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(w.serving, retryReadTimeout)
+	ctx, cancel := w.retryReadContext()
 	defer cancel()
-	stopCancel := context.AfterFunc(w.lane.ctx, cancel)
-	defer stopCancel()
 
 	if isPolling && !w.reloadDeadLetters(ctx) {
 		return false
@@ -63,6 +61,47 @@ func (w *worker) loadRetries() bool {
 	return true
 }
 
+// checkRetries discards the retries that are in progress if an operator has dropped a dead letter since they were
+// loaded. The worker would otherwise apply a dropped event, or repeat a failing batch with that event for ever.
+//
+// The store is read before each repetition of a failed or held attempt, and otherwise at the usual interval.
+func (w *worker) checkRetries() {
+	isRepetition := w.attempts.failures > 0 || w.attempts.holds > 0
+	if w.state.deadLetterMode != modeDraining || (!isRepetition && !w.isPollDue()) {
+		return
+	}
+
+	ctx, cancel := w.retryReadContext()
+	defer cancel()
+
+	previous := w.deadLetters
+	switch {
+	case !w.reloadDeadLetters(ctx):
+		w.discardRetries()
+		w.becomePolling() // the store keeps the marks, so a later poll finds these retries again
+	case !w.deadLetters.containsAll(&previous):
+		w.discardRetries()
+		w.recordSuccess() // the failures may have been those of the dropped event
+	}
+}
+
+// discardRetries forgets the retries that have been loaded, and their batch.
+func (w *worker) discardRetries() {
+	w.retries = nil
+	w.becomeIdle()
+}
+
+// retryReadContext returns the context for reading dead letters and their records. It also ends when the lane abandons
+// its iteration.
+func (w *worker) retryReadContext() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(w.serving, retryReadTimeout)
+	stopCancel := context.AfterFunc(w.lane.ctx, cancel)
+	return ctx, func() {
+		stopCancel()
+		cancel()
+	}
+}
+
 // isPollDue reports whether the worker must read its dead letters from the store again.
 func (w *worker) isPollDue() bool {
 	mayChange := w.deadLetters.blockedStreams > 0 || w.backlog().Events > 0
@@ -71,7 +110,7 @@ func (w *worker) isPollDue() bool {
 
 // readDueRetries fills w.retries. After an error, w.retries remains empty.
 func (w *worker) readDueRetries(ctx context.Context) {
-	due := w.deadLetters.due(maxRetriesPerBatch)
+	due := w.deadLetters.due(w.partition.Source, maxRetriesPerBatch)
 	if len(due) == 0 {
 		return
 	}
@@ -219,6 +258,7 @@ func (w *worker) readRecords(ctx context.Context, due []DeadLetter) ([]retry, er
 // draftRetries drafts a batch from the first n retries. The batch's From and To are equal.
 func (w *worker) draftRetries(n int) {
 	batch := w.resetDraft()
+	batch.IsRetry = true
 	batch.records = w.retryRecords(n)
 	w.retryCount = n
 

@@ -72,6 +72,9 @@ type Batch struct {
 	// CompareOnly is set in an empty batch for which the sink only compares From with the stored checkpoint. For any
 	// other empty batch, the sink also waits until the earlier batches are on disk.
 	CompareOnly bool
+	// IsRetry is set if the batch retries dead letters. Its AddDeadLetters then only replace dead letters that still
+	// exist, so that the batch cannot undo an operator's drop.
+	IsRetry bool
 	// Events are the decoded events of the types that the projection wants, in offset order. The events of a
 	// transaction over several streams are in one batch, unless some of them are dead-lettered.
 	Events []event.Recorded
@@ -79,8 +82,8 @@ type Batch struct {
 	Outcomes []wire.Outcome
 	// AddDeadLetters are the dead letters to add. Each replaces an existing dead letter with the same offset.
 	AddDeadLetters []DeadLetter
-	// RemoveDeadLetters are the offsets of the dead letters to remove. If one of them no longer exists, another process
-	// has applied or dropped the event, and the whole batch fails with wire.ErrFenced.
+	// RemoveDeadLetters are the offsets of the dead letters to remove. They can be dropped ones. If one of them no longer
+	// exists, another process has applied the event, and the whole batch fails with wire.ErrFenced.
 	RemoveDeadLetters []int64
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.

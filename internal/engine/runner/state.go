@@ -37,7 +37,7 @@ type deadLetterMode int
 const (
 	// modePolling means that the worker reads its dead letters from the store at Config.DeadLetterPollInterval.
 	modePolling deadLetterMode = iota
-	// modeDraining means that more dead letters may be due, so the worker continues without polling.
+	// modeDraining means that more dead letters may be due, so the worker does not wait for the next poll.
 	modeDraining
 )
 

@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // directSession is the session of a subscriber without RetryFor. It calls the handlers for the events of a batch, and
@@ -20,8 +19,6 @@ import (
 type directSession struct {
 	runner.Session
 	subscriber *Subscriber
-	// hasFailed is true if a handler has failed in the last call of Apply, which the runner then repeats.
-	hasFailed bool
 
 	mu sync.Mutex
 	// handled contains the offsets of events that were handled, but whose progress is not stored yet, because other
@@ -63,12 +60,6 @@ func (s *directSession) Unhandled(ctx context.Context) (runner.Unhandled, error)
 
 // Apply implements runner.Session.
 func (s *directSession) Apply(ctx context.Context, batch *runner.Batch) error {
-	if s.hasFailed {
-		if err := s.checkNotDropped(ctx, batch); err != nil {
-			return err
-		}
-	}
-
 	streams := map[event.StreamKey][]*event.Recorded{}
 	for i := range batch.Events {
 		e := &batch.Events[i]
@@ -93,7 +84,6 @@ func (s *directSession) Apply(ctx context.Context, batch *runner.Batch) error {
 	}
 
 	err := calls.Wait()
-	s.hasFailed = err != nil
 
 	// All rejections are returned, and take priority over other errors, so that no rejected event is handled again.
 	if len(rejections) > 0 {
@@ -111,35 +101,6 @@ func (s *directSession) Apply(ctx context.Context, batch *runner.Batch) error {
 	// not be handled again.
 	for i := range batch.Events {
 		delete(s.handled, batch.Events[i].Offset)
-	}
-
-	return nil
-}
-
-// checkNotDropped returns wire.ErrFenced if the batch retries an event that is no longer a dead letter. The runner
-// repeats a failed batch unchanged, so it would otherwise call a failing handler for a dropped event for ever.
-func (s *directSession) checkNotDropped(ctx context.Context, batch *runner.Batch) error {
-	retriesDeadLetters := len(batch.Events) > 0 && batch.From.Next == batch.To.Next
-	if !retriesDeadLetters {
-		return nil
-	}
-
-	letters, err := s.Session.DeadLetters(ctx)
-	if err != nil {
-		return err
-	}
-
-	isPending := make(map[int64]bool, len(letters))
-	for _, letter := range letters {
-		if !letter.Dropped {
-			isPending[letter.Offset] = true
-		}
-	}
-
-	for i := range batch.Events {
-		if offset := batch.Events[i].Offset; !isPending[offset] {
-			return fmt.Errorf("%w: the dead letter at offset %d was dropped during its retry", wire.ErrFenced, offset)
-		}
 	}
 
 	return nil

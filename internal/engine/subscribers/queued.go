@@ -90,6 +90,11 @@ func (s *queuedSession) DeadLetters(ctx context.Context) ([]runner.DeadLetter, e
 	}
 
 	if backlog.Events > 0 {
+		// A batch whose Apply has failed may have been stored. The dispatcher then does not know of its events.
+		if s.dispatcher != nil {
+			s.dispatcher.signal()
+		}
+
 		backlog.FailingKeys, err = pgstore.QueueOf(s.Session).FailingKeys(ctx, maxReportedKeys)
 		if err != nil {
 			return nil, err

@@ -78,6 +78,46 @@ func TestAStreamIsDeadLetteredAfterRetryFor(t *testing.T) {
 	logtest.Until(t, "the stream is handled in order", w.handledInOrder("b/1", "a/1", "a/2", "a/3"))
 }
 
+// The commit of a retry can succeed although its response is lost.
+func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
+	t.Parallel()
+	f := newPartitionedFixture(t, 1)
+	w := failingFor("a")
+	failsForA := w.fails
+	w.fails = func(id string) error {
+		if id == "dead/1" {
+			return consumers.DeadLetter(errors.New("no such address"))
+		}
+
+		return failsForA(id)
+	}
+	f.ship("dead")
+	f.run(w, consumers.Start)
+	logtest.Until(t, "the partition has a dead letter", func() bool {
+		letters, err := f.store.DeadLetters(t.Context(), pgstore.Selection{})
+		return err == nil && len(letters) == 1
+	})
+	f.ship("a")
+	f.awaitWaiting(1)
+	var row string
+	const takeRow = `DELETE FROM {meta}.waiting w RETURNING to_json(w)::text`
+	require.NoError(t, f.store.Pool().QueryRow(t.Context(), takeRow).Scan(&row))
+
+	// The dispatcher stops polling when it has removed the last waiting event.
+	f.ship("b")
+	logtest.Until(t, "another event is handled", w.handledExactly("b/1"))
+	f.awaitWaiting(0)
+	w.mu.Lock()
+	w.fails = nil
+	w.mu.Unlock()
+
+	const putRow = `INSERT INTO {meta}.waiting SELECT * FROM json_populate_record(NULL::{meta}.waiting, $1::json)`
+	_, err := f.store.Pool().Exec(t.Context(), putRow, row)
+	require.NoError(t, err)
+
+	logtest.Until(t, "the event is handled", w.handledExactly("a/1", "b/1"))
+}
+
 func TestMaxWaitingHoldsThePartition(t *testing.T) {
 	t.Parallel()
 	f, w := newFixture(t), failingFor("a")
