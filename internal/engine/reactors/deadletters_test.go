@@ -286,7 +286,8 @@ func TestDropSkipsOneEvent(t *testing.T) {
 
 	// Two operators drop the same event while the reactor is not running. Only one event is dropped.
 	mustMark(t, 1, r.Drop, stream)
-	mustMark(t, 1, r.Drop, stream)
+	_, err := r.Drop(t.Context(), "order", event.StreamKey(stream))
+	require.ErrorIs(t, err, event.ErrInvalid, "the second operator may have meant the next event")
 	mustMark(t, 3, r.Retry, stream) // does not restore it
 	list := listDeadLetters(t, r)
 	require.Len(t, list, 4)

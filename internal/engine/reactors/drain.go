@@ -16,10 +16,11 @@ import (
 // drainLimit is how many dead letters are retried in one transaction.
 const drainLimit = 500
 
-// drain carries out the operators' requests to retry or drop dead letters, until none is left. It uses separate
-// transactions, between those for polled events.
-func (t *transactor) drain(ctx context.Context) error {
-	for _, assigned := range t.assignments.all() {
+// drain carries out the operators' requests to retry or drop the dead letters of some partitions. It uses separate
+// transactions, between those for polled events. It ends early when the marks must be read again, because an operator
+// may drop an event during a long retry.
+func (t *transactor) drain(ctx context.Context, partitions []*assignment) error {
+	for _, assigned := range partitions {
 		for ctx.Err() == nil {
 			due := assigned.deadLetters.due(t.limit.apply(drainLimit))
 			if len(due) == 0 {
@@ -40,6 +41,9 @@ func (t *transactor) drain(ctx context.Context) error {
 			}
 			if !t.committed {
 				return nil // the group is rebalancing, or a record was rejected; the next call continues
+			}
+			if t.areMarksDue() {
+				return nil
 			}
 		}
 	}

@@ -111,6 +111,11 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 		return 0, err
 	}
 
+	commands, err = r.withoutDropped(ctx, commands)
+	if err != nil {
+		return 0, err
+	}
+
 	count, err := r.writeMarks(ctx, retry, aggregate, stream)
 	if err != nil {
 		return count, err
@@ -164,13 +169,20 @@ func (r *Reactor) checkMaySend(ctx context.Context, commands []record.DeadLetter
 	return nil
 }
 
-// withoutDropped drops those of some unverified commands whose cause has been dropped, and returns the others.
+// withoutDropped returns the commands that may be sent again, and removes the dead letters of the others. A command
+// must not be sent if it has been dropped, or if it is unverified and its event has been dropped.
+//
+// A dropped command has a dead letter again if it had been sent before the drop, and has failed after it.
 func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLetter) ([]record.DeadLetter, error) {
+	if len(commands) == 0 {
+		return nil, nil
+	}
+
 	drops := map[event.Position]droppedSet{}
 	addDrops := func(aggregate string, at topicPartition, index *deadLetterIndex) {
 		drops[event.Position{Aggregate: aggregate, Partition: at.partition}] = index.dropped
 	}
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addDrops); err != nil {
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addDrops); err != nil {
 		return nil, err
 	}
 
@@ -178,9 +190,9 @@ func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLett
 	for _, c := range commands {
 		source := c.Cause.Event
 		set := drops[event.Position{Aggregate: source.Aggregate, Partition: source.Partition}]
-		isDropped := set.contains(droppedEvent(source.Offset)) ||
-			set.contains(droppedCommand(c.CommandID, c.Stream.In(c.Aggregate)))
-		if isDropped {
+		isDropped := set.contains(droppedCommand(c.CommandID, c.Stream.In(c.Aggregate)))
+		hasDroppedEvent := set.contains(droppedEvent(source.Offset))
+		if isDropped || (c.Unverified && hasDroppedEvent) {
 			dropped = append(dropped, c)
 		} else {
 			kept = append(kept, c)
@@ -193,7 +205,8 @@ func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLett
 // Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
 // the stream has no dead-lettered event, Drop drops the first dead-lettered command to the stream. It returns 1, or 0
 // if there was nothing to drop. If several operators drop the same event at the same time, the next event is not
-// dropped as well.
+// dropped as well. Until the partition's owner has carried out a drop, dropping the stream's next event fails with
+// event.ErrInvalid.
 func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
 	if aggregate == "" || stream == "" {
 		return 0, fmt.Errorf("%w: dropping a dead letter needs an aggregate type and a stream", event.ErrInvalid)
@@ -292,6 +305,11 @@ func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.Stre
 		return 0, err
 	}
 
+	commands, err = r.withoutDropped(ctx, commands)
+	if err != nil {
+		return 0, err
+	}
+
 	for i := range commands {
 		commands[i].Replay = commands[i].Replay.Release(hold)
 	}
@@ -309,7 +327,7 @@ func (r *Reactor) writeMarks(
 	stream event.StreamKey,
 ) (int, error) {
 	var recs []*kgo.Record
-	var encodeErr error
+	var markErr error
 	eventCount := 0
 	addMarks := func(indexAggregate string, partition topicPartition, index *deadLetterIndex) {
 		if aggregate != "" && indexAggregate != aggregate {
@@ -328,6 +346,14 @@ func (r *Reactor) writeMarks(
 				continue
 			}
 
+			// The operator sees the second event as the first one, but a mark can only name the first.
+			if pending == drop && requested == drop && len(*queue) > 1 {
+				markErr = fmt.Errorf("%w: nothing was changed, because %s has not yet carried out the last drop in "+
+					"this stream; it will then retry the stream's next events, unless all its dead letters are dropped",
+					event.ErrInvalid, r)
+				return
+			}
+
 			marked := (*queue)[0]
 			if requested == dropAll {
 				marked = (*queue)[len(*queue)-1]
@@ -336,7 +362,7 @@ func (r *Reactor) writeMarks(
 			request := mark{action: requested, offset: marked.Offset, attempts: marked.Attempts}
 			rec, err := partition.mark(r.cfg.Name, key, request)
 			if err != nil {
-				encodeErr = err
+				markErr = err
 				continue
 			}
 
@@ -348,11 +374,13 @@ func (r *Reactor) writeMarks(
 			}
 		}
 	}
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addMarks); err != nil {
+
+	// An open transaction must not hide an earlier drop, because a retry would then replace its mark.
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addMarks); err != nil {
 		return 0, err
 	}
-	if encodeErr != nil {
-		return 0, encodeErr
+	if markErr != nil {
+		return 0, markErr
 	}
 	if len(recs) == 0 {
 		return eventCount, nil

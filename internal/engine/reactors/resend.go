@@ -168,7 +168,13 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 		}
 
 		sent = stillSent
-		err := r.resend(ctx, due)
+		due, err := r.withoutDropped(ctx, due)
+		if err != nil {
+			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for dropped commands", "error", err)
+			continue
+		}
+
+		err = r.resend(ctx, due)
 		if err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
 		}

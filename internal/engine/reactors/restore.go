@@ -109,42 +109,52 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	}
 }
 
-// readMarks reads the operators' requests (marks) for the partitions that have dead letters. It skips a partition with
-// an open transaction, which may belong to another reactor. A later call reads that partition.
-func (t *transactor) readMarks(ctx context.Context) error {
+// readMarks reads the operators' requests (marks) for the partitions that have dead letters, and returns the partitions
+// whose marks are up to date. It skips a partition with an open transaction, which may belong to another reactor. A
+// later call reads that partition.
+func (t *transactor) readMarks(ctx context.Context) (upToDate []*assignment, _ error) {
 	t.marksReadAt = time.Now()
 	for _, assigned := range t.assignments.all() {
 		if len(assigned.deadLetters.queues) == 0 {
 			continue
 		}
 
-		due, err := t.hasSettledRecords(ctx, assigned)
+		hasUnread, isSettled, err := t.inspectUnread(ctx, assigned)
 		if errors.Is(err, event.ErrCorrupt) {
-			return err
+			return nil, err
 		}
 		if err != nil && ctx.Err() == nil {
 			t.reactor.cfg.Logger.Warn("reading the marks of dead letters failed; retrying", "error", err)
 		}
-		if !due {
+		if !isSettled {
 			continue
 		}
 
 		// The new records include those of this member. If only some of them have been applied, the index can contain
 		// dead letters that were already retried. So an error must end the session.
-		if err := t.catchUp(ctx, assigned, nil); err != nil {
-			return err
+		if hasUnread {
+			if err := t.catchUp(ctx, assigned, nil); err != nil {
+				return nil, err
+			}
 		}
+
+		upToDate = append(upToDate, assigned)
 	}
 
-	return nil
+	return upToDate, nil
 }
 
-// hasSettledRecords reports whether the dead-letter partition has new records and no open transaction.
-func (t *transactor) hasSettledRecords(ctx context.Context, assigned *assignment) (bool, error) {
+// inspectUnread reports whether the dead-letter partition has new records, and whether all of them can be read without
+// waiting for an open transaction.
+func (t *transactor) inspectUnread(ctx context.Context, assigned *assignment) (hasUnread, isSettled bool, err error) {
 	span, err := t.unreadSpan(ctx, assigned)
-	if err != nil || span.To <= span.From {
-		return false, err
+	if err != nil {
+		return false, false, err
+	}
+	if span.To == span.From {
+		return false, true, nil
 	}
 
-	return partitionlog.Settled(ctx, t.reactor.admin, span)
+	isSettled, err = partitionlog.Settled(ctx, t.reactor.admin, span)
+	return true, isSettled, err
 }

@@ -253,16 +253,21 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 	t.assignments.advance(lastOffsets(fetches))
 
 	hasDeadLetters := t.assignments.deadLetteredStreams() > 0
-	marksDue := hasDeadLetters && time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval
-	if !marksDue {
+	if !hasDeadLetters || !t.areMarksDue() {
 		return nil
 	}
 
-	if err := t.readMarks(ctx); err != nil {
+	upToDate, err := t.readMarks(ctx)
+	if err != nil {
 		return err
 	}
 
-	return t.drain(ctx)
+	return t.drain(ctx, upToDate)
+}
+
+// areMarksDue reports whether the operators' marks must be read again.
+func (t *transactor) areMarksDue() bool {
+	return time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval
 }
 
 const (

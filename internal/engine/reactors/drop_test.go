@@ -1,0 +1,155 @@
+package reactors_test
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// These tests let a drop and a retry overlap. What has been dropped must not be sent afterwards.
+
+func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
+	t.Parallel()
+	for name, sendAgain := range map[string]func(*testing.T, reactors.Config, *reactors.Reactor){
+		"automatically": func(t *testing.T, cfg reactors.Config, _ *reactors.Reactor) {
+			cfg.ResendAfter = 5 * time.Millisecond
+			start(t, cfg)
+		},
+		"by a retry": func(t *testing.T, _ reactors.Config, r *reactors.Reactor) {
+			sent, err := r.Retry(t.Context(), "", "")
+			require.NoError(t, err)
+			assert.Zero(t, sent)
+		},
+		"by a release of its hold": func(t *testing.T, _ reactors.Config, r *reactors.Reactor) {
+			sent, err := r.Apply(t.Context(), "", "", wire.HoldFailed)
+			require.NoError(t, err)
+			assert.Zero(t, sent)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log, cfg := reactOnce(t, crediting("10"), "")
+			r, err := reactors.New(cfg)
+			require.NoError(t, err)
+			sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
+			require.NoError(t, err)
+			letter := record.DeadLetter{
+				Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada",
+				Hold: wire.HoldFailed, Automatic: true,
+			}
+			fail := func() {
+				letter.Cause.Failures++
+				commit(t, log, letter.Record(topology.TopicsOf("", "customer").DeadLetters))
+			}
+			fail()
+			dropped, err := r.Drop(t.Context(), "customer", "ada")
+			require.NoError(t, err)
+			require.Equal(t, 1, dropped)
+			fail() // an attempt from before the drop
+
+			sendAgain(t, cfg, r)
+
+			logtest.Until(t, "the dead letter is removed, or the command is sent", func() bool {
+				return len(listDeadLetters(t, r)) == 0 || len(commands(t, log)) > 1
+			})
+			assert.Len(t, commands(t, log), 1)
+		})
+	}
+}
+
+func TestAnEventThatIsDroppedDuringALongRetryCausesNoCommand(t *testing.T) {
+	t.Parallel()
+	const kept = 500 // as many as one transaction retries
+	log := logtest.New(t, 1, "order", "customer")
+	var events []logtest.Command
+	for i := range kept {
+		events = append(events, paid(fmt.Sprint("o-", i), "kept"))
+	}
+
+	log.Append(t, "order", append(events, paid("last", "dropped"))...)
+	var isFixed atomic.Bool
+	var retries atomic.Int32
+	isDropped := make(chan struct{})
+	cfg := rejecting(config(t, log), func(string) error {
+		if !isFixed.Load() {
+			return errors.New("not yet")
+		}
+
+		retries.Add(1)
+		<-isDropped
+		return nil
+	})
+	cfg.BeginAt = consumers.Start
+	cfg.DeadLetterPollInterval = time.Millisecond // shorter than a drop takes
+	r, stop := start(t, cfg)
+	logtest.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == kept+1 })
+	stop() // so that the reactor reads all marks at once
+	isFixed.Store(true)
+	_, err := r.Retry(t.Context(), "", "")
+	require.NoError(t, err)
+	r, _ = start(t, cfg)
+	logtest.Until(t, "the retry has begun", func() bool { return retries.Load() > 0 })
+
+	mustMark(t, 1, r.Drop, "last")
+	close(isDropped)
+
+	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	assert.NotContains(t, customers(t, log), "dropped")
+}
+
+func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order", "customer")
+	log.Append(t, "order", paid("o-1", "c-1"))
+	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
+	cfg.BeginAt = consumers.Start
+	r, stop := start(t, cfg)
+	logtest.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	stop()
+
+	// Another writer's transaction begins between the drop's read and its write.
+	topic := topology.TopicsOf("", "order").DeadLetters
+	other, err := kgo.NewClient(append(log.Client(), kgo.TransactionalID("other"))...)
+	require.NoError(t, err)
+	defer other.Close()
+	require.NoError(t, other.BeginTransaction())
+	require.NoError(t, other.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("other@0")}).FirstErr())
+	dropMark := &kgo.Record{
+		Topic: topic,
+		Key:   []byte("purchases!o-1"),
+		Value: []byte(`{"format":1,"action":"drop","offset":0,"attempts":1}`),
+	}
+	require.NoError(t, newClient(t, log).ProduceSync(t.Context(), dropMark).FirstErr())
+
+	// The transaction ends once the retry has begun to read the topic.
+	isReading := make(chan struct{})
+	log.Cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		log.Cluster.DropControl()
+		close(isReading)
+		return nil, nil, false
+	})
+	retried := make(chan error, 1)
+	go func() {
+		_, err := r.Retry(t.Context(), "", "")
+		retried <- err
+	}()
+	<-isReading
+	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryCommit))
+
+	require.NoError(t, <-retried)
+	assert.True(t, listDeadLetters(t, r)[0].Dropped)
+}
