@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -114,6 +115,41 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	if n := len(sink.deadLetters(partition0)); n != 0 {
 		t.Errorf("%d dead letters are left, want none", n)
 	}
+}
+
+func TestARetryThatIsRequestedAgainDuringItsFailureBeginsAnew(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order")
+	log.Append(t, "order", placed("bad"), paid("bad"), paid("bad"), paid("bad"), paid("bad"))
+	sink := newMemorySink()
+	var isFixed atomic.Bool
+	sink.before = func(_ context.Context, b *runner.Batch) error {
+		if isFixed.Load() {
+			return nil
+		}
+
+		if b.IsRetry {
+			isFixed.Store(true)
+			markAll(sink, partition0)
+		}
+
+		return rejectAll(b)
+	}
+	cfg := config(t, log, sink)
+	cfg.BatchRecords = 2
+	cfg.DeadLetterPollInterval = time.Nanosecond // a poll is due after each attempt
+	start(t, cfg)
+	logtest.Until(t, "all events are dead-lettered", func() bool { return len(sink.deadLetters(partition0)) == 5 })
+
+	sink.edit(partition0, func(s *partitionState) {
+		first := s.deadLetters[0]
+		first.Retry = true
+		s.deadLetters[0] = first
+	})
+
+	logtest.Until(t, "the events are applied in order", func() bool {
+		return slices.Equal(sink.versions("bad"), []event.Version{1, 2, 3, 4, 5})
+	})
 }
 
 func TestDroppedEventLeavesOneGap(t *testing.T) {

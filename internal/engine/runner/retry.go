@@ -138,7 +138,11 @@ func (w *worker) consumeRetries(n int) {
 	}
 
 	w.retries = slices.Delete(w.retries, 0, n)
-	w.retries = slices.DeleteFunc(w.retries, func(r retry) bool { return !w.deadLetters.byStream[r.Stream].isDue() })
+	w.retries = slices.DeleteFunc(w.retries, func(r retry) bool {
+		// A stream that has failed can be due again at once. Its next retry must begin with the failed event.
+		_, hasFailed := w.newlyBlocked[r.Stream]
+		return hasFailed || !w.deadLetters.byStream[r.Stream].isDue()
+	})
 }
 
 // retryCounts returns how many retries each worker may put into its next batch. At least one count is positive.
