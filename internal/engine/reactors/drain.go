@@ -43,6 +43,7 @@ func (t *transactor) drain(ctx context.Context, partitions []*assignment) error 
 				return nil // the group is rebalancing, or a record was rejected; the next call continues
 			}
 			if t.areMarksDue() {
+				t.isDraining = true
 				return nil
 			}
 		}

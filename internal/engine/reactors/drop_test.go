@@ -71,6 +71,26 @@ func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
 	}
 }
 
+func TestTheDropOfALostEventsCommandDoesNotCoverANewOne(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
+	require.NoError(t, err)
+	lost := record.DeadLetter{Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada"}
+	lost.Cause.Failures = 1
+	lost.Cause.Event.Offset = 77
+	commit(t, log, lost.Record(topology.TopicsOf("", "customer").DeadLetters))
+	_, err = r.Drop(t.Context(), "customer", "ada")
+	require.NoError(t, err)
+	deadLetterCommand(t, log, commands(t, log)[0], false)
+
+	require.NoError(t, retryWith(t, cfg, cfg.React))
+
+	assert.Len(t, commands(t, log), 2)
+}
+
 func TestAnEventThatIsDroppedDuringALongRetryCausesNoCommand(t *testing.T) {
 	t.Parallel()
 	const kept = 500 // as many as one transaction retries
@@ -135,11 +155,12 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 	}
 	require.NoError(t, newClient(t, log).ProduceSync(t.Context(), dropMark).FirstErr())
 
-	// The transaction ends once the retry has begun to read the topic.
-	isReading := make(chan struct{})
-	log.Cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
-		log.Cluster.DropControl()
-		close(isReading)
+	// The transaction ends once the retry has returned, or has asked for the offsets so often that it must be waiting.
+	const requestsWithoutWaiting = 10
+	var requests atomic.Int32
+	log.Cluster.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
+		log.Cluster.KeepControl()
+		requests.Add(1)
 		return nil, nil, false
 	})
 	retried := make(chan error, 1)
@@ -147,7 +168,7 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 		_, err := r.Retry(t.Context(), "", "")
 		retried <- err
 	}()
-	<-isReading
+	logtest.Until(t, "the retry waits", func() bool { return requests.Load() > requestsWithoutWaiting || len(retried) > 0 })
 	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryCommit))
 
 	require.NoError(t, <-retried)

@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// An event or a command that an operator has dropped stays dropped in a replay. So a record of the drop remains in the
-// dead-letter topic, in the partition of the event.
+// An event or a command that an operator has dropped stays dropped in a replay, and a dropped command is never sent
+// again. So a record of the drop remains in the dead-letter topic, in the partition of the event.
 
 // droppedSeparator follows the reactor's name in the key of such a record. The name of what was dropped follows it.
 const droppedSeparator = "-"
@@ -48,14 +48,18 @@ func (p topicPartition) drop(key []byte, command *contract.DeadCommand) *kgo.Rec
 	return p.record(key, value)
 }
 
+// dropPartitionOf returns the partition that records the drop of a dead-lettered command.
+func dropPartitionOf(prefix string, letter record.DeadLetter) topicPartition {
+	source := letter.Cause.Event
+	return topicPartition{topology.TopicsOf(prefix, source.Aggregate).DeadLetters, source.Partition}
+}
+
 // droppedCommandRecord returns the record for the drop of a dead-lettered command.
 func droppedCommandRecord(prefix string, letter record.DeadLetter) *kgo.Record {
-	source := letter.Cause.Event
-	partition := topicPartition{topology.TopicsOf(prefix, source.Aggregate).DeadLetters, source.Partition}
 	command := deadCommandOf(letter)
 	command.Dropped = true
 	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
-	return partition.drop(droppedKey(letter.Cause.Reactor, name), &command)
+	return dropPartitionOf(prefix, letter).drop(droppedKey(letter.Cause.Reactor, name), &command)
 }
 
 // droppedEventRecord returns the record which says that an operator has dropped an event for a reactor.
@@ -82,6 +86,19 @@ func (s droppedSet) apply(name string, value []byte) {
 func (s droppedSet) contains(name string) bool {
 	_, found := s[name]
 	return found
+}
+
+// covers reports whether a dead-lettered command has been dropped. An unverified command also counts as dropped if its
+// event does.
+func (s droppedSet) covers(letter record.DeadLetter) bool {
+	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
+	if letter.Unverified {
+		return s.contains(name) || s.contains(droppedEvent(letter.Cause.Event.Offset))
+	}
+
+	// After a loss of events, a new event can cause a command with the ID of a dropped one.
+	dropped := s[name].Command
+	return dropped != nil && dropped.Event == letter.Cause.Event
 }
 
 // removeLost removes and returns the drops from before a loss of events that concern the offsets from firstNew on.

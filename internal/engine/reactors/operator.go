@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -169,34 +170,38 @@ func (r *Reactor) checkMaySend(ctx context.Context, commands []record.DeadLetter
 	return nil
 }
 
-// withoutDropped returns the commands that may be sent again, and removes the dead letters of the others. A command
-// must not be sent if it has been dropped, or if it is unverified and its event has been dropped.
-//
-// A dropped command has a dead letter again if it had been sent before the drop, and has failed after it.
+// withoutDropped returns the commands that may be sent again, and removes the dead letters of those that have been
+// dropped. A dropped command has a dead letter again if it had been sent before the drop, and has failed after it.
 func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLetter) ([]record.DeadLetter, error) {
 	if len(commands) == 0 {
 		return nil, nil
 	}
 
-	drops := map[event.Position]droppedSet{}
-	addDrops := func(aggregate string, at topicPartition, index *deadLetterIndex) {
-		drops[event.Position{Aggregate: aggregate, Partition: at.partition}] = index.dropped
+	partitions := map[topicPartition]bool{}
+	for _, c := range commands {
+		partitions[dropPartitionOf(r.cfg.Prefix, c)] = true
 	}
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addDrops); err != nil {
+
+	if err := r.awaitTransactions(ctx, partitions); err != nil {
+		return nil, err
+	}
+
+	drops := map[topicPartition]droppedSet{}
+	addDrops := func(_ string, at topicPartition, index *deadLetterIndex) { drops[at] = index.dropped }
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addDrops); err != nil {
 		return nil, err
 	}
 
 	var kept, dropped []record.DeadLetter
 	for _, c := range commands {
-		source := c.Cause.Event
-		set := drops[event.Position{Aggregate: source.Aggregate, Partition: source.Partition}]
-		isDropped := set.contains(droppedCommand(c.CommandID, c.Stream.In(c.Aggregate)))
-		hasDroppedEvent := set.contains(droppedEvent(source.Offset))
-		if isDropped || (c.Unverified && hasDroppedEvent) {
-			dropped = append(dropped, c)
-		} else {
+		if !drops[dropPartitionOf(r.cfg.Prefix, c)].covers(c) {
 			kept = append(kept, c)
+			continue
 		}
+
+		r.cfg.Logger.Warn("a dead-lettered command is not sent again, because an operator has dropped it",
+			"aggregate", c.Aggregate, "stream", c.Stream, "commandId", c.CommandID)
+		dropped = append(dropped, c)
 	}
 
 	return kept, r.dropCommands(ctx, dropped)
@@ -326,11 +331,20 @@ func (r *Reactor) writeMarks(
 	aggregate string,
 	stream event.StreamKey,
 ) (int, error) {
+	partitions, err := r.partitionsWith(ctx, aggregate, stream)
+	if err != nil || len(partitions) == 0 {
+		return 0, err
+	}
+
+	if err := r.awaitTransactions(ctx, partitions); err != nil {
+		return 0, err
+	}
+
 	var recs []*kgo.Record
 	var markErr error
 	eventCount := 0
-	addMarks := func(indexAggregate string, partition topicPartition, index *deadLetterIndex) {
-		if aggregate != "" && indexAggregate != aggregate {
+	addMarks := func(_ string, partition topicPartition, index *deadLetterIndex) {
+		if !partitions[partition] {
 			return
 		}
 
@@ -374,9 +388,7 @@ func (r *Reactor) writeMarks(
 			}
 		}
 	}
-
-	// An open transaction must not hide an earlier drop, because a retry would then replace its mark.
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addMarks); err != nil {
+	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addMarks); err != nil {
 		return 0, err
 	}
 	if markErr != nil {
@@ -391,6 +403,57 @@ func (r *Reactor) writeMarks(
 	}
 
 	return eventCount, nil
+}
+
+// partitionsWith returns the partitions of the dead-letter topics that have dead-lettered events of a stream. An empty
+// aggregate or stream selects all.
+func (r *Reactor) partitionsWith(
+	ctx context.Context, aggregate string, stream event.StreamKey,
+) (map[topicPartition]bool, error) {
+	partitions := map[topicPartition]bool{}
+	add := func(indexAggregate string, at topicPartition, index *deadLetterIndex) {
+		hasStream := index.queues[stream] != nil || (stream == "" && len(index.queues) > 0)
+		if hasStream && (aggregate == "" || indexAggregate == aggregate) {
+			partitions[at] = true
+		}
+	}
+	err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, add)
+	return partitions, err
+}
+
+// maxTransactionWait is long enough for the brokers to abort the transaction of a process that has died.
+const maxTransactionWait = 30 * time.Second
+
+// awaitTransactions waits for the transactions that are open in some partitions of the reactor's dead-letter topics.
+// An open transaction hides all later records from readers, and so can hide a drop that has been acknowledged.
+// Partitions that do not exist are ignored, because a forged command can name any. Errors wrap event.ErrUnavailable.
+func (r *Reactor) awaitTransactions(ctx context.Context, partitions map[topicPartition]bool) error {
+	ctx, cancel := context.WithTimeout(ctx, maxTransactionWait)
+	defer cancel()
+
+	for _, aggregate := range r.topics {
+		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).DeadLetters
+		ends, err := r.admin.ListEndOffsets(ctx, topic)
+		if err == nil {
+			err = ends.Error()
+		}
+		if err != nil {
+			return fmt.Errorf("%w: %s: dead letters: %w", event.ErrUnavailable, r, err)
+		}
+
+		for number, end := range ends[topic] {
+			if !partitions[topicPartition{topic, number}] {
+				continue
+			}
+
+			span := partitionlog.Span{Topic: topic, Partition: number, To: end.Offset}
+			if err := partitionlog.AwaitSettled(ctx, r.admin, span); err != nil {
+				return fmt.Errorf("%s: dead letters: %w", r, err)
+			}
+		}
+	}
+
+	return nil
 }
 
 // write produces records outside any transaction, and waits for the result. Such writes are rare. Each uses a new

@@ -144,6 +144,9 @@ func (t *transactor) readMarks(ctx context.Context) (upToDate []*assignment, _ e
 	return upToDate, nil
 }
 
+// maxSettleWait is how long an open transaction may delay a reactor that is in the middle of a retry.
+const maxSettleWait = 500 * time.Millisecond
+
 // inspectUnread reports whether the dead-letter partition has new records, and whether all of them can be read without
 // waiting for an open transaction.
 func (t *transactor) inspectUnread(ctx context.Context, assigned *assignment) (hasUnread, isSettled bool, err error) {
@@ -155,6 +158,14 @@ func (t *transactor) inspectUnread(ctx context.Context, assigned *assignment) (h
 		return false, true, nil
 	}
 
-	isSettled, err = partitionlog.Settled(ctx, t.reactor.admin, span)
-	return true, isSettled, err
+	if len(assigned.deadLetters.due(1)) == 0 {
+		isSettled, err = partitionlog.Settled(ctx, t.reactor.admin, span)
+		return true, isSettled, err
+	}
+
+	// A retry has begun, and would not continue in a busy partition that has an open transaction at each poll.
+	ctx, cancel := context.WithTimeout(ctx, maxSettleWait)
+	defer cancel()
+	err = partitionlog.AwaitSettled(ctx, t.reactor.admin, span)
+	return true, err == nil, err
 }

@@ -206,6 +206,8 @@ type transactor struct {
 	}
 	// marksReadAt is when operators' marks were last read.
 	marksReadAt time.Time
+	// isDraining is true if drain has ended early, and must continue after the next poll.
+	isDraining bool
 	// committed reports whether the last transaction was committed.
 	committed bool
 	// ended is when the last transaction for polled events ended. awaited reports whether a caller waits for the
@@ -221,7 +223,13 @@ type transactor struct {
 func (t *transactor) pollOnce(ctx context.Context) error {
 	// The poll ends regularly, so that operators' marks are read even if no event arrives. This is done even if there
 	// are no dead letters now, because a partition with dead letters may be assigned during the poll.
-	waiting, cancel := context.WithTimeout(ctx, t.reactor.cfg.DeadLetterPollInterval)
+	timeout := t.reactor.cfg.DeadLetterPollInterval
+	if t.isDraining {
+		timeout = time.Millisecond // takes only the events that have been fetched
+		t.isDraining = false
+	}
+
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	fetches := t.session.Poll(waiting, t.limit.apply(t.reactor.cfg.BatchRecords))
 	cancel()
 	if ctx.Err() != nil || fetches.IsClientClosed() {

@@ -75,6 +75,21 @@ func Settled(ctx context.Context, admin *kadm.Client, span Span) (bool, error) {
 	return stable[span.Topic] >= span.To, nil
 }
 
+// AwaitSettled waits until Settled is true for the span, or until ctx ends.
+func AwaitSettled(ctx context.Context, admin *kadm.Client, span Span) error {
+	const pollInterval = 20 * time.Millisecond
+	for {
+		isSettled, err := Settled(ctx, admin, span)
+		if err != nil || isSettled {
+			return err
+		}
+
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return fmt.Errorf("%w: a transaction is still open in %v: %w", event.ErrUnavailable, span, err)
+		}
+	}
+}
+
 // OffsetsOf returns the offset of one partition in each topic. It ignores err if the partition is listed,
 // because err may concern other partitions, such as partitions without a leader.
 func OffsetsOf(
