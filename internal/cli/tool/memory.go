@@ -7,14 +7,9 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-const (
-	// gcPercent is how much garbage may accumulate, as a percentage of the memory in use. With Go's default of 100, a
-	// busy command processor decides about 10% fewer commands per second.
-	gcPercent = 200
-	// heapRatio is the share of a container's memory limit that the heap may use. The rest is for bursts, and for
-	// memory that the garbage collector does not count, such as mapped files.
-	heapRatio = 0.6
-)
+// gcPercent is how much garbage may accumulate, as a percentage of the memory in use. With Go's default of 100, a busy
+// command processor decides about 10% fewer commands per second.
+const gcPercent = 200
 
 // limitMemory configures the garbage collector for a process that runs only cqrsflow. GOGC and GOMEMLIMIT take
 // precedence.
