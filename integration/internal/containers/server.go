@@ -118,11 +118,17 @@ func (s *Server) Restart(ctx context.Context) error {
 }
 
 // Logs returns the last lines of the server's output.
-func (s *Server) Logs(ctx context.Context) string {
+func (s *Server) Logs(ctx context.Context) string { return s.readLogs(ctx, "50") }
+
+// Output returns the server's whole output.
+func (s *Server) Output(ctx context.Context) string { return s.readLogs(ctx, "all") }
+
+// readLogs returns the end of the output. lines is a number, or "all".
+func (s *Server) readLogs(ctx context.Context, lines string) string {
 	out, err := s.docker.ContainerLogs(ctx, s.id, client.ContainerLogsOptions{
 		ShowStdout: true,
 		ShowStderr: true,
-		Tail:       "50",
+		Tail:       lines,
 	})
 	if err != nil {
 		return fmt.Sprintf("no log: %v", err)

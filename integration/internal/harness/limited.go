@@ -83,5 +83,5 @@ func (s *System) RunLimited(
 
 		return nil
 	})
-	return program.Logs(t.Context()), program.Peak(), err
+	return program.Output(t.Context()), program.Peak(), err
 }
