@@ -168,7 +168,9 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 		_, err := r.Retry(t.Context(), "", "")
 		retried <- err
 	}()
-	logtest.Until(t, "the retry waits", func() bool { return requests.Load() > requestsWithoutWaiting || len(retried) > 0 })
+	logtest.Until(t, "the retry waits", func() bool {
+		return requests.Load() > requestsWithoutWaiting || len(retried) > 0
+	})
 	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryCommit))
 
 	require.NoError(t, <-retried)

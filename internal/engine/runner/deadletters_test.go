@@ -289,8 +289,8 @@ func TestEachOutcomeOfALongStreamIsRetriedOnce(t *testing.T) {
 	sink.before = func(_ context.Context, b *runner.Batch) error {
 		var rejections []error
 		for _, o := range b.Outcomes {
-			rejection := &runner.RejectionError{Outcome: true, Offset: o.Offset, Stream: "bad", Err: errors.New("a bug")}
-			rejections = append(rejections, rejection)
+			rejections = append(rejections,
+				&runner.RejectionError{Outcome: true, Offset: o.Offset, Stream: "bad", Err: errors.New("a bug")})
 		}
 
 		return errors.Join(rejections...)
@@ -298,7 +298,9 @@ func TestEachOutcomeOfALongStreamIsRetriedOnce(t *testing.T) {
 	cfg := config(t, log, sink)
 	cfg.Sources = []runner.Source{runner.Outcomes}
 	start(t, cfg)
-	logtest.Until(t, "all outcomes are dead-lettered", func() bool { return len(sink.deadLetters(partition)) == outcomes })
+	logtest.Until(t, "all outcomes are dead-lettered", func() bool {
+		return len(sink.deadLetters(partition)) == outcomes
+	})
 
 	markAll(sink, partition)
 

@@ -90,7 +90,9 @@ func TestAnEventThatIsDroppedAfterAnUnsuccessfulRetryIsNotApplied(t *testing.T) 
 			cfg.Ordered = tc.ordered
 			cfg.DeadLetterPollInterval = time.Second // much longer than the pause before the repetition
 			r, _ := start(t, cfg)
-			logtest.Until(t, "both streams are dead-lettered", func() bool { return len(sink.deadLetters(partition0)) == 2 })
+			logtest.Until(t, "both streams are dead-lettered", func() bool {
+				return len(sink.deadLetters(partition0)) == 2
+			})
 
 			isFixed.Store(true)
 			markAll(sink, partition0)
@@ -157,7 +159,9 @@ func TestAnEventThatIsDroppedDuringALongRetryIsNotApplied(t *testing.T) {
 	cfg.BatchRecords = 2
 	cfg.DeadLetterPollInterval = time.Microsecond // a poll is due after each batch
 	r, _ := start(t, cfg)
-	logtest.Until(t, "all streams are dead-lettered", func() bool { return len(sink.deadLetters(partition0)) == streams })
+	logtest.Until(t, "all streams are dead-lettered", func() bool {
+		return len(sink.deadLetters(partition0)) == streams
+	})
 
 	isFixed.Store(true)
 	markAll(sink, partition0)

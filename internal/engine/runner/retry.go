@@ -64,7 +64,7 @@ func (w *worker) loadRetries() bool {
 // checkRetries discards the retries that are in progress if an operator has dropped a dead letter since they were
 // loaded. The worker would otherwise apply a dropped event, or repeat a failing batch with that event for ever.
 //
-// The store is read before each repetition of a failed or held attempt, and otherwise at the usual interval.
+// The store is read before each repetition of a failed or held attempt, and otherwise when a poll is due.
 func (w *worker) checkRetries() {
 	isRepetition := w.attempts.failures > 0 || w.attempts.holds > 0
 	if w.state.deadLetterMode != modeDraining || (!isRepetition && !w.isPollDue()) {

@@ -82,8 +82,8 @@ type Batch struct {
 	Outcomes []wire.Outcome
 	// AddDeadLetters are the dead letters to add. Each replaces an existing dead letter with the same offset.
 	AddDeadLetters []DeadLetter
-	// RemoveDeadLetters are the offsets of the dead letters to remove. They can be dropped ones. If one of them no longer
-	// exists, another process has applied the event, and the whole batch fails with wire.ErrFenced.
+	// RemoveDeadLetters are the offsets of the dead letters to remove. They can be dropped ones. If one of them no
+	// longer exists, another process has applied the event, and the whole batch fails with wire.ErrFenced.
 	RemoveDeadLetters []int64
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
