@@ -36,13 +36,14 @@ var withoutCommands = func() exemptions {
 	return exempt
 }()
 
-// awaitHeld waits until the only unfinished work of a consumer is one dead letter, and checks its hold.
+// awaitHeld waits until the only unfinished work of a consumer is one dead letter with the given hold. After a
+// restore, a reactor's pending event also counts as a dead letter until the reactor has retried it.
 func (s *system) awaitHeld(t *testing.T, c consumer, hold string) {
 	t.Helper()
-	s.awaitStatus(t, c.name, "it has one dead letter", func(got status) bool {
-		return got.DeadLetters == 1 && got.Lag == 0 && got.Waiting == 0
+	s.awaitStatus(t, c.name, "it has one dead letter with the hold "+hold, func(got status) bool {
+		hasOnlyOne := got.DeadLetters == 1 && got.Lag == 0 && got.Waiting == 0
+		return hasOnlyOne && strings.Contains(s.must(t, "dead-letters", "list", c.name), "held: "+hold)
 	})
-	require.Contains(t, s.must(t, "dead-letters", "list", c.name), "held: "+hold)
 }
 
 // seek pauses a consumer, moves it and resumes it.
