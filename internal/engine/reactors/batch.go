@@ -40,8 +40,6 @@ type change struct {
 	put []pointer
 	// remove contains the event offsets of the dead letters to remove.
 	remove []int64
-	// dropped contains the removed dead letters that an operator has dropped.
-	dropped []pointer
 	// undropped contains the offsets of dropped events that are handled after all.
 	undropped []int64
 	// unmark contains the streams for which an operator's request (a mark) has been carried out.
@@ -271,10 +269,6 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 
 		for _, offset := range changes.undropped {
 			tx.kafka.Produce(assigned.deadLetterPartition.record(droppedKey(name, droppedEvent(offset)), nil))
-		}
-
-		for _, ptr := range changes.dropped {
-			tx.kafka.Produce(assigned.deadLetterPartition.dropEvent(name, ptr.Offset))
 		}
 
 		for _, stream := range changes.unmark {

@@ -22,7 +22,7 @@ type deadLetterIndex struct {
 	queues map[event.StreamKey]*streamQueue
 	// streams maps the offset of each dead-lettered event to its stream.
 	streams map[int64]event.StreamKey
-	// marks contains the latest request of an operator for each stream.
+	// marks contains the latest request to retry each stream.
 	marks map[event.StreamKey]mark
 	// seek is an operator's last seek, and dropped contains what operators have dropped.
 	seek    topology.Seek
@@ -174,52 +174,40 @@ func (d *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, isBl
 	return 0, false
 }
 
-// requestedAction returns the action that an operator has requested for the stream, or "" if there is none. A mark is
-// valid only while its event is the stream's first dead letter, and only until that event is retried.
-func (d *deadLetterIndex) requestedAction(stream event.StreamKey) action {
-	queue := d.queues[stream]
-	if queue == nil {
-		return ""
+// isDue reports whether the dead letters of a stream are to be retried: an operator has marked or dropped the first
+// one, or a retry has begun.
+func (d *deadLetterIndex) isDue(queue streamQueue) bool {
+	first := queue[0]
+	request, isMarked := d.marks[first.Stream]
+	if isMarked && request == (mark{offset: first.Offset, attempts: first.Attempts}) {
+		return true
 	}
 
-	first := (*queue)[0]
-	m, isMarked := d.marks[stream]
-	isForFirst := m.offset == first.Offset && m.attempts == first.Attempts
-	if isMarked && (isForFirst || d.isDropped(first)) {
-		return m.action
-	}
-	if slices.ContainsFunc(*queue, func(q pointer) bool { return q.Retry }) {
-		return retry
-	}
-
-	return ""
+	return d.dropped.coversEvent(first) || slices.ContainsFunc(queue, func(q pointer) bool { return q.Retry })
 }
 
-// isDropped reports whether an operator has requested to drop a dead letter.
-func (d *deadLetterIndex) isDropped(ptr pointer) bool {
-	m := d.marks[ptr.Stream]
-	first := (*d.queues[ptr.Stream])[0]
-	switch m.action {
-	case drop:
-		return ptr.Offset == first.Offset && m.offset == first.Offset && m.attempts == first.Attempts
-	case dropAll:
-		return ptr.Offset <= m.offset
-	default:
-		return false
+// hasDue reports whether any stream is due.
+func (d *deadLetterIndex) hasDue() bool {
+	for _, queue := range d.queues {
+		if d.isDue(*queue) {
+			return true
+		}
 	}
+
+	return false
 }
 
-// due returns up to limit pointers, in offset order, of the streams for which an operator has requested an action. To
-// keep the order, it returns the first pointers of each stream. Dropped is set as requested.
+// due returns up to limit pointers, in offset order, of the streams that are due. To keep the order, it returns the
+// first pointers of each stream. Dropped is set as requested.
 func (d *deadLetterIndex) due(limit int) []pointer {
 	var out []pointer
-	for stream, queue := range d.queues {
-		if d.requestedAction(stream) == "" {
+	for _, queue := range d.queues {
+		if !d.isDue(*queue) {
 			continue
 		}
 
 		for _, ptr := range *queue {
-			ptr.Dropped = d.isDropped(ptr)
+			ptr.Dropped = d.dropped.coversEvent(ptr)
 			out = append(out, ptr)
 		}
 	}
@@ -231,11 +219,11 @@ func (d *deadLetterIndex) due(limit int) []pointer {
 // list returns all pointers for operators, in offset order, with Retry or Dropped set as requested.
 func (d *deadLetterIndex) list() []pointer {
 	var out []pointer
-	for stream, queue := range d.queues {
-		requested := d.requestedAction(stream)
+	for _, queue := range d.queues {
+		isDue := d.isDue(*queue)
 		for _, ptr := range *queue {
-			ptr.Dropped = d.isDropped(ptr)
-			ptr.Retry = requested != "" && !ptr.Dropped
+			ptr.Dropped = d.dropped.coversEvent(ptr)
+			ptr.Retry = isDue && !ptr.Dropped
 			out = append(out, ptr)
 		}
 	}

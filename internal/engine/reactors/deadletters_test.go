@@ -334,12 +334,15 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
 	// This mark is from before the last attempt.
-	writeRecord(t, log, "purchases!"+stream, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
+	writeRecord(t, log, "purchases!"+stream, `{"format":1,"action":"retry","offset":0,"attempts":1}`)
 	// The stream of this mark is not dead-lettered.
-	writeRecord(t, log, "purchases!"+other, `{"format":1,"action":"drop","offset":0,"attempts":1}`)
+	writeRecord(t, log, "purchases!"+other, `{"format":1,"action":"retry","offset":0,"attempts":1}`)
+	// This drop is for an earlier dead letter that had the same offset.
+	writeRecord(t, log, "purchases-0", `{"format":1,"deadLetteredAt":"2026-03-01T12:00:00Z"}`)
 	writeRecord(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`) // outside a transaction
 	writeRecord(t, log, "another@0", `{"format":9}`)
 	writeRecord(t, log, "purchases!"+other, `no JSON`)
+	assert.False(t, listDeadLetters(t, r)[0].Retry)
 	r, stop = start(t, cfg)
 	log.Append(t, "order", paid(other, "c-1"))
 	logtest.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
@@ -425,8 +428,7 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	logtest.Until(t, "it is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	assertDeadLetters(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
 
-	// The same applies to a retry. Commands, pointers and the mark's removal are aborted together, so the mark
-	// remains in effect.
+	// The same applies to a retry. Commands and pointers are aborted together, so the drop remains to be carried out.
 	before := failed.Load()
 	failing.Store(true)
 	mustMark(t, 1, r.Drop, stream)

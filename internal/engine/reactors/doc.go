@@ -20,8 +20,8 @@
 // When a partition is assigned, its dead letters are restored from that topic, as soon as no former owner can commit
 // any more (restore.go).
 //
-// To retry or drop dead letters, operators write requests, which are called marks, to the same topic, outside
-// transactions (operator.go). Between batches, the partition's owner reads the marks, reads the events of the marked
+// To retry or drop dead letters, operators write requests (marks and drops) to the same topic, outside transactions
+// (requests.go). Between batches, the partition's owner reads the requests, reads the remaining events of these
 // streams again, and reacts to them in order. Pointers, marks and records change in one transaction (drain.go). That
 // transaction has no new offset to commit, so it commits the old offset again. That commit makes the transaction fail
 // if the member is no longer in the group (txn.Transaction.Recommit).

@@ -122,7 +122,6 @@ func (t *transactor) retryEvents(
 
 		if ptr.Dropped {
 			changes.remove = append(changes.remove, ptr.Offset)
-			changes.dropped = append(changes.dropped, ptr)
 			t.reactor.cfg.Logger.Warn("a dead letter was dropped by an operator",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset)
 			continue
@@ -182,12 +181,7 @@ func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, recorded *so
 // even after a restart. Retry is not set if the stream has failed again, so that a stream is retried once for each
 // mark, and not forever.
 func (c *change) continueRetry(index *deadLetterIndex, stream event.StreamKey, lastOffset int64) {
-	request, marked := index.marks[stream]
-	if marked && request.action == dropAll && request.offset > lastOffset {
-		return // the next transaction drops more
-	}
-
-	if marked {
+	if _, isMarked := index.marks[stream]; isMarked {
 		c.unmark = append(c.unmark, stream)
 	}
 

@@ -1,6 +1,7 @@
 package reactors_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -148,12 +150,8 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 	defer other.Close()
 	require.NoError(t, other.BeginTransaction())
 	require.NoError(t, other.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("other@0")}).FirstErr())
-	dropMark := &kgo.Record{
-		Topic: topic,
-		Key:   []byte("purchases!o-1"),
-		Value: []byte(`{"format":1,"action":"drop","offset":0,"attempts":1}`),
-	}
-	require.NoError(t, newClient(t, log).ProduceSync(t.Context(), dropMark).FirstErr())
+	deadLetteredAt := listDeadLetters(t, r)[0].DeadLetteredAt.Format(time.RFC3339Nano)
+	writeRecord(t, log, "purchases-0", `{"format":1,"deadLetteredAt":"`+deadLetteredAt+`"}`)
 
 	// The transaction ends once the retry has returned, or has asked for the offsets so often that it must be waiting.
 	const requestsWithoutWaiting = 10
@@ -175,4 +173,72 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 
 	require.NoError(t, <-retried)
 	assert.True(t, listDeadLetters(t, r)[0].Dropped)
+}
+
+func TestADropOutlastsAnAttemptThatFailsAfterIt(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		drop func(context.Context, *reactors.Reactor) (int, error)
+		sent []string
+	}{
+		"of one event": {
+			drop: func(ctx context.Context, r *reactors.Reactor) (int, error) { return r.Drop(ctx, "order", "o-1") },
+			sent: []string{"c-2"},
+		},
+		"of all events": {
+			drop: func(ctx context.Context, r *reactors.Reactor) (int, error) { return r.DropAll(ctx) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log := logtest.New(t, 1, "order", "customer")
+			log.Append(t, "order", paid("o-1", "c-1"), paid("o-1", "c-2"))
+			var calls atomic.Int32
+			isDropped := make(chan struct{})
+			cfg := rejecting(config(t, log), func(string) error {
+				switch calls.Add(1) {
+				case 1:
+					return errors.New("the first attempt fails")
+				case 2:
+					<-isDropped
+					return errors.New("the retry fails")
+				default:
+					return nil
+				}
+			})
+			cfg.BeginAt = consumers.Start
+			r, _ := start(t, cfg)
+			logtest.Until(t, "both events are dead letters", func() bool { return len(listDeadLetters(t, r)) == 2 })
+			mustMark(t, 2, r.Retry, "o-1")
+			logtest.Until(t, "the retry has begun", func() bool { return calls.Load() == 2 })
+
+			_, err := test.drop(t.Context(), r)
+			close(isDropped)
+			require.NoError(t, err)
+
+			logtest.Until(t, "the retry has failed", func() bool {
+				letters := listDeadLetters(t, r)
+				return len(letters) == 0 || letters[0].Attempts == 2
+			})
+			_, err = r.Retry(t.Context(), "", "")
+			require.NoError(t, err)
+			logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+			assertSent(t, log, test.sent...)
+		})
+	}
+}
+
+func TestADropBehindAnUnfinishedDropOfAllIsRefused(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order", "customer")
+	r, err := reactors.New(config(t, log))
+	require.NoError(t, err)
+	writeCommitted(t, log, "purchases@0", `{"format":1,"stream":"o-1","version":1,"attempts":1}`)
+	_, err = r.DropAll(t.Context())
+	require.NoError(t, err)
+	writeCommitted(t, log, "purchases@1", `{"format":1,"stream":"o-1","version":2}`)
+
+	_, err = r.Drop(t.Context(), "order", "o-1")
+
+	require.ErrorIs(t, err, event.ErrInvalid)
 }

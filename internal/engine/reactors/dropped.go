@@ -16,7 +16,8 @@ import (
 )
 
 // An event or a command that an operator has dropped stays dropped in a replay, and a dropped command is never sent
-// again. So a record of the drop remains in the dead-letter topic, in the partition of the event.
+// again. So a record of the drop remains in the dead-letter topic, in the partition of the event. The operator writes
+// that record, and a retry never changes it, so a retry that runs at the same time cannot undo the drop.
 
 // droppedSeparator follows the reactor's name in the key of such a record. The name of what was dropped follows it.
 const droppedSeparator = "-"
@@ -25,6 +26,9 @@ const droppedSeparator = "-"
 type droppedValue struct {
 	Format    int       `json:"format"`
 	DroppedAt time.Time `json:"droppedAt"`
+	// DeadLetteredAt identifies the dead letter of an event, which the partition's owner then removes. The offset is
+	// not enough: it can get another dead letter after a loss of events, or in the replay of an erasure.
+	DeadLetteredAt *time.Time `json:"deadLetteredAt,omitempty"`
 	// Command is set for a command, so that a backup can translate the drop.
 	Command *contract.DeadCommand `json:"command,omitempty"`
 }
@@ -37,14 +41,15 @@ func droppedCommand(id string, to event.Address) string { return id + "#" + to.S
 
 func droppedKey(reactor, name string) []byte { return []byte(reactor + droppedSeparator + name) }
 
-// dropEvent returns the record for the drop of the event at an offset.
-func (p topicPartition) dropEvent(reactor string, offset int64) *kgo.Record {
-	return p.drop(droppedKey(reactor, droppedEvent(offset)), nil)
+// dropEvent returns the record for the drop of a dead-lettered event.
+func (p topicPartition) dropEvent(reactor string, ptr pointer) *kgo.Record {
+	return p.drop(droppedKey(reactor, droppedEvent(ptr.Offset)), droppedValue{DeadLetteredAt: &ptr.DeadLetteredAt})
 }
 
-func (p topicPartition) drop(key []byte, command *contract.DeadCommand) *kgo.Record {
-	dropped := droppedValue{Format: format, DroppedAt: time.Now().UTC(), Command: command}
-	value, _ := json.Marshal(dropped) // the current time cannot fail
+func (p topicPartition) drop(key []byte, dropped droppedValue) *kgo.Record {
+	dropped.Format = format
+	dropped.DroppedAt = time.Now().UTC()
+	value, _ := json.Marshal(dropped) // the times are current, or were read from JSON
 	return p.record(key, value)
 }
 
@@ -59,13 +64,13 @@ func droppedCommandRecord(prefix string, letter record.DeadLetter) *kgo.Record {
 	command := deadCommandOf(letter)
 	command.Dropped = true
 	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
-	return dropPartitionOf(prefix, letter).drop(droppedKey(letter.Cause.Reactor, name), &command)
+	return dropPartitionOf(prefix, letter).drop(droppedKey(letter.Cause.Reactor, name), droppedValue{Command: &command})
 }
 
 // droppedEventRecord returns the record which says that an operator has dropped an event for a reactor.
 func droppedEventRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
 	partition := topicPartition{topology.TopicsOf(prefix, e.Address().Log()).DeadLetters, e.Partition}
-	return partition.dropEvent(reactor, e.Offset)
+	return partition.drop(droppedKey(reactor, droppedEvent(e.Offset)), droppedValue{})
 }
 
 // droppedSet contains the drops in a partition, by the names of what was dropped.
@@ -88,9 +93,15 @@ func (s droppedSet) contains(name string) bool {
 	return found
 }
 
-// covers reports whether a dead-lettered command has been dropped. An unverified command also counts as dropped if its
-// event does.
-func (s droppedSet) covers(letter record.DeadLetter) bool {
+// coversEvent reports whether a dead-lettered event has been dropped.
+func (s droppedSet) coversEvent(ptr pointer) bool {
+	deadLetteredAt := s[droppedEvent(ptr.Offset)].DeadLetteredAt
+	return deadLetteredAt != nil && deadLetteredAt.Equal(ptr.DeadLetteredAt)
+}
+
+// coversCommand reports whether a dead-lettered command has been dropped. An unverified command also counts as dropped
+// if its event does.
+func (s droppedSet) coversCommand(letter record.DeadLetter) bool {
 	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
 	if letter.Unverified {
 		return s.contains(name) || s.contains(droppedEvent(letter.Cause.Event.Offset))

@@ -28,8 +28,8 @@ type DeadLetter struct {
 	// Source is runner.Events for an event, and the constant Commands for a command. For a command, the aggregate,
 	// stream and offset refer to the command, not to its event.
 	Source runner.Source
-	// DeadLetter has Retry or Dropped set if an operator has marked the event, and the partition's owner has not
-	// processed the mark yet.
+	// DeadLetter has Retry or Dropped set if an operator has requested that, and the partition's owner has not
+	// carried out the request yet.
 	runner.DeadLetter
 	// The remaining fields are those of a command (see record.DeadLetter). Cause is the position of its event.
 	CommandID, Command string
@@ -117,7 +117,7 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 		return 0, err
 	}
 
-	count, err := r.writeMarks(ctx, retry, aggregate, stream)
+	count, err := r.writeRequests(ctx, aggregate, stream, requestRetry)
 	if err != nil {
 		return count, err
 	}
@@ -194,7 +194,7 @@ func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLett
 
 	var kept, dropped []record.DeadLetter
 	for _, c := range commands {
-		if !drops[dropPartitionOf(r.cfg.Prefix, c)].covers(c) {
+		if !drops[dropPartitionOf(r.cfg.Prefix, c)].coversCommand(c) {
 			kept = append(kept, c)
 			continue
 		}
@@ -210,14 +210,14 @@ func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLett
 // Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
 // the stream has no dead-lettered event, Drop drops the first dead-lettered command to the stream. It returns 1, or 0
 // if there was nothing to drop. If several operators drop the same event at the same time, the next event is not
-// dropped as well. Until the partition's owner has carried out a drop, dropping the stream's next event fails with
+// dropped as well. Until the partition's owner has carried out a drop, another drop in the stream fails with
 // event.ErrInvalid.
 func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
 	if aggregate == "" || stream == "" {
 		return 0, fmt.Errorf("%w: dropping a dead letter needs an aggregate type and a stream", event.ErrInvalid)
 	}
 
-	count, err := r.writeMarks(ctx, drop, aggregate, stream)
+	count, err := r.writeRequests(ctx, aggregate, stream, requestDrop)
 	if err != nil || count > 0 {
 		return count, err
 	}
@@ -233,7 +233,7 @@ func (r *Reactor) Drop(ctx context.Context, aggregate string, stream event.Strea
 // DropAll drops all dead-lettered events and commands, and returns their number.
 func (r *Reactor) DropAll(ctx context.Context) (int, error) {
 	const anyAggregate, anyStream = "", ""
-	events, err := r.writeMarks(ctx, dropAll, anyAggregate, anyStream)
+	events, err := r.writeRequests(ctx, anyAggregate, anyStream, requestDropAll)
 	if err != nil {
 		return 0, err
 	}
@@ -320,105 +320,6 @@ func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.Stre
 	}
 
 	return len(commands), r.resend(ctx, commands)
-}
-
-// writeMarks writes an operator's request (a mark) for each selected stream, and returns the number of affected events.
-// An empty aggregate or stream selects all. It does not change the dead letters, because only the partition's owner may
-// do that.
-func (r *Reactor) writeMarks(
-	ctx context.Context,
-	requested action,
-	aggregate string,
-	stream event.StreamKey,
-) (int, error) {
-	partitions, err := r.partitionsWith(ctx, aggregate, stream)
-	if err != nil || len(partitions) == 0 {
-		return 0, err
-	}
-
-	if err := r.awaitTransactions(ctx, partitions); err != nil {
-		return 0, err
-	}
-
-	var recs []*kgo.Record
-	var markErr error
-	eventCount := 0
-	addMarks := func(_ string, partition topicPartition, index *deadLetterIndex) {
-		if !partitions[partition] {
-			return
-		}
-
-		for key, queue := range index.queues {
-			if stream != "" && key != stream {
-				continue
-			}
-
-			// Dropped events stay dropped, and the events behind them are retried anyway.
-			pending := index.requestedAction(key)
-			if (pending == drop && requested == retry) || (pending == dropAll && requested != dropAll) {
-				eventCount += len(slices.DeleteFunc(slices.Clone(*queue), index.isDropped))
-				continue
-			}
-
-			// The operator sees the second event as the first one, but a mark can only name the first.
-			if pending == drop && requested == drop && len(*queue) > 1 {
-				markErr = fmt.Errorf("%w: nothing was changed, because %s has not yet carried out the last drop in "+
-					"this stream; it will then retry the stream's next events, unless all its dead letters are dropped",
-					event.ErrInvalid, r)
-				return
-			}
-
-			marked := (*queue)[0]
-			if requested == dropAll {
-				marked = (*queue)[len(*queue)-1]
-			}
-
-			request := mark{action: requested, offset: marked.Offset, attempts: marked.Attempts}
-			rec, err := partition.mark(r.cfg.Name, key, request)
-			if err != nil {
-				markErr = err
-				continue
-			}
-
-			recs = append(recs, rec)
-			if requested == drop {
-				eventCount++
-			} else {
-				eventCount += len(*queue)
-			}
-		}
-	}
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, addMarks); err != nil {
-		return 0, err
-	}
-	if markErr != nil {
-		return 0, markErr
-	}
-	if len(recs) == 0 {
-		return eventCount, nil
-	}
-
-	if err := r.write(ctx, recs); err != nil {
-		return 0, err
-	}
-
-	return eventCount, nil
-}
-
-// partitionsWith returns the partitions of the dead-letter topics that have dead-lettered events of a stream. An empty
-// aggregate or stream selects all.
-func (r *Reactor) partitionsWith(
-	ctx context.Context, aggregate string, stream event.StreamKey,
-) (map[topicPartition]bool, error) {
-	partitions := map[topicPartition]bool{}
-	add := func(indexAggregate string, at topicPartition, index *deadLetterIndex) {
-		hasStream := index.queues[stream] != nil || (stream == "" && len(index.queues) > 0)
-		if hasStream && (aggregate == "" || indexAggregate == aggregate) {
-			partitions[at] = true
-		}
-	}
-	err := r.readDeadLetters(ctx, (*kadm.Client).ListCommittedOffsets, add)
-	return partitions, err
 }
 
 // maxTransactionWait is long enough for the brokers to abort the transaction of a process that has died.

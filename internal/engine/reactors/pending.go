@@ -64,9 +64,7 @@ func (r *Reactor) readPending(
 
 		work.dead = append(work.dead, index.dropped.commands()...)
 		for _, ptr := range index.list() {
-			if ptr.Dropped {
-				pending.Dropped = append(pending.Dropped, at(ptr.Offset))
-			} else {
+			if !ptr.Dropped {
 				work.addEvent(at(ptr.Offset), &ptr)
 			}
 		}

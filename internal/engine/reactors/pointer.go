@@ -3,7 +3,6 @@ package reactors
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,24 +30,16 @@ type pointer struct {
 	replay wire.Replay
 }
 
-// action is what an operator requests for a dead-lettered stream.
-type action string
-
-const (
-	retry   action = "retry"    // react to the stream's dead letters again
-	drop    action = "drop"     // skip the first dead letter, and retry the others
-	dropAll action = "drop-all" // skip the dead letters up to the mark's offset, and retry the others
-)
-
-// mark is an operator's request for the first dead letter of a stream. It has no effect if that event has been retried
-// or dropped since.
+// mark is an operator's request to retry the dead letters of a stream. It has no effect if the stream's first dead
+// letter has been retried or removed since.
 type mark struct {
-	action action
-	// offset and attempts are those of the dead letter at the time of the request. For dropAll, that is the stream's
-	// last dead letter, and the mark has an effect until it is gone.
+	// offset and attempts are those of that dead letter at the time of the request.
 	offset   int64
 	attempts int
 }
+
+// retryAction is the only action that a mark can request.
+const retryAction = "retry"
 
 // format is the version of the format in docs/format/dead-letters.md. Readers reject later versions.
 const format = 1
@@ -69,7 +60,7 @@ type pointerValue struct {
 // markValue is the JSON value of a mark's record.
 type markValue struct {
 	Format   int    `json:"format"`
-	Action   action `json:"action"`
+	Action   string `json:"action"`
 	Offset   int64  `json:"offset"`
 	Attempts int    `json:"attempts"`
 }
@@ -129,7 +120,7 @@ func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 
 // mark returns the record for a mark.
 func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*kgo.Record, error) {
-	v, err := json.Marshal(markValue{Format: format, Action: m.action, Offset: m.offset, Attempts: m.attempts})
+	v, err := json.Marshal(markValue{Format: format, Action: retryAction, Offset: m.offset, Attempts: m.attempts})
 	if err != nil {
 		return nil, fmt.Errorf("encode the mark of %s: %w", stream, err)
 	}
@@ -166,11 +157,11 @@ func parseMark(value []byte) (mark, error) {
 		return mark{}, err
 	}
 
-	if !slices.Contains([]action{retry, drop, dropAll}, v.Action) {
+	if v.Action != retryAction {
 		return mark{}, fmt.Errorf("its action is %q", v.Action)
 	}
 
-	return mark{action: v.Action, offset: v.Offset, attempts: v.Attempts}, nil
+	return mark{offset: v.Offset, attempts: v.Attempts}, nil
 }
 
 // parse decodes the JSON in value into target, and verifies the format version. targetFormat must point to the Format

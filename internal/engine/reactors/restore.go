@@ -158,7 +158,7 @@ func (t *transactor) inspectUnread(ctx context.Context, assigned *assignment) (h
 		return false, true, nil
 	}
 
-	if len(assigned.deadLetters.due(1)) == 0 {
+	if !assigned.deadLetters.hasDue() {
 		isSettled, err = partitionlog.Settled(ctx, t.reactor.admin, span)
 		return true, isSettled, err
 	}

@@ -108,10 +108,6 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 			if isRepeated || (ptr.Retry && s.position.SkipsWaiting(request)) {
 				tombstones = append(tombstones, s.deadLetterPartition.record(pointerKey(r.cfg.Name, ptr.Offset), nil))
 			}
-
-			if isRepeated && ptr.Dropped { // The paused reactor has not carried out the drop yet.
-				seeks = append(seeks, s.deadLetterPartition.dropEvent(r.cfg.Name, ptr.Offset))
-			}
 		}
 	}
 
