@@ -35,16 +35,23 @@ const (
 	// selectedStreams are the streams in $6, or all streams if $6 is NULL.
 	selectedStreams = `coalesce($6::text[], ARRAY(SELECT DISTINCT stream FROM {meta}.waiting WHERE` + inPartition + `))`
 
+	// streamsOfEvents are the streams of the waiting events with the offsets in $6. An event that an operator has dropped
+	// during its call no longer waits, so its failure does not affect the later events of its stream.
+	streamsOfEvents = `ARRAY(SELECT stream FROM {meta}.waiting WHERE` + inPartition + `AND "offset" = ANY ($6))`
+
 	// promoteStreams gives a due_at to the first event of the selected streams.
 	promoteStreams = `UPDATE {meta}.waiting w
 		SET due_at = (CASE WHEN ` + keyIsFailing + ` THEN 'infinity' ELSE '-infinity' END)::timestamptz
 		WHERE` + inPartition + `AND due_at IS NULL AND "offset" = ANY (ARRAY(
 			SELECT (SELECT min("offset") FROM {meta}.waiting WHERE consumer = $1 AND aggregate = $3 AND stream = name)
 			FROM unnest(` + selectedStreams + `) AS name))`
+)
 
-	// deadLetterStreams turns the events of the selected streams into dead letters. $7 marks them for a retry.
-	deadLetterStreams = `WITH moved AS (
-			DELETE FROM {meta}.waiting WHERE` + inPartition + `AND stream = ANY (` + selectedStreams + `) RETURNING *
+// deadLetterStreams returns the statement that turns the events of some streams into dead letters. streams is
+// selectedStreams or streamsOfEvents. $7 marks the dead letters for a retry.
+func deadLetterStreams(streams string) string {
+	return `WITH moved AS (
+			DELETE FROM {meta}.waiting WHERE` + inPartition + `AND stream = ANY (` + streams + `) RETURNING *
 		)
 		INSERT INTO {meta}.dead_letters
 			(consumer, version, aggregate, source, partition, "offset", stream, reason, attempts, retry, dead_lettered_at)
@@ -52,7 +59,7 @@ const (
 			coalesce(` + ownReason + `, 'behind an earlier event of its stream'),
 			greatest(attempts, ` + wasCalled + `::integer), $7, now()
 		FROM moved ON CONFLICT DO NOTHING`
-)
+}
 
 // queueWaiting queues the statements that store the waiting events of a batch. They fail with wire.ErrFenced if one of
 // the streams has been dead-lettered since the runner read the dead letters.
@@ -138,7 +145,7 @@ func (q Queue) change(ctx context.Context, operation string, fill func(*pgx.Batc
 // RetryFor then handles them in order.
 func (q Queue) Dissolve(ctx context.Context) error {
 	return q.change(ctx, "take over the waiting events", func(statements *pgx.Batch) {
-		q.session.queue(statements, deadLetterStreams, nil, true)
+		q.session.queue(statements, deadLetterStreams(selectedStreams), nil, true)
 		q.queueReview(statements, nil)
 	})
 }
@@ -299,8 +306,8 @@ func (q Queue) Exchange(ctx context.Context, attempts []Attempt, demand Demand) 
 
 // queueAttempts queues the statements that store what becomes of the events of attempts.
 func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
-	var handled []int64
-	var handledStreams, deadStreams []string
+	var handled, dead []int64
+	var handledStreams []string
 	var reviewedKeys []string // may have lost their last failed event without a success
 	for _, attempt := range attempts {
 		switch {
@@ -314,7 +321,7 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 			q.queueContinuation(statements, attempt)
 		case attempt.RetryAt.IsZero():
 			q.queueFailure(statements, attempt)
-			deadStreams = append(deadStreams, string(attempt.Stream))
+			dead = append(dead, attempt.Offset)
 			reviewedKeys = append(reviewedKeys, attempt.Key)
 		default:
 			q.queueFailure(statements, attempt)
@@ -327,11 +334,11 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 			`DELETE FROM {meta}.waiting WHERE`+inPartition+`AND "offset" = ANY ($6) AND due_at IS NOT NULL`, handled)
 		q.session.queue(statements, promoteStreams, handledStreams)
 	}
-	if len(deadStreams) > 0 {
-		q.session.queue(statements, deadLetterStreams, deadStreams, false)
+	if len(dead) > 0 {
 		// The rest of an operator's retry must not go on, or the stream would be retried for ever.
 		q.session.queue(statements,
-			`UPDATE {meta}.dead_letters SET retry = false WHERE`+inPartition+`AND stream = ANY ($6)`, deadStreams)
+			`UPDATE {meta}.dead_letters SET retry = false WHERE`+inPartition+`AND stream = ANY (`+streamsOfEvents+`)`, dead)
+		q.session.queue(statements, deadLetterStreams(streamsOfEvents), dead, false)
 	}
 	if len(reviewedKeys) > 0 {
 		q.queueReview(statements, reviewedKeys)
@@ -382,7 +389,7 @@ func (s *Store) dropWaiting(ctx context.Context, tx pgx.Tx, selection Selection)
 	for _, key := range keys {
 		var statements pgx.Batch
 		key = key[:len(key):len(key)]
-		statements.Queue(s.SQL(deadLetterStreams), append(key, streams, false)...)
+		statements.Queue(s.SQL(deadLetterStreams(selectedStreams)), append(key, streams, false)...)
 		statements.Queue(s.SQL(deleteStaleFailures), append(key, nil)...)
 		statements.Queue(s.SQL(unblockEvents), append(key, nil)...)
 		if err := tx.SendBatch(ctx, &statements).Close(); err != nil {

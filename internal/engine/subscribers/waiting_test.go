@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,6 +117,46 @@ func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
 	require.NoError(t, err)
 
 	logtest.Until(t, "the event is handled", w.handledExactly("a/1", "b/1"))
+}
+
+func TestTheLateFailureOfADroppedEventDoesNotRepeatTheNextOne(t *testing.T) {
+	t.Parallel()
+	f := newPartitionedFixture(t, 1)
+	var callsOfFirst atomic.Int32
+	nextIsCalled, markNextCalled := context.WithCancel(t.Context())
+	nextMayReturn, releaseNext := context.WithCancel(t.Context())
+	defer releaseNext()
+	w := &recorder{retryFor: time.Hour, concurrency: 2, hangs: func(_ context.Context, id string) error {
+		switch id {
+		case "a/1":
+			if callsOfFirst.Add(1) == 1 {
+				return errors.New("the endpoint is down")
+			}
+
+			<-nextIsCalled.Done()
+			return consumers.DeadLetter(errors.New("no such address"))
+		case "a/2":
+			markNextCalled()
+			<-nextMayReturn.Done()
+		}
+
+		return nil
+	}}
+	f.ship("a", "a")
+	f.run(w, consumers.Start)
+	f.awaitWaiting(2)
+	logtest.Until(t, "the first event is retried", func() bool { return callsOfFirst.Load() == 2 })
+
+	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
+	require.NoError(t, err)
+
+	// There is room for a further call only when the failure of the dropped event has been stored.
+	logtest.Until(t, "the next event is called", func() bool { return nextIsCalled.Err() != nil })
+	f.ship("b")
+	logtest.Until(t, "another stream is handled", w.handledInOrder("b/1"))
+	releaseNext()
+	f.ship("a")
+	logtest.Until(t, "each event is handled once", w.handledInOrder("b/1", "a/2", "a/3"))
 }
 
 func TestMaxWaitingHoldsThePartition(t *testing.T) {
