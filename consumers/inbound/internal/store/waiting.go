@@ -40,13 +40,34 @@ func (l *Lease) Commit(
 ) error {
 	offsets, epochs := toColumns(positions)
 	return l.transact(ctx, "store the progress", func(t tables) (int64, error) {
+		added, err := l.store.withoutCommitted(ctx, t, records)
+		if err != nil {
+			return 0, err
+		}
+
 		revision, err := l.update(ctx, t, `offsets = $4, epochs = $5, revision = revision + 1`, offsets, epochs)
 		if err != nil {
 			return 0, err
 		}
 
-		return revision, t.insert(ctx, l.store.name, records, retryAt)
+		return revision, t.insert(ctx, l.store.name, added, retryAt)
 	})
+}
+
+// withoutCommitted returns the records that the stored positions have not passed. A Commit whose response was lost has
+// stored the others. They must not be stored again, because they may have been processed or dropped since.
+func (s *Store) withoutCommitted(ctx context.Context, t tables, records []Record) ([]Record, error) {
+	if len(records) == 0 {
+		return nil, nil
+	}
+
+	stored, err := s.lockState(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+
+	isCommitted := func(r Record) bool { return r.Kafka.Offset < stored.In(int(r.Kafka.Partition)).Offset }
+	return slices.DeleteFunc(slices.Clone(records), isCommitted), nil
 }
 
 // Due returns the first waiting record of each key that is due at now, for at most maxKeys keys. It returns no further
