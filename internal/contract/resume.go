@@ -121,7 +121,7 @@ type Status struct {
 	IsDropped bool
 	// IsReplay is true if the commands for the event are marked as a replay.
 	IsReplay bool
-	// Commands is PendingEvent.Commands of a dead letter.
+	// Commands is PendingEvent.Commands of a dead letter or of a dropped event.
 	Commands     []PendingCommand
 	DeadCommands []DeadCommand
 }
@@ -147,6 +147,7 @@ func (p *Progress) StatusOf(e RestoredEvent) Status {
 	case status.IsDropped:
 		// A dropped erasure becomes a dead letter again. If it counted as handled, its receipt would be complete.
 		status.IsDeadLetter = e.Restored.Type == personal.ForgottenType
+		status.Commands = unfinished.Commands
 	case at.Offset >= next || unfinished.IsDue:
 		status.IsUnread = true
 	case isUnfinished:

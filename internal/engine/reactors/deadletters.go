@@ -44,8 +44,8 @@ func newDeadLetterIndex(reactor string) *deadLetterIndex {
 	}
 }
 
-// apply updates the index with a record of the dead-letter topic. A record contains a pointer (a dead letter) or a mark
-// (an operator's request). A record without a value removes the pointer or mark.
+// apply updates the index with a record of the dead-letter topic. A record contains a pointer (a dead letter), a mark
+// (a request to retry), a drop or a seek. A record without a value removes the entry.
 //
 // Only the reactor writes pointers, so they are valid only in Kafka transactions. Only operators write marks, so they
 // are valid only outside of transactions, although a transaction may remove a mark.

@@ -17,8 +17,8 @@ import (
 const drainLimit = 500
 
 // drain carries out the operators' requests to retry or drop the dead letters of some partitions. It uses separate
-// transactions, between those for polled events. It ends early when the marks must be read again, because an operator
-// may drop an event during a long retry.
+// transactions, between those for polled events. It ends early when the requests must be read again, because an
+// operator may drop an event during a long retry.
 func (t *transactor) drain(ctx context.Context, partitions []*assignment) error {
 	for _, assigned := range partitions {
 		for ctx.Err() == nil {
@@ -42,7 +42,7 @@ func (t *transactor) drain(ctx context.Context, partitions []*assignment) error 
 			if !t.committed {
 				return nil // the group is rebalancing, or a record was rejected; the next call continues
 			}
-			if t.areMarksDue() {
+			if t.areRequestsDue() {
 				t.isDraining = true
 				return nil
 			}

@@ -207,7 +207,7 @@ func (r *Reactor) withoutDropped(ctx context.Context, commands []record.DeadLett
 	return kept, r.dropCommands(ctx, dropped)
 }
 
-// Drop skips the first dead-lettered event of a stream permanently, and marks the events behind it to be retried. If
+// Drop skips the first dead-lettered event of a stream permanently, and has the events behind it retried. If
 // the stream has no dead-lettered event, Drop drops the first dead-lettered command to the stream. It returns 1, or 0
 // if there was nothing to drop. If several operators drop the same event at the same time, the next event is not
 // dropped as well. Until the partition's owner has carried out a drop, another drop in the stream fails with

@@ -109,11 +109,11 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 	}
 }
 
-// readMarks reads the operators' requests (marks) for the partitions that have dead letters, and returns the partitions
-// whose marks are up to date. It skips a partition with an open transaction, which may belong to another reactor. A
+// readRequests reads the operators' requests for the partitions that have dead letters, and returns the partitions
+// whose requests are up to date. It skips a partition with an open transaction, which may belong to another reactor. A
 // later call reads that partition.
-func (t *transactor) readMarks(ctx context.Context) (upToDate []*assignment, _ error) {
-	t.marksReadAt = time.Now()
+func (t *transactor) readRequests(ctx context.Context) (upToDate []*assignment, _ error) {
+	t.requestsReadAt = time.Now()
 	for _, assigned := range t.assignments.all() {
 		if len(assigned.deadLetters.queues) == 0 {
 			continue
@@ -124,7 +124,7 @@ func (t *transactor) readMarks(ctx context.Context) (upToDate []*assignment, _ e
 			return nil, err
 		}
 		if err != nil && ctx.Err() == nil {
-			t.reactor.cfg.Logger.Warn("reading the marks of dead letters failed; retrying", "error", err)
+			t.reactor.cfg.Logger.Warn("reading the requests for dead letters failed; retrying", "error", err)
 		}
 		if !isSettled {
 			continue

@@ -29,13 +29,18 @@ type resumption struct {
 func (r resumption) Plan(e contract.RestoredEvent) bool { return isPending(r.StatusOf(e)) }
 
 func isPending(status contract.Status) bool {
-	return !status.IsDropped && (status.IsUnread || status.IsDeadLetter)
+	if status.IsDropped {
+		// An attempt that was running during the drop can have sent commands. The drop does not withdraw them.
+		return len(status.Commands) > 0
+	}
+
+	return status.IsUnread || status.IsDeadLetter
 }
 
 func (r resumption) Records(log contract.RestoredLog, e contract.RestoredEvent) (records []*kgo.Record) {
 	status := r.StatusOf(e)
 	if status.IsDropped {
-		return []*kgo.Record{droppedEventRecord(log.Prefix, r.Name, e.Restored)}
+		records = append(records, droppedEventRecord(log.Prefix, r.Name, e.Restored))
 	}
 
 	restored := restoredEvent{RestoredEvent: e, prefix: log.Prefix, reactor: r.Name}

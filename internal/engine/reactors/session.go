@@ -204,8 +204,8 @@ type transactor struct {
 		id         string
 		generation int32
 	}
-	// marksReadAt is when operators' marks were last read.
-	marksReadAt time.Time
+	// requestsReadAt is when requests were last read.
+	requestsReadAt time.Time
 	// isDraining is true if drain has ended early, and must continue after the next poll.
 	isDraining bool
 	// committed reports whether the last transaction was committed.
@@ -221,7 +221,7 @@ type transactor struct {
 
 // pollOnce polls a batch and processes it in one transaction. Then it retries dead letters that operators have marked.
 func (t *transactor) pollOnce(ctx context.Context) error {
-	// The poll ends regularly, so that operators' marks are read even if no event arrives. This is done even if there
+	// The poll ends regularly, so that requests are read even if no event arrives. This is done even if there
 	// are no dead letters now, because a partition with dead letters may be assigned during the poll.
 	timeout := t.reactor.cfg.DeadLetterPollInterval
 	if t.isDraining {
@@ -261,11 +261,11 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 	t.assignments.advance(lastOffsets(fetches))
 
 	hasDeadLetters := t.assignments.deadLetteredStreams() > 0
-	if !hasDeadLetters || !t.areMarksDue() {
+	if !hasDeadLetters || !t.areRequestsDue() {
 		return nil
 	}
 
-	upToDate, err := t.readMarks(ctx)
+	upToDate, err := t.readRequests(ctx)
 	if err != nil {
 		return err
 	}
@@ -273,9 +273,9 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 	return t.drain(ctx, upToDate)
 }
 
-// areMarksDue reports whether the operators' marks must be read again.
-func (t *transactor) areMarksDue() bool {
-	return time.Since(t.marksReadAt) >= t.reactor.cfg.DeadLetterPollInterval
+// areRequestsDue reports whether the requests must be read again.
+func (t *transactor) areRequestsDue() bool {
+	return time.Since(t.requestsReadAt) >= t.reactor.cfg.DeadLetterPollInterval
 }
 
 const (
