@@ -45,8 +45,14 @@ type loadedSystem struct {
 // and HTTP traffic with the given numbers of purchases and orders. Call begin to start both.
 func newLoadedSystem(t *testing.T, purchases, orders int, command ...string) *loadedSystem {
 	t.Helper()
+	var settings []string
+	if containers.Platform("three") {
+		// A role can start during a broker fault. Without this setting it would exit, and nothing here restarts it.
+		settings = append(settings, "CQRSFLOW_START_WAIT=2m")
+	}
+
 	b := &loadedSystem{
-		System:  harness.OnContainers(t),
+		System:  harness.OnContainers(t, settings...),
 		t:       t,
 		roles:   map[string]*harness.Role{},
 		traffic: make(chan struct{}),
