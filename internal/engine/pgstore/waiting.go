@@ -35,8 +35,8 @@ const (
 	// selectedStreams are the streams in $6, or all streams if $6 is NULL.
 	selectedStreams = `coalesce($6::text[], ARRAY(SELECT DISTINCT stream FROM {meta}.waiting WHERE` + inPartition + `))`
 
-	// streamsOfEvents are the streams of the waiting events with the offsets in $6. An event that an operator has dropped
-	// during its call no longer waits, so its failure does not affect the later events of its stream.
+	// streamsOfEvents are the streams of the waiting events with the offsets in $6. An event that an operator has
+	// dropped during its call no longer waits, so its failure does not affect the later events of its stream.
 	streamsOfEvents = `ARRAY(SELECT stream FROM {meta}.waiting WHERE` + inPartition + `AND "offset" = ANY ($6))`
 
 	// promoteStreams gives a due_at to the first event of the selected streams.
