@@ -179,6 +179,9 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 	ordered := l.runner.cfg.Ordered
 	wait = min(l.runner.cfg.DeadLetterPollInterval, quietPeriod)
 
+	// A missing partition may have to retry earlier events.
+	mayRetry := !ordered || l.hasAllPartitions(workers)
+
 	var available, withRetries []*worker
 	for _, w := range workers {
 		if pause := w.attempts.notBefore.Sub(now); pause > 0 {
@@ -194,7 +197,7 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 		switch {
 		case w.state.phase == phaseDrafted:
 			drafted = append(drafted, w)
-		case w.loadRetries():
+		case mayRetry && w.loadRetries():
 			withRetries = append(withRetries, w)
 		default:
 			available = append(available, w)

@@ -37,6 +37,12 @@ const endsTimeout = 2 * time.Second
 // endOfTime is later than all events.
 var endOfTime = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)
 
+// hasAllPartitions reports whether there is a worker for each assigned partition. Partitions are missing while they are
+// being opened, and after they have stopped.
+func (l *lane) hasAllPartitions(workers []*worker) bool {
+	return len(workers) == int(l.runner.assigned.Load())
+}
+
 // limitToWatermark cuts each partition's window before the first event that must wait for another partition.
 func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	newest := make([]time.Time, len(workers)) // the latest time in each window
@@ -56,8 +62,7 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 		}
 	}
 
-	// Partitions are missing while they are being opened, and after they have stopped.
-	hasAllPartitions := len(workers) == int(l.runner.assigned.Load())
+	hasAllPartitions := l.hasAllPartitions(workers)
 	if hasAllPartitions && l.watermark.needsRefresh(workers, windows, queuedThrough) {
 		l.refreshWatermark(workers[0], slices.MaxFunc(newest, time.Time.Compare))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // rejectFirst rejects the first event of a batch whose stream has the prefix.
@@ -124,6 +125,26 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 	}
 
 	cfg.DeadLetterPollInterval = time.Microsecond // all partitions see their marks in the same iteration
+
+	// One partition opens only after the lane has begun to work with the others.
+	hasBegun, markBegun := context.WithCancel(t.Context())
+	defer markBegun()
+	cfg.OnBatch = func(runner.Progress) { markBegun() }
+	cfg.Sink = lateSink{jointSink: sink, mayOpen: hasBegun.Done()}
 	start(t, cfg)
 	sink.expect(t, slices.Concat(good, fixed))
+}
+
+// lateSink opens the partition of the first fixed stream only when mayOpen is closed.
+type lateSink struct {
+	*jointSink
+	mayOpen <-chan struct{}
+}
+
+func (s lateSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+	if p.Number == topology.PartitionOf("x-fixed-1", 3) {
+		<-s.mayOpen
+	}
+
+	return s.jointSink.Open(ctx, p)
 }
