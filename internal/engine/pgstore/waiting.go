@@ -335,7 +335,8 @@ func (q Queue) queueAttempts(statements *pgx.Batch, attempts []Attempt) {
 		q.session.queue(statements, promoteStreams, handledStreams)
 	}
 	if len(dead) > 0 {
-		// The rest of an operator's retry must not go on, or the stream would be retried for ever.
+		// The rest of an operator's retry must not go on, or the stream would be retried for ever. This statement
+		// finds the streams by their waiting events, so it must precede the next one, which removes those events.
 		q.session.queue(statements,
 			`UPDATE {meta}.dead_letters SET retry = false WHERE`+inPartition+`AND stream = ANY (`+streamsOfEvents+`)`, dead)
 		q.session.queue(statements, deadLetterStreams(streamsOfEvents), dead, false)

@@ -268,7 +268,7 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 		}
 
 		for _, offset := range changes.undropped {
-			tx.kafka.Produce(assigned.deadLetterPartition.record(droppedKey(name, droppedEvent(offset)), nil))
+			tx.kafka.Produce(assigned.deadLetterPartition.record(droppedEventKey(name, offset), nil))
 		}
 
 		for _, stream := range changes.unmark {

@@ -161,9 +161,11 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 		requests.Add(1)
 		return nil, nil, false
 	})
+	var count int
 	retried := make(chan error, 1)
 	go func() {
-		_, err := r.Retry(t.Context(), "", "")
+		var err error
+		count, err = r.Retry(t.Context(), "", "")
 		retried <- err
 	}()
 	logtest.Until(t, "the retry waits", func() bool {
@@ -172,6 +174,7 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryCommit))
 
 	require.NoError(t, <-retried)
+	assert.Zero(t, count, "the retry must have waited for the transaction, and seen the drop")
 	assert.True(t, listDeadLetters(t, r)[0].Dropped)
 }
 

@@ -41,9 +41,13 @@ func droppedCommand(id string, to event.Address) string { return id + "#" + to.S
 
 func droppedKey(reactor, name string) []byte { return []byte(reactor + droppedSeparator + name) }
 
+func droppedEventKey(reactor string, offset int64) []byte {
+	return droppedKey(reactor, droppedEvent(offset))
+}
+
 // dropEvent returns the record for the drop of a dead-lettered event.
 func (p topicPartition) dropEvent(reactor string, ptr pointer) *kgo.Record {
-	return p.drop(droppedKey(reactor, droppedEvent(ptr.Offset)), droppedValue{DeadLetteredAt: &ptr.DeadLetteredAt})
+	return p.drop(droppedEventKey(reactor, ptr.Offset), droppedValue{DeadLetteredAt: &ptr.DeadLetteredAt})
 }
 
 func (p topicPartition) drop(key []byte, dropped droppedValue) *kgo.Record {
@@ -70,7 +74,7 @@ func droppedCommandRecord(prefix string, letter record.DeadLetter) *kgo.Record {
 // droppedEventRecord returns the record which says that an operator has dropped an event for a reactor.
 func droppedEventRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
 	partition := topicPartition{topology.TopicsOf(prefix, e.Address().Log()).DeadLetters, e.Partition}
-	return partition.drop(droppedKey(reactor, droppedEvent(e.Offset)), droppedValue{})
+	return partition.drop(droppedEventKey(reactor, e.Offset), droppedValue{})
 }
 
 // droppedSet contains the drops in a partition, by the names of what was dropped.

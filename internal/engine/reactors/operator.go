@@ -131,8 +131,8 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 	return count, r.resend(ctx, commands)
 }
 
-// RetryUnverified resends the unverified commands, and returns their number. The reactor signs them, so they count as
-// genuine from then on. It fails during a pause.
+// RetryUnverified resends the unverified commands that have not been dropped, and returns their number. The reactor
+// signs them, so they count as genuine from then on. It fails during a pause.
 func (r *Reactor) RetryUnverified(ctx context.Context) (int, error) {
 	const anyAggregate, anyStream = "", ""
 	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
@@ -145,12 +145,12 @@ func (r *Reactor) RetryUnverified(ctx context.Context) (int, error) {
 		return 0, err
 	}
 
-	kept, err := r.withoutDropped(ctx, commands)
+	commands, err = r.withoutDropped(ctx, commands)
 	if err != nil {
 		return 0, err
 	}
 
-	return len(commands), r.resend(ctx, kept)
+	return len(commands), r.resend(ctx, commands)
 }
 
 func isUnverified(c record.DeadLetter) bool { return c.Unverified }

@@ -327,6 +327,21 @@ func TestAPlainRetryLeavesUnverifiedCommands(t *testing.T) {
 	require.Empty(t, listDeadLetters(t, r))
 }
 
+func TestARetryOfUnverifiedCommandsDoesNotCountDroppedOnes(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	addUnverified(t, log, "ada")
+	writeRecord(t, log, cfg.Name+"-0", `{"format":1}`) // the drop of the command's event
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+
+	count, err := r.RetryUnverified(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, count)
+	require.Len(t, commands(t, log), 1)
+	require.Empty(t, listDeadLetters(t, r))
+}
+
 func TestTheErrorOfARetryOfUnverifiedCommands(t *testing.T) {
 	t.Parallel()
 	log, cfg := reactOnce(t, crediting("10"), "")
