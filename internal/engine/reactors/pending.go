@@ -52,7 +52,7 @@ func (r *Reactor) readPending(
 		}
 	}
 
-	work := pendingWork{events: map[event.Position]*contract.PendingEvent{}}
+	work := pendingWork{events: map[event.Position]*contract.PendingEvent{}, drops: map[event.Position]droppedSet{}}
 	addEvents := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
 		at := func(offset int64) event.Position {
 			return event.Position{Aggregate: aggregate, Partition: partition.partition, Offset: offset}
@@ -62,6 +62,7 @@ func (r *Reactor) readPending(
 			pending.Dropped = append(pending.Dropped, at(offset))
 		}
 
+		work.drops[at(0)] = index.dropped
 		work.dead = append(work.dead, index.dropped.commands()...)
 		for _, ptr := range index.list() {
 			if !ptr.Dropped {
@@ -113,6 +114,8 @@ func (r *Reactor) readPending(
 type pendingWork struct {
 	events map[event.Position]*contract.PendingEvent
 	dead   []contract.DeadCommand
+	// drops contains the drops of each partition. The offsets of its keys are 0.
+	drops map[event.Position]droppedSet
 }
 
 func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
@@ -121,7 +124,10 @@ func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
 
 // addCommand adds a dead-lettered or undecided command.
 func (w *pendingWork) addCommand(c record.DeadLetter) {
-	if !c.Automatic {
+	// A command can fail again after its drop. A restore sends the commands of pending events without looking for
+	// drops, so such a command must remain a dead letter, which the next retry removes.
+	source := event.Position{Aggregate: c.Cause.Event.Aggregate, Partition: c.Cause.Event.Partition}
+	if !c.Automatic || w.drops[source].coversCommand(c) {
 		w.dead = append(w.dead, deadCommandOf(c))
 		return
 	}

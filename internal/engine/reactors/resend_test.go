@@ -245,6 +245,24 @@ func TestABackupHasTheChecksumOfOtherCommands(t *testing.T) {
 	require.Equal(t, causeOf(t, commands(t, log)[0]).Others, pending.Events[0].Commands[0].Others)
 }
 
+func TestABackupDoesNotScheduleADroppedCommand(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	deadLetterCommand(t, log, commands(t, log)[0], true)
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	_, err = r.Drop(t.Context(), "customer", "ada")
+	require.NoError(t, err)
+
+	require.Empty(t, pendingAtStart(t, log, cfg).Events, "the command failed and was dropped during the backup")
+
+	deadLetterCommand(t, log, commands(t, log)[0], true)
+	pending := pendingAtStart(t, log, cfg)
+	require.Empty(t, pending.Events, "the command failed again after its drop")
+	require.NotEmpty(t, pending.DeadCommands)
+	require.True(t, pending.DeadCommands[0].Dropped)
+}
+
 func TestABackupLeavesOutCopiesOfCommands(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
