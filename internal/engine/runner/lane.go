@@ -183,6 +183,7 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 	mayRetry := !ordered || l.hasAllPartitions(workers)
 
 	var available, withRetries []*worker
+	hasNewRetries := false
 	for _, w := range workers {
 		if pause := w.attempts.notBefore.Sub(now); pause > 0 {
 			if ordered {
@@ -194,14 +195,25 @@ func (l *lane) plan(workers []*worker, now time.Time) (drafted []*worker, wait t
 		}
 
 		w.checkRetries()
+		wasPolling := w.state.deadLetterMode == modePolling
 		switch {
 		case w.state.phase == phaseDrafted:
 			drafted = append(drafted, w)
 		case mayRetry && w.loadRetries():
 			withRetries = append(withRetries, w)
+			hasNewRetries = hasNewRetries || wasPolling
 		default:
 			available = append(available, w)
 		}
+	}
+
+	// The operator may also have marked earlier events, in partitions whose polls are not due yet.
+	if ordered && hasNewRetries {
+		for _, w := range available {
+			w.requestPoll()
+		}
+
+		return nil, 0
 	}
 
 	counts := l.retryCounts(withRetries)

@@ -108,6 +108,9 @@ func (w *worker) isPollDue() bool {
 	return mayChange && time.Since(w.deadLettersRead) >= w.runner.cfg.DeadLetterPollInterval
 }
 
+// requestPoll ends the current poll interval.
+func (w *worker) requestPoll() { w.deadLettersRead = time.Time{} }
+
 // readDueRetries fills w.retries. After an error, w.retries remains empty.
 func (w *worker) readDueRetries(ctx context.Context) {
 	due := w.deadLetters.due(w.partition.Source, maxRetriesPerBatch)

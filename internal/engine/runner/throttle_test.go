@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -124,9 +123,7 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 		})
 	}
 
-	cfg.DeadLetterPollInterval = time.Microsecond // all partitions see their marks in the same iteration
-
-	// One partition opens only after the lane has begun to work with the others.
+	// One partition opens only after the lane has begun to work with the others, so its first poll is due later.
 	hasBegun, markBegun := context.WithCancel(t.Context())
 	defer markBegun()
 	cfg.OnBatch = func(runner.Progress) { markBegun() }
