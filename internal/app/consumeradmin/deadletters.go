@@ -110,7 +110,9 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 		return DeadLetterResult{}, errNothingRetries(request.Consumer)
 	}
 
-	return newDeadLetterResult(consumer.Retry(ctx, request))
+	count, err := consumer.Retry(ctx, request)
+	a.logChange("an operator has retried dead letters", request, count, err)
+	return newDeadLetterResult(count, err)
 }
 
 // applyDeadLetters releases the hold of the selected dead letters, and retries them. The error wraps event.ErrNotFound
@@ -143,13 +145,9 @@ func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest)
 			"check its stream with `stream show`, and discard it with `dead-letters drop`", event.ErrInvalid)
 	}
 
-	result, err := newDeadLetterResult(consumer.Apply(ctx, request))
-	if result.Events > 0 {
-		a.Log.Warn("an operator has applied held dead letters", "consumer", request.Consumer,
-			"hold", request.Hold.String(), "count", result.Events)
-	}
-
-	return result, err
+	count, err := consumer.Apply(ctx, request)
+	a.logChange("an operator has applied held dead letters", request, count, err)
+	return newDeadLetterResult(count, err)
 }
 
 // dropDeadLetters discards the selected dead letters. The error wraps event.ErrNotFound if there are none.
@@ -174,7 +172,33 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 		request.Hold = hold
 	}
 
-	return newDeadLetterResult(consumer.Drop(ctx, request))
+	count, err := consumer.Drop(ctx, request)
+	a.logChange("an operator has dropped dead letters", request, count, err)
+	return newDeadLetterResult(count, err)
+}
+
+// logChange logs a request that has affected dead letters, because it can repeat or cancel an effect such as a payment.
+// If err is not nil, the request may have been carried out only in part.
+func (a *Admin) logChange(message string, request DeadLetterRequest, count int, err error) {
+	if count == 0 {
+		return
+	}
+
+	log := a.Log.With("consumer", request.Consumer, "count", count)
+	if request.Stream != "" {
+		log = log.With("aggregate", request.Aggregate, "stream", request.Stream)
+	}
+	if request.Record != 0 {
+		log = log.With("record", request.Record)
+	}
+	if request.Hold != 0 {
+		log = log.With("hold", request.Hold.String())
+	}
+	if err != nil {
+		log = log.With("error", err)
+	}
+
+	log.Warn(message)
 }
 
 // selectHold returns the hold that a request concerns, or 0 if no selected dead letter is held. For one stream or
