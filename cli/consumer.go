@@ -108,7 +108,7 @@ func remarkOn(status pipelineapi.Consumer) string {
 	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(contract.Deadline):
 		return "the waiting streams are due; the log has the rejections of their commands"
 	case status.Problem == "" && status.Waiting > 0:
-		return "`consumer list " + status.Name + "` shows why events wait"
+		return "`consumer list " + status.Name + "` shows why events wait, once their first attempt has ended"
 	}
 
 	return cmp.Or(status.Problem, "-")

@@ -21,7 +21,7 @@ type deadLettersCmd struct {
 	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events and commands, or the copy of a foreign record."`
 	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
 	Apply deadLettersApplyCmd `cmd:"" help:"Send commands that a replay has held. They take effect in addition to any earlier ones."`
-	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the event that blocks a stream for one consumer, discard a command or a foreign record, or drop all dead letters of a consumer."`
+	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the dead-lettered or waiting event that blocks a stream for one consumer, discard a command or a foreign record, or drop all dead letters of a consumer."`
 }
 
 func newDeadLettersCmd(program *app.Program) deadLettersCmd {
@@ -226,7 +226,8 @@ func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 
 	request.Unverified = c.Unverified
 	request.Waiting = c.Waiting
-	return changeDeadLetters(c.OpsFlags, env, "drop", request, "dropped")
+	return changeDeadLetters(c.OpsFlags, env, "drop", request,
+		"dropped; a running attempt can still succeed, so check its result before you produce the effect by hand")
 }
 
 // allDeadLetters is the argument that selects all dead letters of a consumer.

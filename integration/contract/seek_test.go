@@ -440,7 +440,8 @@ func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
 
 	feedWaiting("dropped-1", "dropped-2")
 	assert.NotZero(t, s.run(t, "dead-letters", "drop", retrying.name, "all").Code, "they are no dead letters")
-	assert.Contains(t, s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting"), "2 events dropped")
+	assert.Contains(t, s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting"),
+		"2 events dropped; a running attempt can still succeed")
 	s.awaitIdle(t, retrying)
 
 	s.functions.behave(retrying.name, succeed)
