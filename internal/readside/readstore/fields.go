@@ -34,11 +34,12 @@ func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
 	return s.checkVersion(ctx, filter, versions)
 }
 
-// readChecked combines read and CheckFields. Unless the list is being rebuilt, it needs only one round trip.
+// readChecked combines read and CheckFields. It runs the statements in counts in the same snapshot, so that the total
+// and the facets agree with the rows. Without counts, it needs only one round trip, unless the list is being rebuilt.
 func (s *States) readChecked(
-	ctx context.Context, filter StateFilter, sortBy sortKey, clauses string, args []any,
+	ctx context.Context, filter StateFilter, sortBy sortKey, clauses string, args []any, counts []*pgx.QueuedQuery,
 ) ([]stateRow, error) {
-	if len(s.fieldsOf(filter)) == 0 {
+	if len(s.fieldsOf(filter)) == 0 && len(counts) == 0 {
 		found, err := s.read(ctx, sortBy, clauses, args...)
 		return found, s.wrapError(err)
 	}
@@ -56,7 +57,15 @@ func (s *States) readChecked(
 		found, err = collectStates(rows, sortBy)
 		return err
 	})
-	if err := s.pool.SendBatch(ctx, &batch).Close(); err != nil {
+
+	var err error
+	if len(counts) == 0 {
+		err = s.pool.SendBatch(ctx, &batch).Close()
+	} else {
+		batch.QueuedQueries = append(batch.QueuedQueries, counts...)
+		err = s.runInSnapshot(ctx, &batch)
+	}
+	if err != nil {
 		return nil, s.explainConversionError(ctx, filter, s.wrapError(StoreError(ctx, "read rows", err)))
 	}
 
@@ -83,7 +92,7 @@ const dataException = "22"
 // checkVersion implements CheckFields. versions is the result of otherSchemaSQL.
 func (s *States) checkVersion(ctx context.Context, filter StateFilter, versions []int) error {
 	s.rebuilding.Store(len(versions) > 0)
-	if len(versions) == 0 {
+	if len(versions) == 0 || len(s.fieldsOf(filter)) == 0 {
 		return nil
 	}
 

@@ -231,10 +231,9 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 	}
 
 	var found Found
+	var counts []*pgx.QueuedQuery
 	if filter.Cursor == "" && (filter.Count || len(filter.Facets) > 0) {
-		if err := s.count(ctx, filter, clause, &found); err != nil {
-			return found, s.explainConversionError(ctx, filter, err)
-		}
+		counts = s.countStatements(filter, clause, &found)
 	}
 
 	if tsquery := listing.Query(filter.Words); tsquery != "" && filter.Sort == "" {
@@ -254,7 +253,7 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 
 	limit := clause.arg(filter.Limit + 1)
 	clauses := fmt.Sprintf("%s ORDER BY %s LIMIT %s", clause, sortOrder.orderBy("id"), limit)
-	rows, err := s.readChecked(ctx, filter, sortOrder.key, clauses, clause.args)
+	rows, err := s.readChecked(ctx, filter, sortOrder.key, clauses, clause.args, counts)
 	if err != nil {
 		return Found{}, err
 	}
@@ -335,8 +334,9 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	return clause, parts
 }
 
-// count counts the streams that match, and the values of the facets.
-func (s *States) count(ctx context.Context, filter StateFilter, clause *where, found *Found) error {
+// countStatements returns the statements that count the matching streams and the values of the facets. When they run,
+// they store their results in found.
+func (s *States) countStatements(filter StateFilter, clause *where, found *Found) []*pgx.QueuedQuery {
 	var batch pgx.Batch
 	for _, field := range filter.Facets {
 		tieBreaker := `value COLLATE "C"` // the same order as in a search index
@@ -370,8 +370,18 @@ func (s *States) count(ctx context.Context, filter StateFilter, clause *where, f
 		return err
 	})
 
-	err := s.pool.SendBatch(ctx, &batch).Close()
-	return s.wrapError(StoreError(ctx, "count rows", err))
+	return batch.QueuedQueries
+}
+
+// runInSnapshot runs statements that must all see the same rows of the list.
+func (s *States) runInSnapshot(ctx context.Context, batch *pgx.Batch) error {
+	// LOCK takes no snapshot. Without it, a rebuild could switch the view after the snapshot was taken, and the
+	// statements would read the new version as it was before it had caught up.
+	view := pgx.Identifier{s.pool.Views(), s.list.AllRowsView()}.Sanitize()
+	begin := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK " + view + " IN ACCESS SHARE MODE"
+	return pgx.BeginTxFunc(ctx, s.pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
+		return tx.SendBatch(ctx, batch).Close()
+	})
 }
 
 // facetValuesSQL returns a subquery with one column, "value". The column contains each value of the field once for each
