@@ -62,13 +62,14 @@ RACE_PACKAGES = ./producer/... ./consumers/... ./topology ./variants/compare/...
 	./internal/security/... ./internal/telemetry/... ./personaldata/... ./internal/processor/... ./internal/publish \
 	./internal/embedded/...
 
-# The root package runs whole applications on embedded servers. The other packages run only their tests without servers.
+# integration/application runs whole applications on embedded servers. The other packages run only their tests without
+# servers.
 race:
-	go test -race -short $(RACE_PACKAGES)
-	go test -race .
+	go test -tags integration -race -short $(RACE_PACKAGES)
+	go test -tags integration -race . ./integration/application
 
 race-full:
-	go test -race -timeout 25m . $(RACE_PACKAGES)
+	go test -tags integration -race -timeout 25m . ./integration/application $(RACE_PACKAGES)
 
 .PHONY: site site-serve
 

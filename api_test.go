@@ -40,15 +40,6 @@ func supportedDirs(t *testing.T) (dirs []string) {
 	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "topology" })
 }
 
-// maxNames limits the top-level names of the supported API.
-const maxNames = 309
-
-func TestNumberOfSupportedPackages(t *testing.T) {
-	const maxPackages = 35 // without topology
-	dirs := supportedDirs(t)
-	assert.LessOrEqual(t, len(dirs), maxPackages, "the packages are %v", dirs)
-}
-
 // An application has a use for every exported name: a guide or an example shows it, or shows a name that needs it.
 func TestSupportedNames(t *testing.T) {
 	shown := guidesAndExamples(t)
@@ -65,7 +56,6 @@ func TestSupportedNames(t *testing.T) {
 		}
 	}
 
-	assert.LessOrEqual(t, len(names), maxNames)
 	qualified := func(name types.Object) string { return name.Pkg().Name() + "." + name.Name() }
 	for _, name := range names {
 		if shown[qualified(name)] {

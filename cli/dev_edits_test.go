@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package cli
 
 import (
@@ -29,6 +31,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -72,7 +75,7 @@ func (d *hotelDev) awaitSnapshotRound(t *testing.T, log string) {
 	defer client.Close()
 
 	topic := "cqrsflow." + log + ".snapshots"
-	until(t, "a snapshot round is complete", func() (isComplete bool) {
+	poll.Until(t, "a snapshot round is complete", func() (isComplete bool) {
 		ends, err := kadm.NewClient(client).ListCommittedOffsets(t.Context(), topic)
 		require.NoError(t, err)
 		span := partitionlog.Span{Topic: topic, To: ends[topic][0].Offset}
@@ -249,7 +252,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 		d.expect(t, 0, "consumer resume greet", "greet")
 		d.expect(t, 0, "consumer resume register", "register")
 		d.awaitResponse(t, "/v1/guests", "Name-bea")
-		until(t, "the subscriber has the new booking", func() bool {
+		poll.Until(t, "the subscriber has the new booking", func() bool {
 			_, isGreeted := d.greeted.Load("bea")
 			return isGreeted
 		})

@@ -1,8 +1,8 @@
+//go:build integration || full
+
 package cli
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -26,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -39,32 +39,6 @@ func TestMain(m *testing.M) {
 
 	testmode.SetParallelism(4) // half of the time, a program waits for its servers
 	os.Exit(m.Run())
-}
-
-// output collects what a program in the background writes.
-type output struct {
-	mu   sync.Mutex
-	b    bytes.Buffer
-	news chan struct{}
-}
-
-func newOutput() *output { return &output{news: make(chan struct{}, 1)} }
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	select {
-	case o.news <- struct{}{}:
-	default:
-	}
-
-	return o.b.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.b.String()
 }
 
 // running is a running `cqrsflow dev`.
@@ -245,33 +219,6 @@ func (r *running) client(code int, args ...string) string {
 	}
 
 	return out
-}
-
-// cdnowFile writes the first n purchases of the real data.
-func cdnowFile(t *testing.T, n int) string {
-	t.Helper()
-	f, err := os.Open("../integration/testdata/cdnow.txt.gz")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	z, err := gzip.NewReader(f)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	all, err := io.ReadAll(z)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	lines := strings.SplitAfter(string(all), "\n")
-	path := filepath.Join(t.TempDir(), "cdnow.txt")
-	if err := os.WriteFile(path, []byte(strings.Join(lines[:n+1], "")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-
-	return path
 }
 
 // The parts of a running dev that need no restart. They share one, because each start takes seconds.
@@ -478,7 +425,7 @@ func belongsTogether(t *testing.T, d *running) {
 	d.client(0, "publish", "order/o-2", "pay", "--id", "pay-o-2")
 	type related struct{ Aggregate, Stream, Type, CausedBy string }
 	var found struct{ Items []related }
-	until(t, "the purchase follows from the payment", func() bool {
+	poll.Until(t, "the purchase follows from the payment", func() bool {
 		d.get("/v1/events?correlation=pay-o-2", &found)
 		return len(found.Items) > 1
 	})
@@ -553,7 +500,7 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d = startDev(t, dir)
-	until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
+	poll.Until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
 	readyz := func(part string) string {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.file().Ops+"/readyz", nil)
 		if err != nil {
@@ -579,10 +526,10 @@ func TestDevRecovers(t *testing.T) {
 
 		return ""
 	}
-	until(t, "the processor says so", func() bool {
+	poll.Until(t, "the processor says so", func() bool {
 		return strings.Contains(readyz("command"), "cqrsflow recover --lost cqrsflow.order.events/")
 	})
-	until(t, "the projection says so", func() bool {
+	poll.Until(t, "the projection says so", func() bool {
 		return strings.Contains(readyz("project/orders"), "stop every role and run `cqrsflow recover")
 	})
 	d.client(1, "topology", "verify")
@@ -598,8 +545,8 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d = startDev(t, dir)
-	until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
-	until(t, "the processor serves", func() bool { return strings.HasSuffix(readyz("command"), " partitions") })
+	poll.Until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
+	poll.Until(t, "the processor serves", func() bool { return strings.HasSuffix(readyz("command"), " partitions") })
 	d.client(0, "consumer", "pause", "purchases")
 	d.client(0, "consumer", "seek", "purchases", "--to", "end", "--yes")
 	d.client(0, "consumer", "resume", "purchases")
@@ -607,7 +554,7 @@ func TestDevRecovers(t *testing.T) {
 		t.Errorf("publish: %s", out)
 	}
 
-	until(t, "the projection says what to do", func() bool {
+	poll.Until(t, "the projection says what to do", func() bool {
 		return strings.Contains(readyz("project/orders"), "cqrsflow projection rebuild orders")
 	})
 	var order struct {
@@ -630,22 +577,6 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d.client(0, "projection", "verify", "orders")
-}
-
-// until waits until ok returns true.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	began := time.Now()
-	deadline := time.After(time.Minute)
-	for !ok() {
-		// Many conditions run a subcommand. Frequent checks would take CPU time from the work that is awaited.
-		const minPause, maxPause = 20 * time.Millisecond, 500 * time.Millisecond
-		select {
-		case <-time.After(min(max(time.Since(began)/2, minPause), maxPause)):
-		case <-deadline:
-			t.Fatalf("%s: not within a minute", what)
-		}
-	}
 }
 
 // All ports that are in use are reported together, each with its flag.
@@ -763,7 +694,7 @@ func pipelineShows(t *testing.T, d *running) {
 		return p
 	}
 	kinds, said := map[string]string{}, ""
-	until(t, "the pipeline shows that everything is done", func() bool { // each consumer has its own pace
+	poll.Until(t, "the pipeline shows that everything is done", func() bool { // each consumer has its own pace
 		now, done := status(), true
 		if text := fmt.Sprintf("%+v", now); text != said {
 			said = text

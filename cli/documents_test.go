@@ -1,16 +1,15 @@
+//go:build integration || full
+
 package cli
 
 import (
 	"bytes"
-	"flag"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
 )
-
-var update = flag.Bool("update", false, "rewrite docs/openapi.json and docs/asyncapi.json")
 
 // documentsAreCurrent checks that the OpenAPI and AsyncAPI documents in docs are those that dev serves.
 func documentsAreCurrent(t *testing.T, d *running) {
@@ -36,7 +35,7 @@ func documentsAreCurrent(t *testing.T, d *running) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(served, have) {
-			t.Errorf("docs/%s is out of date: run go test ./cli -run 'TestDev$' -update", name)
+			t.Errorf("docs/%s is out of date: run go test -tags integration ./cli -run 'TestDev$' -update", name)
 		}
 	}
 }

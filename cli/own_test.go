@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package cli
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/exampletest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -81,7 +84,7 @@ func TestOwnAggregate(t *testing.T) {
 
 	eventually := func(path, want string) {
 		t.Helper()
-		until(t, path+" has "+want, func() bool {
+		poll.Until(t, path+" has "+want, func() bool {
 			_, text := send(http.MethodGet, path, "")
 			return strings.Contains(text, want)
 		})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package cli
 
 import (
@@ -33,6 +35,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
@@ -194,7 +197,7 @@ func (d *hotelDev) request(t *testing.T, path string) (int, string) {
 
 func (d *hotelDev) awaitResponse(t *testing.T, path, want string) {
 	t.Helper()
-	until(t, path+" contains "+want, func() bool {
+	poll.Until(t, path+" contains "+want, func() bool {
 		_, body := d.request(t, path)
 		return strings.Contains(body, want)
 	})
@@ -202,7 +205,7 @@ func (d *hotelDev) awaitResponse(t *testing.T, path, want string) {
 
 func (d *hotelDev) awaitOutput(t *testing.T, line, want string) {
 	t.Helper()
-	until(t, line+" prints "+want, func() bool {
+	poll.Until(t, line+" prints "+want, func() bool {
 		_, out := d.run(line)
 		return strings.Contains(out, want)
 	})
@@ -222,7 +225,7 @@ func (d *hotelDev) awaitConsumers(t *testing.T, id string) {
 	d.awaitResponse(t, "/v1/guests/"+id+"/events", name)
 	d.awaitResponse(t, "/v1/guests", name)
 	d.awaitOutput(t, "outbound read arrivals", name)
-	until(t, "the subscriber has "+name, func() bool {
+	poll.Until(t, "the subscriber has "+name, func() bool {
 		got, _ := d.greeted.Load(id)
 		return got == name
 	})
@@ -340,7 +343,9 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		requireUnavailable(t, "ada")
 		d.expect(t, 1, "compare guest", "read the keys of personal data")
 		d.awaitOutput(t, "ready", "their keys cannot be stored")
-		until(t, "a transaction is aborted", func() bool { return strings.Contains(d.stderr.String(), "was aborted") })
+		poll.Until(t, "a transaction is aborted", func() bool {
+			return strings.Contains(d.stderr.String(), "was aborted")
+		})
 
 		d.sql(t, `ALTER TABLE away RENAME TO keys`)
 		d.awaitConsumers(t, "bea")
@@ -441,7 +446,7 @@ func TestLostKeys(t *testing.T) {
 
 	d.upgradeBookings()
 	d.launch()
-	until(t, "the restore waits", func() bool {
+	poll.Until(t, "the restore waits", func() bool {
 		return strings.Contains(d.stderr.String(), "cannot restore a partition")
 	})
 	d.awaitOutput(t, "ready", "missing-keys.md")

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package cli
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -69,7 +72,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 				"--kafka-brokers", kafka, "--postgres-url", db.URL(), "--data", dir, "--processor-session-timeout",
 				"6s", "--log-format", "json"),
 		}
-		until(t, "the operations port", func() bool {
+		poll.Until(t, "the operations port", func() bool {
 			if m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(s.stderr.String()); m != nil {
 				s.ops = m[1]
 			}
@@ -90,7 +93,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 
 	first, second := start(), start()
 	both := func() bool { return first.serving() && second.serving() }
-	until(t, "both processes serve", both)
+	poll.Until(t, "both processes serve", both)
 	if first.ops == second.ops || owner(0) != strconv.Itoa(first.pid) || owner(1) != strconv.Itoa(second.pid) {
 		t.Errorf("the processes %d and %d have the ports %s and %s and the files of %s and %s",
 			first.pid, second.pid, first.ops, second.ops, owner(0), owner(1))
@@ -104,7 +107,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 		}
 
 		// Each purchase passes the processors, a reactor, the processors again and a projection.
-		until(t, "all purchases are recorded with their customers", func() bool {
+		poll.Until(t, "all purchases are recorded with their customers", func() bool {
 			return recorded(t, db.URL()) == purchases
 		})
 	}
@@ -118,7 +121,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 			first.pid, second.pid, owner(0), owner(1))
 	}
 
-	until(t, "both processes serve again", both)
+	poll.Until(t, "both processes serve again", both)
 	buy("after a kill -9", 1000)
 	// The processes share the stores. There may be spare ones, where an owner was slow to close its own.
 	if stores, err := filepath.Glob(filepath.Join(dir, "stores", "cqrsflow", "order", "?")); err != nil ||

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package cli
 
 import (
@@ -22,6 +24,7 @@ import (
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -53,14 +56,14 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 	})
 	t.Cleanup(stop)
 	addr := ""
-	until(t, "the operations port", func() bool {
+	poll.Until(t, "the operations port", func() bool {
 		if m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(errs.String()); m != nil {
 			addr = m[1]
 		}
 
 		return addr != ""
 	})
-	until(t, "ready\n"+errs.String(), func() bool {
+	poll.Until(t, "ready\n"+errs.String(), func() bool {
 		resp, err := http.Get("http://" + addr + "/readyz")
 		if err != nil {
 			return false
@@ -211,7 +214,7 @@ func TestRecover(t *testing.T) {
 	}
 	verified := func(environ []string, stream string) {
 		t.Helper()
-		until(t, "the history of "+stream+" agrees with the log", func() bool {
+		poll.Until(t, "the history of "+stream+" agrees with the log", func() bool {
 			code, _, _ := runCLI(t, "", environ, "stream", "verify", stream)
 			return code == 0
 		})

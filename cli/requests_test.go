@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package cli
 
 import (
@@ -22,6 +24,7 @@ import (
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -207,11 +210,11 @@ func (s *testSystem) servePurchase() string {
 
 	roles.await(`"msg":"started"`)
 	roles.ops = regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(log.String())[1]
-	until(t, "the roles are ready", roles.serving)
+	poll.Until(t, "the roles are ready", roles.serving)
 
 	s.run(0, "publish", "order/o-1", "place", orderOfOneCD)
 	s.run(0, "publish", "order/o-1", "pay")
-	until(t, "the customer's row has the purchase", func() bool { return recorded(t, db.URL()) == 1 })
+	poll.Until(t, "the customer's row has the purchase", func() bool { return recorded(t, db.URL()) == 1 })
 	return log.String()
 }
 

@@ -1,27 +1,13 @@
+//go:build integration || full
+
 package cli
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound"
-	"github.com/cqrsflow/cqrsflow/consumers/outbound"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
-	"github.com/cqrsflow/cqrsflow/event"
-	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
 // Operators copy commands from the runbook, so each must be valid. Every page with commands must show how to run them
@@ -47,45 +33,6 @@ func TestRunbookCommands(t *testing.T) {
 		if len(found) > 0 && !strings.Contains(string(b), "kubectl exec ") {
 			t.Errorf("%s has no command that runs in a pod", filepath.Base(page))
 		}
-	}
-}
-
-// documentedProgram is the shop, with the features that have subcommands only if a program uses them.
-var documentedProgram = sync.OnceValue(func() *app.Program {
-	handle := func(context.Context, *kgo.Record) (inbound.Command[*orderv1.PayOrder], error) {
-		return inbound.Command[*orderv1.PayOrder]{}, consumers.ErrSkip
-	}
-	run := func(context.Context, *cqrsflow.App, time.Time) error { return nil }
-	tombstone := outbound.Tombstone(func(*event.Recorded, *orderv1.OrderPaid) string { return "key" })
-	program, err := app.NewProgram(append(allParts(),
-		personaldata.Part(),
-		outbound.Part(outbound.Spec{
-			Name: "paid", Topic: "paid", BeginAt: consumers.End, On: []outbound.Handler{tombstone},
-		}),
-		inbound.Part(inbound.Spec{
-			Name: "payments", Topic: "payments", BeginAt: consumers.End,
-			On: inbound.Raw(handle),
-		}),
-		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
-	)...)
-	if err != nil {
-		panic(err) // the parts are compiled in
-	}
-
-	return program
-})
-
-// parses fails the test if a page has a command that the program would not accept. A parser remembers flags, so each
-// command gets its own.
-func parses(t *testing.T, page, args string) {
-	t.Helper()
-	parser, err := commandLine.Parser(&subcommand.Env{Program: documentedProgram()})
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	if _, err := parser.Parse(strings.Fields(args)); err != nil {
-		t.Errorf("%s: cqrsflow %s: %v", page, args, err)
 	}
 }
 

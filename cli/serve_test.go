@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
 )
 
@@ -53,7 +54,7 @@ func TestServeWaits(t *testing.T) {
 	})
 	t.Cleanup(stop)
 	opsAddr := ""
-	until(t, "the operations port", func() bool {
+	poll.Until(t, "the operations port", func() bool {
 		m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(errs.String())
 		if m != nil {
 			opsAddr = m[1]
@@ -75,7 +76,7 @@ func TestServeWaits(t *testing.T) {
 	}
 	expectReason := func(words ...string) {
 		t.Helper()
-		until(t, "readiness that reports "+strings.Join(words, ", "), func() bool {
+		poll.Until(t, "readiness that reports "+strings.Join(words, ", "), func() bool {
 			status, r := get("/readyz")
 			for _, w := range words {
 				if status != http.StatusServiceUnavailable || len(r.Parts) == 0 ||
@@ -117,7 +118,7 @@ func TestServeWaits(t *testing.T) {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
 
-	until(t, "ready", func() bool { status, r := get("/readyz"); return status == http.StatusOK && r.Ready })
+	poll.Until(t, "ready", func() bool { status, r := get("/readyz"); return status == http.StatusOK && r.Ready })
 	if !strings.Contains(errs.String(), `"has":3,"configured":2`) {
 		t.Errorf("no warning that the topics have another number of partitions than configured:\n%s", errs)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/cli/jsondiff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/streamcheck"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -225,10 +224,10 @@ func (c *streamDiffCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	changes := jsondiff.Diff(before, after)
+	changes := diffJSON(before, after)
 	return c.PrintData(env, changes, func(w io.Writer) {
 		for _, change := range changes {
-			fmt.Fprintf(w, "%s\t%s\t→ %s\n", change.Path, jsondiff.Text(change.Before), jsondiff.Text(change.After))
+			fmt.Fprintf(w, "%s\t%s\t→ %s\n", change.Path, jsonText(change.Before), jsonText(change.After))
 		}
 
 		if len(changes) == 0 {

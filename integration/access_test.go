@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Every operation works only for the users whom the policies permit to use it. The test sends requests through the
@@ -25,7 +25,6 @@ func TestAccess(t *testing.T) {
 		d.Stop(t)
 	})
 	t.Run("servers", func(t *testing.T) {
-		testmode.RequireFull(t)
 		s := harness.OnContainers(t)
 		keys := filepath.Join(t.TempDir(), "keys")
 		s.Must(t, "keys", keys)
@@ -89,7 +88,7 @@ func (a *accessFixture) login(address, password string) string {
 	a.t.Helper()
 	var tokens struct{ AccessToken string }
 	// The login finds the user in a read model, which may be behind.
-	harness.Eventually(a.t, harness.Timeout, address+" logs in", func() error {
+	poll.Eventually(a.t, harness.Timeout, address+" logs in", func() error {
 		got := a.as(person{}, http.MethodPost, "/v1/auth/login",
 			fmt.Sprintf(`{"email":%q,"password":%q}`, address, password))
 		if got.Status != http.StatusOK {
@@ -112,7 +111,7 @@ func (a *accessFixture) as(p person, method, path, body string, headers ...strin
 	}
 
 	var got harness.Response
-	_ = harness.Until(30*time.Second, func() error { // the last response counts
+	_ = poll.Try(30*time.Second, func() error { // the last response counts
 		got = a.Do(a.t, method, path, body, append([]string{authorization}, headers...)...)
 		if got.Status >= 500 {
 			return fmt.Errorf("%s", got)
@@ -271,7 +270,7 @@ func (a *accessFixture) operation(op operation) {
 	}
 
 	// Read models may be behind.
-	err := harness.Until(30*time.Second, func() error {
+	err := poll.Try(30*time.Second, func() error {
 		if got := a.as(op.right, op.method, op.path, op.body, headers...); got.Status != op.want {
 			return fmt.Errorf("%s", got)
 		}
@@ -311,7 +310,7 @@ func (a *accessFixture) checkRevocation() {
 		a.t.Errorf("a locked administrator: %s", got)
 	}
 
-	harness.Eventually(a.t, harness.Timeout, "queries are rejected, too", func() error {
+	poll.Eventually(a.t, harness.Timeout, "queries are rejected, too", func() error {
 		if got := a.as(a.admin, http.MethodGet, "/v1/orders", ""); got.Status != 401 {
 			return fmt.Errorf("%s", got)
 		}

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -17,6 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // The log contains an event that cannot be decoded. The projections that need the event dead-letter its stream, and all
@@ -48,7 +51,7 @@ func TestUndecodableEvent(t *testing.T) {
 			wanted = append(wanted, "orders_search")
 		}
 
-		harness.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
+		poll.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
 			var who []string
 			for _, p := range f.deadLetters() {
 				require.EqualValues(t, "bad-1", p.Stream)
@@ -88,7 +91,7 @@ func TestUndecodableEvent(t *testing.T) {
 		f.Must(t, "dead-letters", "show", "orders", "order/bad-1")
 
 		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
-		harness.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
+		poll.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
 			for _, p := range f.deadLetters() {
 				if p.Consumer == "orders" && p.Attempts > 1 && !p.Retry {
 					return nil
@@ -98,7 +101,7 @@ func TestUndecodableEvent(t *testing.T) {
 			return errors.New("not yet")
 		})
 		f.Must(t, "dead-letters", "drop", "orders", "order/bad-1") // the index only waited for the row
-		harness.Eventually(t, harness.Timeout, "no dead letters are left", func() error {
+		poll.Eventually(t, harness.Timeout, "no dead letters are left", func() error {
 			if left := f.deadLetters(); len(left) > 0 {
 				return fmt.Errorf("%+v", left)
 			}
@@ -135,7 +138,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			return list
 		}
 		f.awaitPurchases("ada", 4*harness.Partitions)
-		harness.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
+		poll.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {
 			if p := mine(); len(p) != 1 || p[0].Stream != "bad-2" || p[0].Attempts != 1 {
 				return fmt.Errorf("%+v", p)
 			}
@@ -144,7 +147,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 		})
 		f.Must(t, "dead-letters", "show", "purchases", "order/bad-2")
 		f.Must(t, "dead-letters", "retry", "purchases", "order/bad-2")
-		harness.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
+		poll.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
 			if p := mine(); len(p) != 1 || p[0].Attempts != 2 || p[0].Retry {
 				return fmt.Errorf("%+v", p)
 			}
@@ -152,7 +155,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			return nil
 		})
 		f.Must(t, "dead-letters", "drop", "purchases", "order/bad-2")
-		harness.Eventually(t, harness.Timeout, "it is given up", func() error {
+		poll.Eventually(t, harness.Timeout, "it is given up", func() error {
 			if r := f.CLI(t, "dead-letters", "retry", "purchases", "order/bad-2"); r.Code != 1 {
 				return errors.New(r.String())
 			}
@@ -196,7 +199,7 @@ func TestReactorKilled(t *testing.T) {
 	}
 
 	f.awaitPurchases("ada", 20*rounds)
-	harness.Eventually(t, harness.Timeout, "all invalid events are dead-lettered", func() error {
+	poll.Eventually(t, harness.Timeout, "all invalid events are dead-lettered", func() error {
 		var got []string
 		for _, p := range f.deadLetters() {
 			if p.Consumer == "purchases" {
@@ -311,7 +314,7 @@ func (f *flow) writeGarbage(stream, typ string, version int) {
 // awaitPurchases waits until a customer's row exists and has the given number of purchases.
 func (f *flow) awaitPurchases(customer string, want int) {
 	f.t.Helper()
-	harness.Eventually(f.t, harness.Timeout, "the purchases are recorded", func() error {
+	poll.Eventually(f.t, harness.Timeout, "the purchases are recorded", func() error {
 		return f.Get(f.t.Context(), "/v1/customers/"+customer, func(body []byte) error {
 			var c struct{ Orders int }
 			if err := json.Unmarshal(body, &c); err != nil || c.Orders != want {

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestOldRejectionsExpire(t *testing.T) {
@@ -15,7 +18,7 @@ func TestOldRejectionsExpire(t *testing.T) {
 	dev := harness.NewDev(t, "--history-rejection-retention", "48h")
 	target := dev.Start(t)
 	awaitStatus := func(id string, want int) {
-		harness.Eventually(t, harness.Timeout, "the lookup of the command "+id, func() error {
+		poll.Eventually(t, harness.Timeout, "the lookup of the command "+id, func() error {
 			if response := target.Do(t, http.MethodGet, "/v1/orders/o-1/commands/"+id, ""); response.Status != want {
 				return errors.New(response.String())
 			}

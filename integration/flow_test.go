@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // TestFlow tests the whole flow: commands over HTTP, the command line and Kafka, all read models, queries about the
@@ -32,6 +34,7 @@ func TestFlow(t *testing.T) {
 		f.checkAllReadModels()
 		f.checkOverview()
 		f.checkWithCommandLine()
+		f.compareVariants()
 	})
 }
 
@@ -141,7 +144,7 @@ func (f *flow) byHTTP() {
 		f.t.Fatalf("got %s, want 202 with the command's URL in Location", a)
 	}
 
-	harness.Eventually(f.t, harness.Timeout, "the outcome can be queried", func() error {
+	poll.Eventually(f.t, harness.Timeout, "the outcome can be queried", func() error {
 		if a := f.Do(f.t, http.MethodGet, "/v1/orders/http-1/commands/note", ""); a.Status != 200 {
 			return fmt.Errorf("%s", a)
 		}
@@ -211,7 +214,7 @@ func (f *flow) byKafka() {
 	}
 
 	var last reply
-	harness.Eventually(f.t, harness.Timeout, "the last one has its outcome", func() error {
+	poll.Eventually(f.t, harness.Timeout, "the last one has its outcome", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-pay", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
@@ -237,7 +240,7 @@ func (f *flow) byKafka() {
 		f.t.Fatal(err)
 	}
 
-	harness.Eventually(f.t, harness.Timeout, "the command is rejected", func() error {
+	poll.Eventually(f.t, harness.Timeout, "the command is rejected", func() error {
 		a := f.Do(f.t, http.MethodGet, "/v1/orders/kafka-1/commands/k-wrong", "")
 		if a.Status != 200 {
 			return fmt.Errorf("%s", a)
@@ -366,7 +369,7 @@ func (f *flow) checkAllReadModels() {
 		"kafka-1": order("paid", 3, "2020-02-29"),
 		"old-1":   order("shipped", 3, "1997-03-01"),
 	}
-	harness.Eventually(f.t, harness.Timeout, "everything is complete", func() error {
+	poll.Eventually(f.t, harness.Timeout, "everything is complete", func() error {
 		return validate.Complete(f.t.Context(), f.Target, want)
 	})
 	if err := validate.Everything(f.t.Context(), f.Target, want); err != nil {
@@ -442,4 +445,29 @@ func (f *flow) checkWithCommandLine() {
 	if r := f.CLI(f.t, "stream", "verify", "order/nowhere"); r.Code != 1 {
 		f.t.Errorf("a stream that does not exist: %s", r)
 	}
+}
+
+// compareVariants compares two versions of the order's decisions, on the recorded history and on live commands.
+func (f *flow) compareVariants() {
+	require.Contains(f.t, f.Must(f.t, "compare", "order").Stdout, "v1 is deterministic")
+
+	f.Must(f.t, "experiment", "define", "shipping", "../docs/tutorial/free-shipping.json")
+	f.Must(f.t, "experiment", "start", "shipping")
+	customers := 0
+	poll.Eventually(f.t, harness.Timeout, "both variants have decided", func() error {
+		customers++
+		name := fmt.Sprint("visitor-", customers)
+		f.post(200, "/v1/orders/"+name+"/place", strings.Replace(placeByAda, "ada", name, 1))
+
+		var results struct{ Control, Candidate int64 }
+		decode := func(body []byte) error { return json.Unmarshal(body, &results) }
+		if err := f.Get(f.t.Context(), "/v1/experiments/shipping/results", decode); err != nil {
+			return err
+		}
+		if results.Control == 0 || results.Candidate == 0 {
+			return fmt.Errorf("the units so far are %+v", results)
+		}
+
+		return nil
+	})
 }

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -38,6 +40,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Confluent's Python client writes records with evolved schemas to three inbound topics, one for each format. Each
@@ -82,7 +85,7 @@ func TestSchemaRegistryOfForeignTopics(t *testing.T) {
 
 	t.Log("a topic whose schema the registry rejects waits, and only the unreadable records are dead letters")
 	system.awaitProblem("strict", "not compatible with the subject strict-value")
-	harness.Eventually(t, harness.Timeout, "the unreadable records are dead letters", func() error {
+	poll.Eventually(t, harness.Timeout, "the unreadable records are dead letters", func() error {
 		keys := system.deadLetterKeys()
 		if !slices.Equal(keys, []string{"avro-incompatible", "json-incompatible", "protobuf-other"}) {
 			return fmt.Errorf("the dead letters have the keys %q", keys)
@@ -277,7 +280,7 @@ func (s depotSystem) get(path string) []byte {
 
 func (s depotSystem) awaitProblem(consumer, want string) {
 	s.t.Helper()
-	harness.Eventually(s.t, harness.Timeout, consumer+" reports "+want, func() error {
+	poll.Eventually(s.t, harness.Timeout, consumer+" reports "+want, func() error {
 		var readiness ops.Readiness
 		require.NoError(s.t, json.Unmarshal(s.get("/readyz"), &readiness))
 		for _, part := range readiness.Parts {

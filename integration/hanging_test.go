@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -64,7 +67,7 @@ func TestHangingTransactions(t *testing.T) {
 			var epoch int16
 			if c.before {
 				id, epoch = commit(t, opts, c.id, c.topic)
-				harness.Eventually(t, harness.Timeout, "its marker is there", func() error {
+				poll.Eventually(t, harness.Timeout, "its marker is there", func() error {
 					if at := stable(c.topic); at != 2 {
 						return fmt.Errorf("stable up to %d", at)
 					}
@@ -80,7 +83,7 @@ func TestHangingTransactions(t *testing.T) {
 				sequence = 1
 			}
 
-			harness.Eventually(t, harness.Timeout, "the broker takes a record", func() error {
+			poll.Eventually(t, harness.Timeout, "the broker takes a record", func() error {
 				return faults.ProduceUnregistered(t.Context(), cl, faults.UnregisteredRecord{
 					TransactionalID: c.id,
 					ProducerID:      id,
@@ -124,7 +127,7 @@ func TestHangingTransactions(t *testing.T) {
 // initialise takes over a transactional ID, which moves it to the next epoch.
 func initialise(t *testing.T, cl *kgo.Client, id string) (producer int64, epoch int16) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, "the coordinator initialises "+id, func() error {
+	poll.Eventually(t, harness.Timeout, "the coordinator initialises "+id, func() error {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID = kmsg.StringPtr(id)
 		req.TransactionTimeoutMillis = 60_000

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -34,7 +37,7 @@ func TestImport(t *testing.T) {
 			t.Fatalf("the import reports %+v, want %d commands", first, 2*len(want))
 		}
 
-		harness.Eventually(t, 5*harness.Timeout, "everything is complete", func() error {
+		poll.Eventually(t, 5*harness.Timeout, "everything is complete", func() error {
 			return validate.Complete(t.Context(), g, want)
 		})
 		if err := validate.Everything(t.Context(), g, want); err != nil {

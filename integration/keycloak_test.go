@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -17,6 +19,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // A user of a real Keycloak places an order in the console, and another with an access token. After the user loses
@@ -127,7 +130,7 @@ func runKeycloak(t *testing.T, program string) *keycloak {
 			t.Log(output.String())
 		}
 	})
-	harness.Eventually(t, 3*time.Minute, "Keycloak and cqrsflow are ready", func() error {
+	poll.Eventually(t, 3*time.Minute, "Keycloak and cqrsflow are ready", func() error {
 		select {
 		case <-ended:
 			t.Fatalf("run.sh has ended: %s", cmd.ProcessState)

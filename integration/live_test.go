@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -17,17 +19,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // A thousand live queries are open through a separate gateway, while each of a hundred orders changes once a second.
-// The test takes two minutes, so without CQRSFLOW_FULL it runs only 200 queries for five seconds. Each command adds or
+// The test takes two minutes, so without -tags full it runs only 200 queries for five seconds. Each command adds or
 // removes a line, so that the results do not grow.
 func TestAThousandLiveQueries(t *testing.T) {
 	const orders = 100
 	queries := 200
 	seconds := 2
-	full := testmode.Full() // seconds of each half
+	full := testmode.Full // seconds of each half
 	if full {
 		queries, seconds = 1000, 60
 	}
@@ -139,7 +142,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	load("second half", changes...)
 	load("the last change", "add-line "+line("final"))
 	began := time.Now()
-	harness.Eventually(t, 25*time.Second, "the last change arrives, and not only with the refresh after 30 s",
+	poll.Eventually(t, 25*time.Second, "the last change arrives, and not only with the refresh after 30 s",
 		func() error {
 			if n := complete.Load(); n < int64(queries) {
 				return fmt.Errorf("at %d", n)
@@ -159,7 +162,7 @@ func TestAThousandLiveQueries(t *testing.T) {
 	}
 
 	cancel()
-	harness.Eventually(t, harness.Timeout, "the API notices that the clients have gone", func() error {
+	poll.Eventually(t, harness.Timeout, "the API notices that the clients have gone", func() error {
 		if open := metric(t, api, "cqrsflow_live_queries"); open > 0 {
 			return fmt.Errorf("%v are open", open)
 		}

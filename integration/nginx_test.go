@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // nginx, configured as in docs/examples/nginx, replaces cqrsflow's gateway in front of the role api. Pages of a
@@ -59,7 +62,7 @@ func TestBehindNginx(t *testing.T) {
 
 	front := s.Target
 	front.API = "http://" + addr
-	harness.Eventually(t, harness.Timeout, "nginx responds", func() error {
+	poll.Eventually(t, harness.Timeout, "nginx responds", func() error {
 		resp, err := http.Get(front.API + "/openapi.json")
 		if err != nil {
 			return err

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // The programs in docs/examples/registry read the shop's events with deserializers that look for the ID of a schema:
@@ -120,7 +123,7 @@ func runRegistry(t *testing.T, program string) string {
 			t.Log(output.String())
 		}
 	})
-	harness.Eventually(t, 3*time.Minute, "the registry is ready", func() error {
+	poll.Eventually(t, 3*time.Minute, "the registry is ready", func() error {
 		select {
 		case <-ended:
 			t.Fatalf("%s has ended: %s", program, cmd.ProcessState)

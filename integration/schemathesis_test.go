@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -50,7 +53,7 @@ func TestSchemathesis(t *testing.T) {
 		}
 	}
 
-	harness.Eventually(t, time.Minute, "dev responds as before", func() error {
+	poll.Eventually(t, time.Minute, "dev responds as before", func() error {
 		_, err := harness.Request(ctx, "GET", target.API+"/v1/orders", "")
 		return err
 	})

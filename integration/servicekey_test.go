@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -20,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 )
@@ -55,7 +58,7 @@ func TestServiceKeyPublishers(t *testing.T) {
 			stream := fmt.Sprint(prefix, i)
 			command := []string{system.Brokers, topic, stream, "order.v1.PlaceOrder", "1", body}
 			run(t, program, slices.Concat(args, command)...)
-			harness.Eventually(t, harness.Timeout, "the event of "+stream, func() error {
+			poll.Eventually(t, harness.Timeout, "the event of "+stream, func() error {
 				history := system.Do(t, http.MethodGet, "/v1/orders/"+stream+"/events", "")
 				if !strings.Contains(string(history.Body), `"service:billing"`) {
 					return fmt.Errorf("the history is %s", history)

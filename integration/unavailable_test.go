@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package integration_test
 
 import (
@@ -7,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // While Elasticsearch is unavailable, all roles become ready, and PostgreSQL serves text searches.
@@ -14,7 +17,7 @@ func TestStartWithoutElasticsearch(t *testing.T) {
 	t.Parallel()
 	s := harness.OnContainers(t, "CQRSFLOW_ELASTICSEARCH_URL=http://"+harness.FreeAddr(t))
 	worker := s.Serve(t, "command,project")
-	harness.Eventually(t, harness.Timeout, "the process is ready, and names the problem of its index", func() error {
+	poll.Eventually(t, harness.Timeout, "the process is ready, and names the problem of its index", func() error {
 		resp, err := harness.Request(t.Context(), http.MethodGet, worker.Ops+"/readyz", "")
 		if err == nil && (resp.Status != http.StatusOK || !strings.Contains(string(resp.Body), "cannot be reached")) {
 			return errors.New(resp.String())

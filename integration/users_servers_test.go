@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // identitySystem is a system on real servers that enforces policies, with two processes of identity and two processors.
@@ -110,7 +110,7 @@ func (g *identitySystem) sendConcurrently(n int, path string, body harness.Objec
 // TestUsersOnServers tests the role identity on real servers: a user's whole life cycle, concurrent guesses, outages,
 // and that no secret is stored in plain text.
 func TestUsersOnServers(t *testing.T) {
-	testmode.RequireFull(t)
+	t.Parallel()
 	g := newIdentitySystem(t)
 	w := &userJourney{
 		t:        t,
@@ -250,7 +250,7 @@ func (g *identitySystem) checkNoPlaintextSecrets(w *userJourney) {
 	}
 	g.Must(t, "publish", "order/o-1", "place",
 		`{"customer":"`+w.id+`","lines":[{"sku":"cd","quantity":1,"total":{"amount":"11.77","currency":"USD"}}]}`)
-	harness.Eventually(t, harness.Timeout, "search finds the order", func() error {
+	poll.Eventually(t, harness.Timeout, "search finds the order", func() error {
 		if a := g.Do(t, get, "/v1/orders?q="+w.id, ""); !bytes.Contains(a.Body, []byte(w.id)) {
 			return fmt.Errorf("%s", a)
 		}
@@ -268,7 +268,7 @@ func (g *identitySystem) checkNoPlaintextSecrets(w *userJourney) {
 
 	// The index is filled later than the rows, and no request has waited for it.
 	index := g.Servers.Elasticsearch + "/" + g.Prefix + "*"
-	harness.Eventually(t, harness.Timeout, "the index has the user's order", func() error {
+	poll.Eventually(t, harness.Timeout, "the index has the user's order", func() error {
 		if a, err := harness.Request(t.Context(), http.MethodPost, index+"/_refresh",
 			""); err != nil || a.Status != http.StatusOK {
 			return fmt.Errorf("%v %w", a, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -140,7 +141,7 @@ func (w *userJourney) sessions() {
 			Device  string
 		}
 	}
-	harness.Eventually(w.t, harness.Timeout, "all sessions are listed", func() error {
+	poll.Eventually(w.t, harness.Timeout, "all sessions are listed", func() error {
 		a := w.ada.Request(w.t, get, "/v1/auth/sessions", nil)
 		if err := json.Unmarshal(a.Body, &list); err != nil || len(list.Items) != 3 {
 			return fmt.Errorf("%s", a)

@@ -6,14 +6,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/personaldata/internal/keycopies"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // startCopyingKeys makes the store of the role "command" copy new keys to Kafka.
 func startCopyingKeys(p *app.Process, store *keystore.Store) error {
-	writer, err := keycopies.NewWriter(p.Kafka, topology.KeysTopic(p.Settings.General.Prefix))
+	writer, err := newKeyCopyWriter(p.Kafka, topology.KeysTopic(p.Settings.General.Prefix))
 	if err != nil {
 		return err
 	}
@@ -30,7 +29,7 @@ func startRecoveringKeys(p *app.Process, store *keystore.Store) error {
 		return err
 	}
 
-	recovery := keycopies.Recovery{
+	recovery := keyRecovery{
 		Client:     p.Client,
 		Topic:      topology.KeysTopic(p.Settings.General.Prefix),
 		Keys:       store,

@@ -309,7 +309,7 @@ func (a *attempt) forgetListed(ctx, waitCtx context.Context) error {
 		}
 	}
 
-	if _, err := poll(waitCtx, func() (bool, error) { return a.eraseListedKeys(ctx) }); err != nil {
+	if _, err := pollUntil(waitCtx, func() (bool, error) { return a.eraseListedKeys(ctx) }); err != nil {
 		return err
 	}
 

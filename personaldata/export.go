@@ -23,7 +23,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
-	"github.com/cqrsflow/cqrsflow/personaldata/internal/excerpt"
 	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -187,7 +186,7 @@ func (s service) awaitTransactions(ctx context.Context) error {
 		return fmt.Errorf("%w: find the ends of the events topics: %w", event.ErrUnavailable, err)
 	}
 
-	ended, err := poll(ctx, func() (bool, error) {
+	ended, err := pollUntil(ctx, func() (bool, error) {
 		committed, err := admin.ListCommittedOffsets(ctx, topics...)
 		reached := true
 		written.Each(func(end kadm.ListedOffset) {
@@ -241,7 +240,7 @@ func (s service) exportStream(
 		exported.ID = stream.ID
 	}
 
-	filter := excerpt.Filter{Subject: subject, Stream: string(stream.ID)}
+	filter := subjectFilter{Subject: subject, Stream: string(stream.ID)}
 	if state := filter.Of(snapshot.State.(proto.Message)); state != nil {
 		if exported.State, err = protojson.Marshal(state); err != nil {
 			return ExportedStream{}, err
@@ -286,7 +285,7 @@ func exportEvents(
 	ctx context.Context,
 	history *readstore.History,
 	typ *aggregates.Type,
-	filter excerpt.Filter,
+	filter subjectFilter,
 ) ([]ExportedEvent, error) {
 	exported := []ExportedEvent{}
 	for after := event.Version(0); ; {
@@ -313,7 +312,7 @@ func appendEvent(
 	list []ExportedEvent,
 	typ *aggregates.Type,
 	e *readstore.Event,
-	filter excerpt.Filter,
+	filter subjectFilter,
 ) ([]ExportedEvent, error) {
 	if e.Err != nil {
 		return nil, e.Err

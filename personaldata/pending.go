@@ -46,7 +46,7 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 		return nil
 	}
 
-	_, err := poll(waitCtx, func() (bool, error) {
+	_, err := pollUntil(waitCtx, func() (bool, error) {
 		a.behind = nil
 		for _, projection := range a.Consumers().Stored() {
 			if !a.isReadModel(projection.Name()) || projection.Name() == erasure.Name {

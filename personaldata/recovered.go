@@ -109,7 +109,7 @@ func (s service) awaitRebuildAfterLoss(ctx context.Context) (bool, error) {
 		return false, err
 	}
 
-	return poll(ctx, func() (bool, error) {
+	return pollUntil(ctx, func() (bool, error) {
 		checkpoints, err := activeCheckpoints(ctx, index.Store)
 		return err == nil && !slices.ContainsFunc(checkpoints, recovered.isOutdated), err
 	})

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const day = 24 * time.Hour
@@ -131,7 +131,7 @@ func TestRemaindersOfARunningSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	logtest.Until(t, "the first version is retired", hasRetired)
+	poll.Until(t, "the first version is retired", hasRetired)
 	age("state = 'retired'", 30*day) // the time for which it was active must not count
 	age("true", 6*day)
 	if err := dropUnusedVersions(t.Context(), p); err != nil {
@@ -146,7 +146,7 @@ func TestRemaindersOfARunningSystem(t *testing.T) {
 	age("true", day+time.Hour)
 	stop()
 	_, p, _ = runHotel(t, dir)
-	logtest.Until(t, "the retired version is dropped", func() bool { return !hasRetired() })
+	poll.Until(t, "the retired version is dropped", func() bool { return !hasRetired() })
 }
 
 func TestVersionRemainder(t *testing.T) {

@@ -178,8 +178,8 @@ func waitFor(ctx context.Context) time.Duration {
 	return remaining - min(remaining/4, maxReserve)
 }
 
-// poll calls check until it returns true or an error. If ctx ends first, poll returns false and no error.
-func poll(ctx context.Context, check func() (bool, error)) (bool, error) {
+// pollUntil calls check until it returns true or an error. If ctx ends first, it returns false and no error.
+func pollUntil(ctx context.Context, check func() (bool, error)) (bool, error) {
 	for {
 		done, err := check()
 		if done || (err != nil && ctx.Err() == nil) {
@@ -225,7 +225,7 @@ func (s service) awaitIndex(ctx context.Context) (bool, error) {
 		return err == nil, ignoreTimeout(ctx, err)
 	}
 
-	return poll(ctx, func() (bool, error) {
+	return pollUntil(ctx, func() (bool, error) {
 		outdated, err := s.store().HasOutdatedMarks(ctx, s.Program.Open())
 		return err == nil && !outdated, err
 	})

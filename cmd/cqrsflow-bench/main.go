@@ -8,7 +8,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
-	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench/search"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
@@ -26,7 +25,7 @@ func main() {
 		Name:        "cqrsflow-bench",
 		Description: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
 		Grammar: func(program *app.Program) (any, []kong.Option) {
-			return bench.Grammar(program, search.Command(program)), nil
+			return bench.Grammar(program), nil
 		},
 	}
 

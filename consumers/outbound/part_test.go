@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package outbound_test
 
 import (
@@ -31,6 +33,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -170,7 +173,7 @@ func TestEventsAreUpcast(t *testing.T) {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() { _ = r.Run(t.Context()) }) // if it fails, nothing is published
-	logtest.Until(t, "the handler for the current type has published the old event", func() bool {
+	poll.Until(t, "the handler for the current type has published the old event", func() bool {
 		return r.Status().Published == 1
 	})
 }

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package schedule_test
 
 import (
@@ -14,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -41,7 +43,7 @@ func TestLostTableIsCreatedWithoutARestart(t *testing.T) {
 
 	pgtest.Exec(t, pool, `DROP SCHEMA cqrsflow_schedules CASCADE`)
 
-	logtest.Until(t, "the schedule is listed again", func() bool {
+	poll.Until(t, "the schedule is listed again", func() bool {
 		return strings.Contains(request(app, "admin", "GET /v1/pipeline/schedules"), `"name":"report"`)
 	})
 }

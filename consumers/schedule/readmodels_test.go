@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package schedule_test
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -60,7 +62,7 @@ func TestRunWaitsForTheReadModels(t *testing.T) {
 	}
 
 	expectText(t, request(app, "admin", "POST /v1/pipeline/schedules/report/run"), "200 ")
-	logtest.Until(t, "the status names the read model", func() bool {
+	poll.Until(t, "the status names the read model", func() bool {
 		return strings.Contains(request(app, "admin", "GET /v1/pipeline/schedules"), "wait for the read model history")
 	})
 }

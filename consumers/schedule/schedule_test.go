@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package schedule_test
 
 import (
@@ -25,7 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/web/console"
 	"github.com/cqrsflow/cqrsflow/web/gateway"
@@ -136,7 +138,7 @@ func TestOperations(t *testing.T) {
 	metrics := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	printerWorks.Store(false)
 	cqrsflowtest.Advance(t, 2*366*24*time.Hour)
-	logtest.Until(t, "the metric shows the failure", func() bool {
+	poll.Until(t, "the metric shows the failure", func() bool {
 		const failing = `cqrsflow_consumer_failing{consumer="letters",kind="schedule"} 1`
 		return strings.Contains(request(metrics, "", "GET /"), failing)
 	})
@@ -163,10 +165,10 @@ func TestOperations(t *testing.T) {
 	t.Run("skip, and run the next occurrence after a repair", func(t *testing.T) {
 		expectText(t, subcommand(t, "skip", "letters", "--json"), `"name": "letters"`)
 		printerWorks.Store(true)
-		logtest.Until(t, "no run is in progress", func() bool {
+		poll.Until(t, "no run is in progress", func() bool {
 			return strings.HasPrefix(request(app, "admin", "POST /console/schedules/letters/run"), "303 ")
 		})
-		logtest.Until(t, "the schedule is idle", func() bool {
+		poll.Until(t, "the schedule is idle", func() bool {
 			return strings.Contains(request(app, "admin", "GET /v1/pipeline/schedules"), `"state":"idle"`)
 		})
 		expectText(t, subcommand(t, "list", "--json"), `"lastSuccess"`)

@@ -1,5 +1,5 @@
 // Package depot is a small parcel service that contains the code of the how-to guides in docs/guides. Its tests check
-// that the guides show this code, and integration/howto runs their procedures. It uses only the public API.
+// that the guides show this code, and integration/guides runs their procedures. It uses only the public API.
 package depot
 
 import (

@@ -27,8 +27,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -135,12 +135,10 @@ func (b *bank) checkSettled() (ids map[string]bool, err error) {
 }
 
 func TestBackupsUnderLoad(t *testing.T) {
-	testmode.RequireFull(t)
 	backupsUnderLoad(t, 2)
 }
 
 func TestTwentyBackupsUnderLoad(t *testing.T) {
-	testmode.RequireFull(t)
 	backupsUnderLoad(t, 20)
 }
 
@@ -242,7 +240,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 			b := connect(t, s)
 			var ids map[string]bool
 			check := func() (err error) { ids, err = b.checkSettled(); return err }
-			harness.Eventually(t, harness.Timeout, "what was owed is credited", check)
+			poll.Eventually(t, harness.Timeout, "what was owed is credited", check)
 			for _, o := range done[:completed] {
 				if !ids[o.id] && o.id != "no-event" {
 					t.Fatalf("%+v had its response before the backup, but is missing", o)
@@ -267,7 +265,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 				}
 			}
 
-			harness.Eventually(t, 10*time.Second, "nothing has happened twice", check)
+			poll.Eventually(t, 10*time.Second, "nothing has happened twice", check)
 			if again := s.Must(t, "restore", dir, "--increment", strconv.Itoa(n+1), "--partitions",
 				partitions); !strings.Contains(fmt.Sprint(again), "nothing has changed") {
 				t.Errorf("a repeated restore must report that nothing has changed: %s", again)

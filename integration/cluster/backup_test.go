@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // The CronJob adds an increment to its volume every minute, under load and at the security level restricted.
@@ -23,7 +24,7 @@ func TestBackup(t *testing.T) {
 	r.args = append(r.args, "--set", "backup.schedule=* * * * *", "--set", "backup.existingClaim="+r.name)
 	r.install(t)
 	defer r.load(t).stop()
-	harness.Eventually(t, 2*harness.Timeout, "a later increment has events", func() error {
+	poll.Eventually(t, 2*harness.Timeout, "a later increment has events", func() error {
 		out, err := r.run("", "kubectl", "logs", "-l",
 			"app.kubernetes.io/component=backup,app.kubernetes.io/instance="+r.name)
 		if err == nil && !regexp.MustCompile(`(?m)^[2-9] +\S+Z +[1-9]`).MatchString(out) {

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -90,7 +91,7 @@ func (r *release) load(t *testing.T) *load {
 func (r *release) finish(t *testing.T, l *load) {
 	t.Helper()
 	l.stop()
-	harness.Eventually(t, 2*harness.Timeout, "everything completes", func() error {
+	poll.Eventually(t, 2*harness.Timeout, "everything completes", func() error {
 		return validate.Complete(t.Context(), r.Target, l.shop)
 	})
 	if err := validate.Everything(t.Context(), r.Target, l.shop); err != nil {
@@ -118,7 +119,7 @@ func TestUpgrade(t *testing.T) {
 	r := install(t)
 	r.upgraded = r.loadImage(t, "cqrsflow:cluster-2", harness.OrderVersionFlag(t, 2), harness.Program)
 	l := r.load(t)
-	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
+	poll.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	began := time.Now()
 	r.must(t, "helm",
 		append([]string{
@@ -134,7 +135,7 @@ func TestUpgrade(t *testing.T) {
 	}
 
 	more := l.Acknowledged() + 100 // the new pods must continue the work
-	harness.Eventually(t, harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
+	poll.Eventually(t, harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
 	r.finish(t, l)
 	assert.Zero(t, l.Repeated(), "requests that had to be repeated")
 	for _, pod := range []string{"-cqrsflow-command-0", "-cqrsflow-command-1"} {
@@ -170,7 +171,7 @@ func (r *release) forbid(t *testing.T) {
 	r.must(t, "kubectl", "patch", "configmap", r.name+"-cqrsflow-policies", "--type=merge", "--patch",
 		`{"data":{"less.cedar":"@id(\"no-notes\") forbid (principal, action == Action::\"order.v1.AnnotateOrder\", resource);"}}`)
 	began := time.Now()
-	harness.Eventually(t, 2*harness.Timeout, "the new policy takes effect", func() error {
+	poll.Eventually(t, 2*harness.Timeout, "the new policy takes effect", func() error {
 		if got := annotate(); got != http.StatusForbidden {
 			return fmt.Errorf("a forbidden command got status %d", got)
 		}
@@ -188,11 +189,11 @@ func (r *release) forbid(t *testing.T) {
 func TestFewerProcessors(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
-	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
+	poll.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	r.must(t, "kubectl", "scale", "statefulset/"+r.name+"-cqrsflow-command", "--replicas=1")
 	r.must(t, "kubectl", "wait", "--for=delete", "pod/"+r.name+"-cqrsflow-command-1", "--timeout=120s")
 	more := l.Acknowledged() + 500 // to every partition
-	harness.Eventually(t, 2*harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
+	poll.Eventually(t, 2*harness.Timeout, "more orders are placed", func() error { return l.AtLeast(more) })
 	r.finish(t, l)
 	if l.Repeated() > 0 {
 		t.Errorf("%d requests were repeated", l.Repeated())
@@ -211,7 +212,7 @@ const (
 func TestKills(t *testing.T) {
 	r := install(t)
 	l := r.load(t)
-	harness.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
+	poll.Eventually(t, harness.Timeout, "orders are placed", func() error { return l.AtLeast(100) })
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, seed))

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // scriptsEnv is the variable with the folder of up.sh, load.sh and down.sh.
@@ -238,7 +239,7 @@ func (r *release) find(t *testing.T) {
 // awaitGateway waits until the gateway responds at its address.
 func (r *release) awaitGateway(t *testing.T) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, "kube-proxy routes to the new Service", func() error {
+	poll.Eventually(t, harness.Timeout, "kube-proxy routes to the new Service", func() error {
 		c, err := net.DialTimeout("tcp", strings.TrimPrefix(r.API, "http://")+":80", time.Second)
 		if err == nil {
 			err = c.Close()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Kubernetes reports a missing Secret, and /readyz reports a missing server or topic. The release becomes ready once
@@ -25,7 +26,7 @@ func TestMissing(t *testing.T) {
 		"--set", "elasticsearch.urls={http://"+absent("elasticsearch")+":9200}")...)
 	r.find(t)
 
-	harness.Eventually(t, harness.Timeout, "the Secret is named", func() error {
+	poll.Eventually(t, harness.Timeout, "the Secret is named", func() error {
 		const why = `{range .items[*]}{.status.containerStatuses[*].state.waiting.message}{"\n"}{end}`
 		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component("api"), "-o", "jsonpath="+why)
 		if err == nil && !strings.Contains(out, `secret "cqrsflow-postgres" not found`) {
@@ -94,7 +95,7 @@ func (r *release) serve(t *testing.T, server, name string, port int) {
 func (r *release) awaitNotReady(t *testing.T, role, missing string) {
 	t.Helper()
 	lastBody := ""
-	harness.Eventually(t, harness.Timeout, role+" names "+missing, func() error {
+	poll.Eventually(t, harness.Timeout, role+" names "+missing, func() error {
 		out, err := r.run("", "kubectl", "get", "pods", "-l", r.component(role), "-o",
 			"jsonpath={.items[*].status.podIP}")
 		if err != nil {

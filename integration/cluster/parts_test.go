@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // An application's custom code works when the chart runs each role in its own pods, behind the gateway.
@@ -108,7 +109,7 @@ func (r *release) post(t *testing.T, path, body string) {
 // awaitWallet waits until the JSON of a wallet of the organisation acme contains the text.
 func (r *release) awaitWallet(t *testing.T, id, text string) {
 	t.Helper()
-	harness.Eventually(t, 2*harness.Timeout, "the wallet "+id+" has "+text, func() error {
+	poll.Eventually(t, 2*harness.Timeout, "the wallet "+id+" has "+text, func() error {
 		return r.Get(t.Context(), "/v1/wallets/"+id, func(body []byte) error {
 			if !strings.Contains(string(body), text) {
 				return fmt.Errorf("it is %s", body)

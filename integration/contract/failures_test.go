@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 
@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const noDeadLetters = "it has no dead letters, and repeats the occurrence"
@@ -121,7 +122,7 @@ func TestContinue(t *testing.T) {
 
 func (s *system) awaitCalls(t *testing.T, c consumer, input string, atLeast int) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, fmt.Sprintf("%s is called %d times", c.name, atLeast), func() error {
+	poll.Eventually(t, harness.Timeout, fmt.Sprintf("%s is called %d times", c.name, atLeast), func() error {
 		if calls, _ := s.functions.count(call{c.name, input}); calls < atLeast {
 			return fmt.Errorf("it was called %d times", calls)
 		}

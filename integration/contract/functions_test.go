@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 

@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 
@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // consumer is a column of the contract.
@@ -121,7 +122,7 @@ func (s *system) records(topic, key, eventType string) (texts []string, err erro
 func (s *system) awaitEffects(t testing.TB, c consumer, input string, want int) (texts []string) {
 	t.Helper()
 	what := fmt.Sprintf("%s has %d effects for %s", c.name, want, input)
-	harness.Eventually(t, harness.Timeout, what, func() (err error) {
+	poll.Eventually(t, harness.Timeout, what, func() (err error) {
 		if texts, err = s.effects(c, input); err == nil && len(texts) != want {
 			got, _ := s.readStatus(c.name)
 			return fmt.Errorf("it has %q, and the status %+v", texts, got)

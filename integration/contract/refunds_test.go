@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 
@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The subscriber "refunds" refunds all paid orders for one event, 100 in each call, in the order of their IDs.
@@ -59,6 +60,7 @@ func (s *system) requireRefundedOnce(orders int) {
 }
 
 func TestOneEventRefundsManyOrders(t *testing.T) {
+	testmode.RequireFull(t)
 	const orders = 20_000
 	s := newRefundSystem(t, orders)
 	processes := []*harness.Process{s.process}

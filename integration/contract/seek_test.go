@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 
@@ -18,6 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // immovable contains what an operator is told about each consumer that a seek cannot move.
@@ -59,7 +60,7 @@ func (s *system) timeOf(t *testing.T, input string) string {
 	var history struct {
 		Items []struct{ RecordedTime string }
 	}
-	harness.Eventually(t, harness.Timeout, "the history has the booking", func() error {
+	poll.Eventually(t, harness.Timeout, "the history has the booking", func() error {
 		decode := func(body []byte) error { return json.Unmarshal(body, &history) }
 		return s.Get(t.Context(), "/v1/bookings/"+input+"/events", decode)
 	})
@@ -273,7 +274,7 @@ func TestAnAppliedCommandBringsNoErasedDataBack(t *testing.T) {
 		s.must(t, "dead-letters", "apply", c.name, "all")
 
 		var history string
-		harness.Eventually(t, harness.Timeout, "the erasure is repeated", func() error {
+		poll.Eventually(t, harness.Timeout, "the erasure is repeated", func() error {
 			history = string(s.Do(t, http.MethodGet, "/v1/guests/"+guest+"/events", "").Body)
 			if strings.Count(history, "cqrsflow.v1.Forgotten") != 2 {
 				return fmt.Errorf("the history is %s", history)

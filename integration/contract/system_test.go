@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 
@@ -21,6 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -64,7 +65,7 @@ func newSystem(t *testing.T) *system {
 }
 
 func newStoppedSystem(t testing.TB) *system {
-	testmode.RequireFull(t)
+	testmode.RequireServers(t)
 	executable, err := buildProgram()
 	require.NoError(t, err)
 
@@ -122,7 +123,7 @@ func (s *system) serve(flags ...string) *harness.Process {
 func (s *system) start() {
 	s.process = s.serve("--roles", s.roles,
 		"--http", strings.TrimPrefix(s.API, "http://"), "--ops", strings.TrimPrefix(s.Ops, "http://"))
-	harness.Eventually(s.t, harness.Timeout, "the process starts", func() error {
+	poll.Eventually(s.t, harness.Timeout, "the process starts", func() error {
 		require.True(s.t, s.process.Running(), "the process has ended")
 		_, err := harness.Request(s.t.Context(), http.MethodGet, s.API+"/v1/pipeline/consumers", "")
 		return err
@@ -173,7 +174,7 @@ func (s *system) post(t testing.TB, path, body string, headers ...string) {
 
 func (s *system) tryPost(path, body string, headers ...string) error {
 	headers = append(headers, "Idempotency-Key: "+rand.Text())
-	return harness.Until(harness.Timeout, func() error {
+	return poll.Try(harness.Timeout, func() error {
 		resp, err := harness.Request(s.t.Context(), http.MethodPost, s.API+path, body, headers...)
 		if err == nil && resp.Status/100 != 2 {
 			return fmt.Errorf("%s: %v", path, resp)
@@ -251,7 +252,7 @@ func (s *system) readStatus(name string) (status, error) {
 
 func (s *system) awaitStatus(t testing.TB, name, what string, holds func(status) bool) (got status) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, name+": "+what, func() (err error) {
+	poll.Eventually(t, harness.Timeout, name+": "+what, func() (err error) {
 		if got, err = s.readStatus(name); err == nil && !holds(got) {
 			return fmt.Errorf("its status is %+v", got)
 		}
@@ -277,7 +278,7 @@ func (s *system) readMetric(series string) (value float64, err error) {
 func (s *system) awaitMetric(t testing.TB, c consumer, metric string, want float64) {
 	t.Helper()
 	series := fmt.Sprintf("cqrsflow_consumer_%s{consumer=%q,kind=%q}", metric, c.name, c.kind)
-	harness.Eventually(t, harness.Timeout, fmt.Sprint(series, " is ", want), func() error {
+	poll.Eventually(t, harness.Timeout, fmt.Sprint(series, " is ", want), func() error {
 		got, err := s.readMetric(series)
 		if err == nil && got != want {
 			return fmt.Errorf("it is %v", got)

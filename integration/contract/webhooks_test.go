@@ -1,4 +1,4 @@
-//go:build full
+//go:build integration || full
 
 package contract_test
 
@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // The subscriber "webhooks" calls the endpoint of each booking's guest.
@@ -107,6 +109,7 @@ func (s *webhookSystem) liveHeap() float64 {
 }
 
 func TestOneEndpointHangs(t *testing.T) {
+	testmode.RequireFull(t)
 	t.Parallel()
 	const streams = 1000
 
@@ -188,7 +191,7 @@ func TestAnOperatorSeesAFailingKey(t *testing.T) {
 	s.functions.behave(brokenEndpoint, unavailable)
 	require.NoError(t, s.book("broken", 0, 1))
 	require.NoError(t, s.book("broken", 1, 3))
-	harness.Eventually(t, harness.Timeout, "the metric names the key and the stream", func() error {
+	poll.Eventually(t, harness.Timeout, "the metric names the key and the stream", func() error {
 		_, err := s.readMetric(series)
 		return err
 	})
@@ -197,7 +200,7 @@ func TestAnOperatorSeesAFailingKey(t *testing.T) {
 
 	s.functions.behave(brokenEndpoint, succeed)
 	s.awaitWaiting(0)
-	harness.Eventually(t, harness.Timeout, "the series ends", func() error {
+	poll.Eventually(t, harness.Timeout, "the series ends", func() error {
 		if since, err := s.readMetric(series); err == nil {
 			return fmt.Errorf("the key has been failing since %v", since)
 		}

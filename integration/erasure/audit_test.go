@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -143,7 +144,7 @@ func (s *scenario) audit(t *testing.T) {
 		t.Run(search.name, func(t *testing.T) {
 			check := func() error { return s.checkGone(t, search) }
 			if search.isDelayed {
-				assert.NoError(t, harness.Until(harness.Timeout, check))
+				assert.NoError(t, poll.Try(harness.Timeout, check))
 			} else {
 				assert.NoError(t, check())
 			}

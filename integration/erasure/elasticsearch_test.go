@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // findInElasticsearch searches all fields of all of the system's indexes. The documents have no source that could be
@@ -62,7 +63,7 @@ func (s *system) versionsByIndex(t *testing.T) map[string]projectionVersion {
 // awaitDeletionOfUnusedIndexes waits until the indexes of dropped versions are gone.
 func (s *system) awaitDeletionOfUnusedIndexes(t *testing.T) {
 	versions := s.versionsByIndex(t)
-	harness.Eventually(t, harness.Timeout, "the unused indexes are deleted", func() error {
+	poll.Eventually(t, harness.Timeout, "the unused indexes are deleted", func() error {
 		if indexes := s.indexes(t); len(indexes) > len(versions) {
 			return fmt.Errorf("got %v, want only those of %v", indexes, versions)
 		}

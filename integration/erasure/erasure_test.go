@@ -17,7 +17,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 func TestMain(m *testing.M) {
@@ -49,7 +48,6 @@ type scenario struct {
 }
 
 func TestErasure(t *testing.T) {
-	testmode.RequireFull(t)
 	s := &scenario{system: newSystem(t), intact: []guest{companion, namesake}}
 	for _, step := range []struct {
 		name string

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -99,7 +100,7 @@ func (s *system) keepBooking(t *testing.T, g guest) (stop func()) {
 // send sends a command, and repeats it until it is accepted. It requests the state, so that the outcome contains it.
 func (s *system) send(tenant, path, body, idempotencyKey string) (resp harness.Response, err error) {
 	headers := []string{"Cqrs-Tenant: " + tenant, "Idempotency-Key: " + idempotencyKey, "Prefer: return=representation"}
-	err = harness.Until(harness.Timeout, func() error {
+	err = poll.Try(harness.Timeout, func() error {
 		resp, err = harness.Request(context.Background(), http.MethodPost, s.API+path, body, headers...)
 		if err == nil && resp.Status != http.StatusOK {
 			return errors.New(resp.String())

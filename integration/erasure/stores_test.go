@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // findInLocalStores searches all files in the data directories of running processes. Receipts list the local stores,
@@ -37,7 +37,7 @@ func (s *system) findInLocalStores(t *testing.T, texts []string) (findings []fin
 	}
 
 	// The search fails and begins again if a compaction is deleting a table or has not finished writing one.
-	harness.Eventually(t, harness.Timeout, "all files can be read", func() error {
+	poll.Eventually(t, harness.Timeout, "all files can be read", func() error {
 		findings = nil
 		err := filepath.WalkDir(s.process.Dir, searchFile)
 		if err == nil && s.follower != nil {
@@ -51,7 +51,6 @@ func (s *system) findInLocalStores(t *testing.T, texts []string) (findings []fin
 
 // Each of two processes has the names in all of its stores, as their owner or as their follower.
 func TestErasureWithFollowers(t *testing.T) {
-	testmode.RequireFull(t)
 	s := newSystem(t)
 	s.process = s.Serve(t, "command,project,react,api", "--processor-follow")
 	s.follower = s.Serve(t, "command", "--processor-follow")
@@ -59,7 +58,7 @@ func TestErasureWithFollowers(t *testing.T) {
 	s.follower.AwaitReady(t)
 	s.addGuest(t, first)
 	for _, process := range []*harness.Role{s.process, s.follower} {
-		harness.Eventually(t, harness.Timeout, "the process has stored the name", func() error {
+		poll.Eventually(t, harness.Timeout, "the process has stored the name", func() error {
 			if !strings.Contains(fmt.Sprint(s.findInLocalStores(t, []string{first.name})), process.Dir) {
 				return errors.New("no file has it")
 			}
@@ -69,7 +68,7 @@ func TestErasureWithFollowers(t *testing.T) {
 	}
 
 	s.erase(t, first)
-	harness.Eventually(t, harness.Timeout, "no store has the name", func() error {
+	poll.Eventually(t, harness.Timeout, "no store has the name", func() error {
 		if findings := s.findInLocalStores(t, []string{first.name}); len(findings) > 0 {
 			return fmt.Errorf("%v", findings)
 		}

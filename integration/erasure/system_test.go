@@ -19,6 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // system is the hotel on real servers, as one process with all roles.
@@ -136,7 +137,7 @@ func (s *system) killWhen(t *testing.T, description string, condition func() boo
 func (s *system) awaitReadModels(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	harness.Eventually(t, harness.Timeout, "the read models have caught up", func() error {
+	poll.Eventually(t, harness.Timeout, "the read models have caught up", func() error {
 		var pipeline struct {
 			Time      time.Time
 			Consumers []struct {

@@ -22,14 +22,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // The log is backed up and then restored into other partitions. The backup's lines are also imported as the events of
 // another store. All commands are in the deduplication window, which is the worst case: each command has an outcome to
 // read and to write.
 func TestBackup(t *testing.T) {
-	testmode.RequireFull(t)
 	l, dir := newLongLogSystem(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
 	bare := filepath.Join(dir, "bare")
@@ -58,7 +57,6 @@ func TestBackup(t *testing.T) {
 // A backup is killed in the middle of a file. A restore is killed in its first transaction, and again after one was
 // committed.
 func TestKilledBackupAndRestore(t *testing.T) {
-	testmode.RequireFull(t)
 	t.Setenv(eventsEnv, "")
 	l, dir := newLongLogSystem(t), t.TempDir()
 	l.Fill(t, partitions, l.events/2)
@@ -66,7 +64,7 @@ func TestKilledBackupAndRestore(t *testing.T) {
 	obstacle := filepath.Join(dir, "unfinished", "manifest.json.new") // the backup cannot end before it is killed
 	must(t, os.MkdirAll(filepath.Join(obstacle, "content"), 0o700))
 	p := harness.Start(t, "backup", l.Settings, "backup", dir)
-	harness.Eventually(t, harness.Timeout, "the backup has begun its first file", func() error {
+	poll.Eventually(t, harness.Timeout, "the backup has begun its first file", func() error {
 		_, err := os.Stat(first)
 		return err
 	})
@@ -97,7 +95,6 @@ func TestKilledBackupAndRestore(t *testing.T) {
 
 // If only Kafka is lost, the read models and the search index drop the changes that came after the backup.
 func TestOnlyKafkaIsLost(t *testing.T) {
-	testmode.RequireFull(t)
 	l := &longLogSystem{System: harness.OnContainers(t)}
 	dir := t.TempDir()
 	all := l.Serve(t, "command,project,api")
@@ -107,7 +104,7 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 	lost := l.order(t, "sql, search")
 	all.Stop(t)
 	admin := kadm.NewClient(l.Kafka(t))
-	harness.Eventually(t, harness.Timeout, "the topics are gone", func() error {
+	poll.Eventually(t, harness.Timeout, "the topics are gone", func() error {
 		topics, err := admin.ListTopics(t.Context())
 		if names := slices.DeleteFunc(topics.Names(), func(name string) bool {
 			return !strings.HasPrefix(name, l.Topic(""))
@@ -130,7 +127,7 @@ func TestOnlyKafkaIsLost(t *testing.T) {
 		l.API + "/v1/orders?q=new",
 		l.Servers.Elasticsearch + "/" + l.Prefix + "*/_search",
 	} {
-		harness.Eventually(t, harness.Timeout, url+" has only the order in the backup", func() error {
+		poll.Eventually(t, harness.Timeout, url+" has only the order in the backup", func() error {
 			a, err := harness.Request(t.Context(), http.MethodGet, url, "")
 			if err == nil && (!strings.Contains(string(a.Body), kept) || strings.Contains(string(a.Body), lost)) {
 				err = errors.New(a.String())

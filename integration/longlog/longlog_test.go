@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // eventsEnv is the variable with the number of events for the long version of the test.
@@ -243,7 +243,6 @@ func (l *longLogSystem) snapshots(t *testing.T, p *harness.Limited) {
 }
 
 func TestLongLog(t *testing.T) {
-	testmode.RequireFull(t)
 	l := newLongLogSystem(t)
 	began := time.Now()
 	l.Fill(t, partitions, l.events/2)
@@ -332,7 +331,7 @@ func (l *longLogSystem) project(t *testing.T) {
 // verify compares the read models with the log.
 func (l *longLogSystem) verify(t *testing.T) {
 	l.Serve(t, "project").AwaitReady(t)
-	harness.Eventually(t, l.within, "everything is applied", func() error {
+	poll.Eventually(t, l.within, "everything is applied", func() error {
 		return l.applied(t.Context(), readModels...)
 	})
 	l.client(t, "stream", "verify", "order/o-0")

@@ -25,7 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -107,7 +107,7 @@ func (s *scenario) allow(operation kadm.ACLOperation) *kadm.ACLBuilder {
 // awaitReady waits until the process is ready. Unlike Role.AwaitReady, it does not require every part to be ready.
 func (s *scenario) awaitReady(process *harness.Role) {
 	s.t.Helper()
-	harness.Eventually(s.t, harness.Timeout, "the process is ready", func() error {
+	poll.Eventually(s.t, harness.Timeout, "the process is ready", func() error {
 		resp, err := harness.Request(s.t.Context(), http.MethodGet, process.Ops+"/readyz", "")
 		if err == nil && resp.Status != http.StatusOK {
 			return errors.New(resp.String())
@@ -125,7 +125,7 @@ func (s *scenario) awaitOutput(args []string, texts ...string) {
 
 func (s *scenario) awaitTexts(source string, read func() string, texts ...string) {
 	s.t.Helper()
-	harness.Eventually(s.t, harness.Timeout, fmt.Sprintf("%s shows %q", source, texts), func() error {
+	poll.Eventually(s.t, harness.Timeout, fmt.Sprintf("%s shows %q", source, texts), func() error {
 		got := read()
 		if slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(got, text) }) {
 			return errors.New(got)
@@ -205,7 +205,7 @@ func (s *scenario) read() (got published, err error) {
 // awaitPublished waits until the topic has exactly the expected records, in order, and that many repeats.
 func (s *scenario) awaitPublished(repeats int) {
 	s.t.Helper()
-	harness.Eventually(s.t, harness.Timeout, "everything is published", func() error {
+	poll.Eventually(s.t, harness.Timeout, "everything is published", func() error {
 		got, err := s.read()
 		if err != nil {
 			return err
@@ -221,7 +221,6 @@ func (s *scenario) awaitPublished(repeats int) {
 }
 
 func TestOutbound(t *testing.T) {
-	testmode.RequireFull(t)
 	containers.Require(t)
 	const mayChangeACLs = true
 	options := []containers.Option{containers.Authorizer(mayChangeACLs)}
@@ -257,7 +256,7 @@ func (s *scenario) waitForTheTopic(publisher *harness.Role) {
 	s.awaitProblem(publisher, topic+" does not exist")
 
 	s.allow(kadm.OpCreate)
-	harness.Eventually(s.t, harness.Timeout, "the topic is created", func() error {
+	poll.Eventually(s.t, harness.Timeout, "the topic is created", func() error {
 		_, err := s.admin.CreateTopic(s.t.Context(), 3, 1, map[string]*string{
 			"cleanup.policy":                  new("compact"),
 			"min.compaction.lag.ms":           new("86400000"),
@@ -305,7 +304,7 @@ func (s *scenario) killAndFreeze(publishers []*harness.Role) {
 		s.t.Fatal(err)
 	}
 
-	harness.Eventually(s.t, harness.Timeout, "the frozen process has left the group", func() error {
+	poll.Eventually(s.t, harness.Timeout, "the frozen process has left the group", func() error {
 		group := s.Prefix + ".addresses.v1"
 		described, err := s.admin.DescribeGroups(s.t.Context(), group)
 		if members := len(described[group].Members); members != 1 {

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/exampletest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -24,7 +24,6 @@ func TestMain(m *testing.M) {
 }
 
 func TestServers(t *testing.T) {
-	testmode.RequireFull(t)
 	containers.Require(t)
 	program, err := exampletest.Build(t.TempDir(), true)
 	if err != nil {
@@ -82,7 +81,7 @@ func TestServers(t *testing.T) {
 
 	eventually := func(path, want string) {
 		t.Helper()
-		harness.Eventually(t, time.Minute, path, func() error {
+		poll.Eventually(t, time.Minute, path, func() error {
 			return g.Get(t.Context(), path, func(b []byte) error {
 				if !strings.Contains(string(b), want) {
 					return fmt.Errorf("the response lacks %s: %s", want, b)
@@ -106,7 +105,7 @@ func TestServers(t *testing.T) {
 
 	project.Start(t)
 	project.AwaitReady(t)
-	harness.Eventually(t, time.Minute, "the switch", func() error {
+	poll.Eventually(t, time.Minute, "the switch", func() error {
 		var list []struct {
 			Projection string
 			Version    int

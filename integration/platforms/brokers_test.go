@@ -23,7 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // steadyLoad places 20 orders a second, without waiting for the responses to earlier orders.
@@ -47,7 +47,7 @@ func (f *steadyLoad) run(ctx context.Context, t *testing.T, api string) {
 		f.mu.Unlock()
 		placing.Go(func() {
 			const order = `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"price":{"amount":"1.00","currency":"USD"}}]}`
-			err := harness.Until(harness.Timeout, func() error {
+			err := poll.Try(harness.Timeout, func() error {
 				if t.Failed() {
 					return nil
 				}
@@ -83,7 +83,7 @@ func (f *steadyLoad) awaitProgress(t *testing.T, orders int) {
 	f.mu.Lock()
 	orders += len(f.placed) + len(f.waiting)
 	f.mu.Unlock()
-	harness.Eventually(t, harness.Timeout, "orders flow", func() error {
+	poll.Eventually(t, harness.Timeout, "orders flow", func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for id, since := range f.waiting {
@@ -151,7 +151,6 @@ func watchCoordinators(t *testing.T, brokers []string) (stop func() time.Duratio
 // resumes while the broker is still unavailable, all processes stay ready, and no command is lost or duplicated. The
 // test logs the table that docs/benchmarks/failover.md shows.
 func TestBrokersFail(t *testing.T) {
-	testmode.RequireFull(t)
 	kafka := containers.Kafka(t, containers.ThreeBrokers())
 	s := harness.NewSystem(t, harness.Servers{
 		Brokers:  strings.Join(kafka.Brokers, ","),
@@ -220,7 +219,7 @@ func TestBrokersFail(t *testing.T) {
 
 	stop()
 	running.Wait()
-	harness.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
+	poll.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
 		return validate.Everything(t.Context(), s.Target, f.placed)
 	})
 }

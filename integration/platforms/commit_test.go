@@ -21,13 +21,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // A partition leader sleeps if the transaction coordinator is busy when the leader registers a partition (ADR 49). The
 // test raises that sleep from 20 ms to a second, so that it can count the commands that had to wait for it.
 func TestTransactionsDoNotWaitForTheBackoff(t *testing.T) {
-	testmode.RequireFull(t)
 	const (
 		backoff  = time.Second
 		commands = 300
@@ -102,7 +100,6 @@ func TestTransactionsDoNotWaitForTheBackoff(t *testing.T) {
 // Each transaction uses up one of its producer ID's 32,767 epochs. The test uses up nearly all epochs of all
 // transactional IDs, so that they get new producer IDs under load. No command is lost or duplicated.
 func TestProducerIDsRollOver(t *testing.T) {
-	testmode.RequireFull(t)
 	s := harness.NewSystem(t,
 		harness.Servers{Brokers: containers.Kafka(t).Brokers[0], Postgres: containers.Postgres(t).URL},
 		"CQRSFLOW_PROCESSOR_WORKERS=1")

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -34,7 +35,7 @@ func shop(t *testing.T, s *harness.System, orders int) model.Shop {
 		t.Fatal(err)
 	}
 
-	harness.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
+	poll.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
 		return validate.Everything(t.Context(), s.Target, want)
 	})
 	return want

@@ -14,14 +14,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // A team starts without permissions. It gets exactly the permissions that `doctor` lists, and another team creates its
 // topics. Then everything works through PgBouncer, and no state is left in PgBouncer's sessions.
 func TestGuest(t *testing.T) {
-	testmode.RequireFull(t)
 	kafka := containers.Kafka(t, containers.Authorizer(true))
 	database := harness.Database(t, containers.Postgres(t).URL, "company")
 	direct := harness.CreateRestrictedUser(t, database)
@@ -33,7 +32,7 @@ func TestGuest(t *testing.T) {
 	doctor := func(code int, want ...string) (out string) {
 		t.Helper()
 		// ACLs take a moment
-		harness.Eventually(t, harness.Timeout, "doctor prints "+strings.Join(want, "; "), func() error {
+		poll.Eventually(t, harness.Timeout, "doctor prints "+strings.Join(want, "; "), func() error {
 			r := s.CLI(t, "doctor", "--roles", strings.Join(harness.AllRoles, ","))
 			out = r.Stdout
 			if r.Code != code || slices.ContainsFunc(want, func(text string) bool {
@@ -111,7 +110,7 @@ func TestGuest(t *testing.T) {
 			topics.Snapshots:   {"cleanup.policy": new("compact")},
 			topics.DeadLetters: {"cleanup.policy": new("compact")},
 		} {
-			harness.Eventually(t, harness.Timeout, "the topic is created", func() error {
+			poll.Eventually(t, harness.Timeout, "the topic is created", func() error {
 				_, err := admin.CreateTopic(t.Context(), harness.Partitions, 1, settings, topic)
 				return err
 			})

@@ -24,7 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // A Kafka user with only prefixed ACLs cannot write markers. Its session must still end a committed transaction whose
@@ -33,7 +33,6 @@ import (
 // The test gets the same state as after skipped markers by adding a record or an offset to the transaction without
 // telling the coordinator. The brokers' verification is switched off for that.
 func TestHangingTransactionsWithPrefixedACLs(t *testing.T) {
-	testmode.RequireFull(t)
 	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
 	brokers := containers.Kafka(t, containers.Authorizer(false), unchecked).Brokers
 	for protocol, versions := range map[string]*kversion.Versions{"v1": kversion.V3_8_0(), "v2": kversion.Stable()} {
@@ -61,7 +60,7 @@ func TestHangingTransactionsWithPrefixedACLs(t *testing.T) {
 					}
 					defer running.Close()
 
-					harness.Eventually(t, 20*time.Second, "the transaction is committed", func() error {
+					poll.Eventually(t, 20*time.Second, "the transaction is committed", func() error {
 						ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 						defer cancel()
 						running.Poll(ctx, 1)
@@ -76,7 +75,6 @@ func TestHangingTransactionsWithPrefixedACLs(t *testing.T) {
 // An aborted transaction that lacks a marker must be aborted there, too. The ID's next commit would otherwise commit
 // its records.
 func TestHangingTransactionsAreAbortedWithPrefixedACLs(t *testing.T) {
-	testmode.RequireFull(t)
 	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
 	brokers := containers.Kafka(t, containers.Authorizer(false), unchecked).Brokers
 	for protocol, versions := range map[string]*kversion.Versions{"v1": kversion.V3_8_0(), "v2": kversion.Stable()} {
@@ -95,7 +93,6 @@ func TestHangingTransactionsAreAbortedWithPrefixedACLs(t *testing.T) {
 
 // A user who may write a topic but not read it cannot see which partitions lack a marker.
 func TestHangingTransactionsInAWriteOnlyTopic(t *testing.T) {
-	testmode.RequireFull(t)
 	unchecked := containers.Env("KAFKA_TRANSACTION_PARTITION_VERIFICATION_ENABLE", "false")
 	brokers := containers.Kafka(t, containers.Authorizer(true), unchecked).Brokers
 	h := newHangingTest(t, containers.PermittedPrefix+".write-only", brokers, kversion.Stable())
@@ -103,7 +100,7 @@ func TestHangingTransactionsInAWriteOnlyTopic(t *testing.T) {
 	denyRead := kadm.NewACLs().Topics(h.out).ResourcePatternType(kadm.ACLPatternLiteral).
 		Deny("User:ANONYMOUS").DenyHosts("*").Operations(kadm.OpRead)
 	awaitReadable := func(want bool) {
-		harness.Eventually(t, harness.Timeout, "the ACL applies", func() error {
+		poll.Eventually(t, harness.Timeout, "the ACL applies", func() error {
 			if _, err := foreigntopic.Describe(t.Context(), h.client, h.out, foreigntopic.Read); (err == nil) != want {
 				return fmt.Errorf("not yet: %w", err)
 			}
@@ -235,7 +232,7 @@ func (h *hangingTest) flushWithStrayRecord(session *txn.Session) *txn.Transactio
 func (h *hangingTest) commitWithStrayOffset(session *txn.Session) {
 	tx, _ := h.flush(session)
 	h.must(tx.Commit(h.t.Context()))
-	harness.Eventually(h.t, harness.Timeout, "the markers are written", func() error {
+	poll.Eventually(h.t, harness.Timeout, "the markers are written", func() error {
 		if state := h.describe().State; state != "CompleteCommit" {
 			return errors.New(state)
 		}

@@ -15,14 +15,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // With transactions of version 1, a request of a processor or a reactor gets no response and reaches the broker late,
 // during the same transaction, between two transactions, or during a later one (KAFKA-17754). That happens for each of
 // the session's transactional IDs. No command is lost or duplicated.
 func TestLateRequests(t *testing.T) {
-	testmode.RequireFull(t)
 	t.Run("3.9", func(t *testing.T) { lateRequests(t, containers.Kafka3()) })
 	t.Run("4 after an upgrade", func(t *testing.T) {
 		lateRequests(t, containers.Upgraded())
@@ -86,7 +85,7 @@ func lateRequests(t *testing.T, version containers.Option) {
 		t.Fatal(err)
 	}
 
-	harness.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
+	poll.Eventually(t, harness.Timeout, "everything is as ordered", func() error {
 		return validate.Everything(t.Context(), s.Target, want)
 	})
 	// Snapshots that are written without commands need a transaction that has polled nothing.

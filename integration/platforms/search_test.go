@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Elasticsearch 9 and OpenSearch are filled, searched and rebuilt.
@@ -63,7 +64,7 @@ func TestOtherSearchServers(t *testing.T) {
 
 			s.Must(t, "projection", "rebuild", "orders_search")
 			// PostgreSQL would return the same results, so only the server's statistics show who has answered.
-			harness.Eventually(t, harness.Timeout, "the new index serves searches", func() error {
+			poll.Eventually(t, harness.Timeout, "the new index serves searches", func() error {
 				if err := validate.Search(t.Context(), s.Target, want); err != nil {
 					t.Fatal(err)
 				}

@@ -18,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
@@ -25,9 +27,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -40,7 +41,6 @@ const (
 
 // The broker has deleted its local copies of all events. The results are in docs/benchmarks/growth.md.
 func TestTieredStorage(t *testing.T) {
-	testmode.RequireFull(t)
 	servers := harness.Servers{Brokers: tieredKafka(t).Brokers[0], Postgres: containers.Postgres(t).URL}
 	s := harness.NewSystem(t, servers, fmt.Sprint("CQRSFLOW_PARTITIONS=", tieredPartitions))
 
@@ -113,7 +113,7 @@ func moveToRemoteStorage(t *testing.T, s *harness.System) {
 	require.NoError(t, err)
 	require.NoError(t, altered[0].Err, altered[0].ErrMessage)
 
-	harness.Eventually(t, harness.Timeout, "all events are only in the remote storage", func() error {
+	poll.Eventually(t, harness.Timeout, "all events are only in the remote storage", func() error {
 		starts, startsErr := admin.ListLocalLogStartOffsets(ctx, topic)
 		ends, endsErr := admin.ListEndOffsets(ctx, topic)
 		if err := errors.Join(startsErr, starts.Error(), endsErr, ends.Error()); err != nil {
@@ -183,7 +183,7 @@ func awaitCount(t *testing.T, url, from string, want int) {
 	defer func() { _ = conn.Close(t.Context()) }()
 
 	tick := time.Tick(500 * time.Millisecond) // More frequent counts would slow the projection down.
-	harness.Eventually(t, tieredTimeout, from+" is complete", func() error {
+	poll.Eventually(t, tieredTimeout, from+" is complete", func() error {
 		<-tick
 		var got int
 		if err := conn.QueryRow(t.Context(), "SELECT count(*) FROM "+from).Scan(&got); err != nil {

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package random_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // database is the system's database, which its clients reach only through links. Its standby is an earlier copy of its
@@ -52,7 +55,7 @@ func (d *database) copyToStandby(ctx context.Context) error {
 	defer cut(d.links...)()
 
 	// A session that is just beginning can escape the termination.
-	return harness.Until(harness.Timeout, func() error {
+	return poll.Try(harness.Timeout, func() error {
 		return d.execute(context.WithoutCancel(ctx),
 			fmt.Sprintf(`SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '%s'`, d.name),
 			fmt.Sprintf(`CREATE DATABASE %s TEMPLATE %s`, d.standby, d.name))

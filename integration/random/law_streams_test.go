@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package random_test
 
 import (
@@ -9,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // failOneEvent makes the webhook of one account fail, and requires a delivery for another account with the same key.
@@ -44,7 +46,7 @@ func (r *run) failOneEvent(p plan) error {
 			return context.Cause(r.ctx)
 		}
 
-		if err := harness.Until(time.Minute, credit.check); err != nil {
+		if err := poll.Try(time.Minute, credit.check); err != nil {
 			return err
 		}
 	}

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package random_test
 
 import (
@@ -11,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -112,7 +115,7 @@ func (p *process) restart() {
 
 // awaitStart waits only briefly, because a fault may block the start.
 func (p *process) awaitStart() {
-	_ = harness.Until(gracePeriod, func() error {
+	_ = poll.Try(gracePeriod, func() error {
 		if current := p.running(); current != nil && !hasStarted(current) {
 			return fmt.Errorf("%s is starting", current.Name)
 		}

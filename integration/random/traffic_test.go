@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package random_test
 
 import (
@@ -15,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // open starts the processes, and funds the accounts with old deposits.
@@ -31,7 +34,7 @@ func (r *run) open() {
 
 	// An old deposit must not be in progress when a fault begins.
 	group := r.deployed().prefix + ".inbound." + bank.Inbound + ".offsets"
-	harness.Eventually(r.t, harness.Timeout, "the old deposits are done", func() error {
+	poll.Eventually(r.t, harness.Timeout, "the old deposits are done", func() error {
 		offsets, err := kadm.NewClient(r.kafka).FetchOffsets(r.ctx, group)
 		var done int64
 		offsets.Each(func(o kadm.OffsetResponse) { done += max(o.At, 0) })
@@ -41,7 +44,7 @@ func (r *run) open() {
 
 		return nil
 	})
-	require.NoError(r.t, harness.Until(harness.Timeout, func() error { return r.readStatus().checkIdle() }))
+	require.NoError(r.t, poll.Try(harness.Timeout, func() error { return r.readStatus().checkIdle() }))
 }
 
 func (r *run) transfer(s step) {

@@ -22,7 +22,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -47,7 +47,6 @@ type system struct {
 }
 
 func newSystem(t *testing.T, orders int, isPooled bool) *system {
-	testmode.RequireFull(t)
 	containers.Require(t)
 	servers := harness.Servers{
 		Brokers:  strings.Join(containers.Kafka(t).Brokers, ","),
@@ -89,7 +88,7 @@ func (s *system) connect() *pgx.Conn {
 
 // await waits until a query returns true.
 func (s *system) await(query string) {
-	harness.Eventually(s.t, timeout, query, func() error {
+	poll.Eventually(s.t, timeout, query, func() error {
 		return s.db.QueryRow(s.t.Context(), "SELECT WHERE ("+query+")").Scan()
 	})
 }
@@ -101,7 +100,7 @@ func (s *system) databaseCPU() time.Duration {
 	const query = `SELECT sum(ticks::bigint)::bigint
 		FROM (SELECT pid FROM pg_ls_dir('/proc') AS pid WHERE pid ~ '^[0-9]+$') AS processes,
 		unnest((string_to_array(pg_read_file('/proc/' || pid || '/stat', 0, 1000, true), ' '))[14:17]) AS ticks`
-	harness.Eventually(s.t, harness.Timeout, "no process ends while its CPU time is read", func() error {
+	poll.Eventually(s.t, harness.Timeout, "no process ends while its CPU time is read", func() error {
 		return s.db.QueryRow(s.t.Context(), query).Scan(&ticks)
 	})
 	return time.Duration(ticks) * tick
@@ -124,7 +123,7 @@ func (s *system) rebuild(description string) time.Duration {
 
 // awaitReady tolerates the paused consumers, unlike harness.AwaitReady.
 func awaitReady(t *testing.T, opsURL string) {
-	harness.Eventually(t, harness.Timeout, "a process becomes ready", func() error {
+	poll.Eventually(t, harness.Timeout, "a process becomes ready", func() error {
 		response, err := harness.Request(t.Context(), http.MethodGet, opsURL+"/readyz", "")
 		if err == nil && response.Status != http.StatusOK {
 			return fmt.Errorf("not ready: %s", response.Body)

@@ -26,7 +26,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -50,7 +49,6 @@ func (clearCipher) Encrypt(e *event.Envelope, _ *personal.Marks) ([]byte, []pers
 }
 
 func TestIdlePartitionForgets(t *testing.T) {
-	testmode.RequireFull(t)
 	for name, options := range map[string][]containers.Option{"Kafka 4": nil, "Kafka 3": {containers.Kafka3()}} {
 		t.Run(name, func(t *testing.T) {
 			broker := containers.Kafka(t, append(options,

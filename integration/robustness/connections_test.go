@@ -9,13 +9,12 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // PostgreSQL accepts only one connection, and rejects further connections with too_many_connections, as can happen
 // while pods are replaced. The role waits, and starts once more connections are allowed.
 func TestNoConnectionLeft(t *testing.T) {
-	testmode.RequireFull(t)
 	s := harness.OnContainers(t)
 	c, err := s.SQL(t.Context())
 	if err != nil {
@@ -37,7 +36,7 @@ func TestNoConnectionLeft(t *testing.T) {
 
 	as.User = url.UserPassword(s.Prefix, "p")
 	role := s.Serve(t, "project", "--postgres-url", as.String(), "--start-wait", "10m")
-	harness.Eventually(t, harness.Timeout, "it waits", func() error {
+	poll.Eventually(t, harness.Timeout, "it waits", func() error {
 		if !strings.Contains(role.Stderr.String(), "53300") {
 			return errors.New(role.Stderr.String())
 		}

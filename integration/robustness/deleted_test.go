@@ -13,14 +13,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // The database is replaced by an empty one, and all search indexes are deleted, while events are being processed. The
 // roles rebuild everything from the log without a restart. The test then repeats this while the system is idle, so the
 // roles must detect the loss without a new event.
 func TestStoresDeletedUnderRoles(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 3000, 100)
 	pids := map[string]int{}
 	for name, p := range b.roles {
@@ -28,7 +27,7 @@ func TestStoresDeletedUnderRoles(t *testing.T) {
 	}
 
 	b.begin()
-	harness.Eventually(t, 2*harness.Timeout, "there is something to lose", func() error {
+	poll.Eventually(t, 2*harness.Timeout, "there is something to lose", func() error {
 		n, err := b.progress.Orders(t.Context())
 		if found, serr := b.progress.Search(t.Context()); err == nil && serr == nil &&
 			min(n, found) < b.orderEvents()/4 {

@@ -13,13 +13,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // dev is killed several times during its import. Between two kills, it also starts without an import and stops
 // normally. The final result is the same as after one uninterrupted import.
 func TestDevKilledWhileImporting(t *testing.T) {
-	testmode.RequireFull(t)
 	file, want := model.CDNOW(t, cdnow, 10_000)
 	r := faults.Random(t)
 	// a lower limit than in smallTransactions, because dev has no network and is faster
@@ -31,7 +30,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 		g := d.Target(t)
 		admin := kadm.NewClient(g.Kafka(t))
 		var done int64
-		harness.Eventually(t, harness.Timeout, "the import proceeds", func() (err error) {
+		poll.Eventually(t, harness.Timeout, "the import proceeds", func() (err error) {
 			if done, err = validate.Ends(t.Context(), admin, g, "order.events", "customer.events"); err != nil {
 				return err
 			}
@@ -53,7 +52,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 
 		if i == 1 {
 			d.Start(t)
-			harness.Eventually(t, harness.Timeout, "the log is consistent", func() error {
+			poll.Eventually(t, harness.Timeout, "the log is consistent", func() error {
 				l, err := validate.ReadLog(t.Context(), d.Target(t))
 				if err != nil {
 					return err
@@ -72,7 +71,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 	g := d.Start(t, "--import", file)
 	awaitOutput := func(what string) {
 		t.Helper()
-		harness.Eventually(t, harness.Timeout, "the import ends", func() error {
+		poll.Eventually(t, harness.Timeout, "the import ends", func() error {
 			if out := d.Stdout.String(); !strings.Contains(out, what) {
 				return fmt.Errorf("the output is: %s", out)
 			}
@@ -82,7 +81,7 @@ func TestDevKilledWhileImporting(t *testing.T) {
 	}
 	// The read models can have all orders while the import still repeats their commands.
 	awaitOutput("All read models are complete")
-	harness.Eventually(t, harness.Timeout, "everything is complete", func() error {
+	poll.Eventually(t, harness.Timeout, "everything is complete", func() error {
 		return validate.Complete(t.Context(), g, want)
 	})
 	if err := validate.Everything(t.Context(), g, want); err != nil {

@@ -10,13 +10,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Clients read their own writes from the rows, the search index and the history, while each process and each store is
 // killed and the read models are rebuilt. A client may have to repeat a query, but never gets a stale response.
 func TestOwnWritesAreRead(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 100, math.MaxInt32)
 	stopped := make(chan struct{})
 	stop := sync.OnceFunc(func() { close(stopped) })
@@ -29,7 +28,7 @@ func TestOwnWritesAreRead(t *testing.T) {
 	goesOn := func(when string) {
 		t.Helper()
 		n := b.web.Acknowledged() + 150 // five orders of each client
-		harness.Eventually(t, harness.Timeout, "clients write and read "+when, func() error {
+		poll.Eventually(t, harness.Timeout, "clients write and read "+when, func() error {
 			return b.web.AtLeast(n)
 		})
 		t.Logf("%s: %d commands, %d repeated requests", when, b.web.Acknowledged(), b.web.Repeated())

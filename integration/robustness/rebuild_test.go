@@ -12,14 +12,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // All read models are rebuilt while commands and queries arrive. A projecting process and the command that waits
 // for the rebuild are killed in the middle. Running the command again continues the same rebuild. Readers never see
 // fewer rows than before, and everything is counted once.
 func TestRebuildUnderLoad(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 15_000, 100)
 	ctx := t.Context()
 	// With a second projecting process, partitions move when the first is killed.
@@ -39,7 +38,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 		return n
 	}
 	b.begin()
-	harness.Eventually(t, 2*harness.Timeout, "there is something to rebuild", func() error {
+	poll.Eventually(t, 2*harness.Timeout, "there is something to rebuild", func() error {
 		if n := number(`SELECT coalesce(sum(version), 0)::bigint FROM orders`); n < b.orderEvents()/2 {
 			return fmt.Errorf("%d of %d events", n, b.orderEvents())
 		}
@@ -60,7 +59,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 
 	first := harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
 	const building = `SELECT count(*) FROM versions WHERE state = 'building' AND consumer = 'orders'`
-	harness.Eventually(t, harness.Timeout, "the new version is being filled", func() error {
+	poll.Eventually(t, harness.Timeout, "the new version is being filled", func() error {
 		if !first.Running() && metBrokerFault(first.Stderr.String()) {
 			first = harness.Start(t, "rebuild", b.Settings, "projection", "rebuild", "--all")
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // loadedSystem is a system on real servers under load, from an import and from traffic over HTTP.
@@ -129,7 +129,7 @@ func metBrokerFault(stderr string) bool {
 // mustDespiteBrokerFaults is like Must, but repeats a subcommand that has met a broker fault.
 func (b *loadedSystem) mustDespiteBrokerFaults(args ...string) (result harness.Result) {
 	b.t.Helper()
-	harness.Eventually(b.t, harness.Timeout, "Kafka is available for the subcommand", func() error {
+	poll.Eventually(b.t, harness.Timeout, "Kafka is available for the subcommand", func() error {
 		result = b.CLI(b.t, args...)
 		if result.Code != 0 && metBrokerFault(result.Stderr) {
 			return errors.New(result.Stderr)
@@ -179,7 +179,7 @@ func (b *loadedSystem) finish() {
 // compare waits until the read models are complete, and compares them and the log with the expected orders.
 func (b *loadedSystem) compare() {
 	b.t.Helper()
-	harness.Eventually(b.t, 2*harness.Timeout, "everything completes", func() error {
+	poll.Eventually(b.t, 2*harness.Timeout, "everything completes", func() error {
 		return validate.Complete(b.t.Context(), b.Target, b.want)
 	})
 	if err := validate.Everything(b.t.Context(), b.Target, b.want); err != nil {
@@ -195,7 +195,6 @@ var smallTransactions = []string{"--processor-batch-records", "500"}
 
 // Each role is killed and restarted at random moments of its work.
 func TestRolesKilled(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 10_000, 100, smallTransactions...)
 	b.begin()
 	r := faults.Random(t)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // startSecondProcessor starts a second command processor.
@@ -48,13 +48,12 @@ func restored(t *testing.T, r *harness.Role) (n int) {
 func (b *loadedSystem) beginAndAwaitOrders() {
 	b.t.Helper()
 	b.begin()
-	harness.Eventually(b.t, harness.Timeout, "orders are placed", func() error { return b.web.AtLeast(10) })
+	poll.Eventually(b.t, harness.Timeout, "orders are placed", func() error { return b.web.AtLeast(10) })
 }
 
 // During a rolling update under load, every process finishes its current work on SIGTERM and exits with code 0. A new
 // process replaces it.
 func TestRollingUpdate(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 10_000, 100, "--processor-instance", "first")
 	first := b.roles["command"]
 	second := b.startSecondProcessor()
@@ -84,10 +83,9 @@ func TestRollingUpdate(t *testing.T) {
 // A processor is killed and not restarted. The other processor takes over its partitions and all their pending
 // commands.
 func TestTakeover(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 10_000, 100, "--processor-instance", "first")
 	second := b.startSecondProcessor()
-	harness.Eventually(t, harness.Timeout, "the second has partitions", func() error {
+	poll.Eventually(t, harness.Timeout, "the second has partitions", func() error {
 		if restored(t, second) == 0 {
 			return fmt.Errorf("none")
 		}

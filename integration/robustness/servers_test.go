@@ -11,14 +11,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Servers fail under load. Elasticsearch is paused the whole time. The broker is restarted during the import.
 // PostgreSQL is killed while rows are written, and restarted only after every command has a response. No cqrsflow
 // process exits, nothing is lost, and all read models catch up.
 func TestServersFail(t *testing.T) {
-	testmode.RequireFull(t)
 	b := newLoadedSystem(t, 10_000, 100, smallTransactions...)
 	b.spares = true
 	r := faults.Random(t)
@@ -35,7 +34,7 @@ func TestServersFail(t *testing.T) {
 	// reach waits until a share of the events is processed, and fails the test if all of them are.
 	reach := func(what string, share float64, done func() (int64, error)) (n int64) {
 		t.Helper()
-		harness.Eventually(t, 2*harness.Timeout, what+" proceeds", func() (err error) {
+		poll.Eventually(t, 2*harness.Timeout, what+" proceeds", func() (err error) {
 			if n, err = done(); err == nil && float64(n) < share*float64(total) {
 				err = fmt.Errorf("%d of %d", n, total)
 			}
@@ -76,7 +75,7 @@ func TestServersFail(t *testing.T) {
 	}
 
 	t.Log("PostgreSQL is back")
-	harness.Eventually(t, 2*harness.Timeout, "SQL completes without Elasticsearch", func() error {
+	poll.Eventually(t, 2*harness.Timeout, "SQL completes without Elasticsearch", func() error {
 		n, err := b.progress.Orders(ctx)
 		if err == nil && n < total {
 			err = fmt.Errorf("%d of %d", n, total)

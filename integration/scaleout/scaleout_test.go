@@ -19,6 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -121,7 +122,7 @@ func (c *cluster) decideBacklog(b *testing.B, commands int) {
 
 	require.NoError(b, c.kafka.ProduceSync(b.Context(), records...).FirstErr())
 	c.sent += commands
-	harness.Eventually(b, 5*time.Minute, "the backlog is decided", func() error {
+	poll.Eventually(b, 5*time.Minute, "the backlog is decided", func() error {
 		offsets, err := kadm.NewClient(c.kafka).FetchOffsets(b.Context(), topology.ProcessorGroup(c.Prefix))
 		left := int64(c.sent)
 		offsets.Each(func(offset kadm.OffsetResponse) { left -= offset.At })
@@ -154,7 +155,7 @@ var acceptedMetric = regexp.MustCompile(`cqrsflow_command_outcomes_total\{.*kind
 // work returns the work of each process. It fails unless all commands were accepted.
 func (c *cluster) work(b *testing.B) []work {
 	all := make([]work, len(c.processors))
-	harness.Eventually(b, harness.Timeout, "all commands are accepted", func() error {
+	poll.Eventually(b, harness.Timeout, "all commands are accepted", func() error {
 		accepted := 0
 		for i, processor := range c.processors {
 			all[i].Usage = harness.UsageOf(b, processor.PID())

@@ -1,3 +1,5 @@
+//go:build full
+
 // Package school_test runs the sample school on real servers, with many callers, while its processors are killed and
 // frozen.
 package school_test
@@ -26,7 +28,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -109,7 +111,6 @@ func (r *run) credit(tenant string) (wallets, sum int) {
 }
 
 func TestRulesHoldUnderFaults(t *testing.T) {
-	testmode.RequireFull(t)
 	containers.Require(t)
 	r := &run{
 		t:     t,
@@ -145,7 +146,7 @@ func TestRulesHoldUnderFaults(t *testing.T) {
 
 	work.Wait()
 	for _, tenant := range r.tenants {
-		harness.Eventually(t, harness.Timeout, "the wallets are listed", func() error {
+		poll.Eventually(t, harness.Timeout, "the wallets are listed", func() error {
 			if n, _ := r.credit(tenant); n != students {
 				return fmt.Errorf("%d of %d", n, students)
 			}

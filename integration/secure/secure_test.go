@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -21,7 +21,6 @@ func TestMain(m *testing.M) {
 // Everything works with TLS, client certificates and each SASL mechanism on Kafka, and with TLS on PostgreSQL and
 // Elasticsearch. If a server rejects the connection, the error names the setting to check.
 func TestServersThatWantTLSAndALogin(t *testing.T) {
-	testmode.RequireFull(t)
 	ca := harness.NewAuthority(t)
 	stranger := harness.NewAuthority(t)
 	broker, sql := kafka(t, ca), postgres(t, ca)
@@ -144,7 +143,7 @@ func TestServersThatWantTLSAndALogin(t *testing.T) {
 			stderr := ""
 			if strings.HasPrefix(name, "Elasticsearch") { // the role starts without it
 				p := harness.Start(t, "serve", c.settings, serve...)
-				harness.Eventually(t, harness.Timeout, "the role starts without search", func() error {
+				poll.Eventually(t, harness.Timeout, "the role starts without search", func() error {
 					stderr = p.Stderr.String()
 					if !strings.Contains(stderr, "cannot update version") {
 						return errors.New(stderr)

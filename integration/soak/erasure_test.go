@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package soak_test
 
 import (
@@ -12,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // eraseStudent erases the next student, who keeps sending commands. The name must be gone when the receipt is complete.
@@ -24,7 +27,7 @@ func (s *soak) eraseStudent(t *testing.T) {
 	}
 
 	s.erased = append(s.erased, student)
-	harness.Eventually(t, harness.Timeout, "the erasure is complete", func() error {
+	poll.Eventually(t, harness.Timeout, "the erasure is complete", func() error {
 		result := s.CLI(t, "personal-data", "erase", student.id, "--tenant", student.tenant, "--yes", "--json")
 		var receipt struct{ Status string }
 		if json.Unmarshal([]byte(result.Stdout), &receipt) != nil || receipt.Status != "complete" {

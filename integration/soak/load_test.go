@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package soak_test
 
 import (
@@ -17,6 +19,7 @@ import (
 
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -64,7 +67,7 @@ func (l *load) openSchools() {
 	for _, tenant := range l.system.tenants {
 		for n := range studentsPerTenant {
 			wallet := stream{tenant, "wallet", fmt.Sprint("s", n)}
-			harness.Eventually(l.t, harness.Timeout, "the subscriber opens "+wallet.String(), func() error {
+			poll.Eventually(l.t, harness.Timeout, "the subscriber opens "+wallet.String(), func() error {
 				resp, _, err := l.retry(ctx, http.MethodGet, wallet.path(), "", "Cqrs-Tenant: "+tenant)
 				if err == nil && resp.Status != http.StatusOK {
 					return fmt.Errorf("%s", resp)
@@ -139,7 +142,7 @@ func (l *load) awaitProgress() {
 	})
 
 	now := time.Now()
-	harness.Eventually(l.t, harness.Timeout, "all earlier commands get responses", func() error {
+	poll.Eventually(l.t, harness.Timeout, "all earlier commands get responses", func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for key, c := range l.waiting {

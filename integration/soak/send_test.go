@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package soak_test
 
 import (
@@ -17,6 +19,7 @@ import (
 
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const (
@@ -136,7 +139,7 @@ func (l *load) retry(
 	headers ...string,
 ) (resp harness.Response, attempts int, err error) {
 	first := int(l.requests.Add(1))
-	err = harness.Until(callTimeout, func() (err error) {
+	err = poll.Try(callTimeout, func() (err error) {
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 // Package soak_test runs the sample school for half an hour, in two processes on three brokers, under steady load and
 // with faults. An independent model then checks the log, the rows and the outbound topic. docs/benchmarks/soak.md
 // describes the test.
@@ -23,6 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -128,7 +131,7 @@ func (s *soak) checkResults(t *testing.T, rosters []*liveRoster) {
 // waits in an inbound topic.
 func settle(t *testing.T, check func() error) {
 	t.Helper()
-	harness.Eventually(t, 6*time.Minute, "the system settles", check)
+	poll.Eventually(t, 6*time.Minute, "the system settles", check)
 }
 
 func formatCounts(counts map[string]int) string {

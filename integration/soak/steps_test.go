@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package soak_test
 
 import (
@@ -9,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // step is a fault or an operator's task. It runs under load, and ends its fault before it returns.
@@ -116,7 +119,7 @@ func (s *soak) rollingUpdate(t *testing.T) {
 	defer conn.Close(t.Context())
 
 	var retired int
-	harness.Eventually(t, harness.Timeout, "the first version of the roster is retired", func() error {
+	poll.Eventually(t, harness.Timeout, "the first version of the roster is retired", func() error {
 		const sql = `SELECT version FROM versions WHERE consumer = 'roster' AND state = 'retired'`
 		return conn.QueryRow(t.Context(), sql).Scan(&retired)
 	})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package soak_test
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -146,7 +149,7 @@ func (p *process) start(t *testing.T, release string) {
 // takes minutes on a busy machine.
 func (p *process) awaitReady(t *testing.T) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, p.name+" becomes ready", func() error {
+	poll.Eventually(t, harness.Timeout, p.name+" becomes ready", func() error {
 		require.True(t, p.Running(), "%s has ended", p.name)
 		return p.checkReady(t.Context(), "schedule/fees")
 	})

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testprogram"
 )
 
@@ -26,7 +25,6 @@ const (
 
 // Two processors with separate data directories follow each other's partitions, as the pods of the chart do.
 func TestWarmStores(t *testing.T) {
-	testmode.RequireFull(t)
 	s := open(t, configuredEvents(t), "--processor-follow")
 	s.perSecond = 50
 	s.warmUp()

@@ -2,7 +2,7 @@
 
 // Package takeover_test measures how long callers wait while one of two command processors dies, freezes or restarts:
 //
-//	CQRSFLOW_FULL=1 go test -tags full ./integration/takeover -v
+//	go test -tags full ./integration/takeover -v
 //
 // CQRSFLOW_EVENTS sets how many events the log has before that. Then the test waits until the processors have written
 // snapshots, as they would have while the log grew.
@@ -34,7 +34,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -126,7 +126,7 @@ func (s *shop) begin() *traffic {
 func (f *traffic) continueFor(seconds int64) {
 	f.t.Helper()
 	until := f.rounds.Load() + seconds*f.perSecond
-	harness.Eventually(f.t, harness.Timeout+time.Duration(seconds)*time.Second, "the traffic goes on", func() error {
+	poll.Eventually(f.t, harness.Timeout+time.Duration(seconds)*time.Second, "the traffic goes on", func() error {
 		if n := f.rounds.Load(); n < until {
 			return fmt.Errorf("%d of %d rounds", n, until)
 		}
@@ -140,7 +140,7 @@ func (f *traffic) end() (took []time.Duration) {
 	f.t.Helper()
 	f.stop()
 	f.sender.Wait()
-	harness.Eventually(f.t, harness.Timeout, "every command has an outcome", func() error {
+	poll.Eventually(f.t, harness.Timeout, "every command has an outcome", func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		took = f.took
@@ -205,7 +205,7 @@ func (s *shop) warmUp() {
 		s.place(s.t.Context(), int32(n%harness.Partitions), func(time.Duration) { completed.Add(1) })
 	}
 
-	harness.Eventually(s.t, harness.Timeout, "the orders are placed", func() error {
+	poll.Eventually(s.t, harness.Timeout, "the orders are placed", func() error {
 		if n := completed.Load(); n < orders {
 			return fmt.Errorf("%d of %d", n, orders)
 		}
@@ -257,7 +257,7 @@ func open(t *testing.T, events int, flags ...string) *shop {
 func (s *shop) awaitReady() {
 	s.t.Helper()
 	for _, r := range s.processors {
-		harness.Eventually(s.t, 10*harness.Timeout, "the processor is ready", func() error {
+		poll.Eventually(s.t, 10*harness.Timeout, "the processor is ready", func() error {
 			response, err := harness.Request(s.t.Context(), http.MethodGet, r.Ops+"/readyz", "")
 			if err == nil && response.Status != http.StatusOK {
 				err = errors.New(response.String())
@@ -287,7 +287,6 @@ func configuredEvents(t *testing.T) int {
 
 // The processors are killed, frozen and restarted at random, for minutes. Nothing is lost, repeated or reordered.
 func TestFaultsAtRandom(t *testing.T) {
-	testmode.RequireFull(t)
 	s := open(t, 0, "--data", t.TempDir())
 	r, f := faults.Random(t), s.begin()
 	for ended := time.After(10 * time.Minute); ; {
@@ -322,7 +321,7 @@ func TestFaultsAtRandom(t *testing.T) {
 			s.signal(p, syscall.SIGCONT)
 		default:
 			// A process that is stopped before it has started ends with an error.
-			harness.Eventually(t, harness.Timeout, p.Name+" has started", func() error {
+			poll.Eventually(t, harness.Timeout, p.Name+" has started", func() error {
 				a, err := harness.Request(t.Context(), http.MethodGet, p.Ops+"/startupz", "")
 				if err == nil && a.Status != http.StatusOK {
 					err = errors.New(a.String())
@@ -341,7 +340,6 @@ func TestFaultsAtRandom(t *testing.T) {
 
 // The processors share their data directory, as on one host.
 func TestSlowestAnswer(t *testing.T) {
-	testmode.RequireFull(t)
 	events := configuredEvents(t)
 	restart := 500 * time.Millisecond
 	frozen := int64(15)

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package topics_test
 
 import (
@@ -24,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -272,7 +275,7 @@ func (o *otherTeam) published() (records publicRecords) {
 // awaitOutbound waits until the outbound topic has published all events.
 func (s *system) awaitOutbound() {
 	began := time.Now()
-	harness.Eventually(s.t, longTimeout, "the outbound topic has caught up", func() error {
+	poll.Eventually(s.t, longTimeout, "the outbound topic has caught up", func() error {
 		return harness.Target{API: s.processes[0].api}.Get(s.t.Context(), "/v1/pipeline", func(body []byte) error {
 			var status pipelineapi.PipelineStatus
 			if err := json.Unmarshal(body, &status); err != nil {

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 // Package topics_test runs inbound and outbound topics end to end, with the program in the folder purses.
 package topics_test
 
@@ -20,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -86,7 +89,7 @@ func (o *otherTeam) create(topics ...string) {
 func (o *otherTeam) grow(topic string, partitions int) {
 	responses, err := kadm.NewClient(o.producer).UpdatePartitions(o.t.Context(), partitions, o.prefix+topic)
 	o.must(errors.Join(err, responses.Error()))
-	harness.Eventually(o.t, harness.Timeout, "the new partitions", func() error {
+	poll.Eventually(o.t, harness.Timeout, "the new partitions", func() error {
 		o.reconnect()
 		ends, err := kadm.NewClient(o.producer).ListEndOffsets(o.t.Context(), o.prefix+topic)
 		if len(ends[o.prefix+topic]) != partitions {
@@ -153,7 +156,7 @@ func (s *system) serve(roles string) *process {
 	p.start = func() {
 		p.Process = harness.Start(s.t, p.name, s.Settings, args...)
 		// Unlike harness.AwaitReady, this accepts a process that is ready without an optional part.
-		harness.Eventually(s.t, harness.Timeout, p.name+" becomes ready", func() error {
+		poll.Eventually(s.t, harness.Timeout, p.name+" becomes ready", func() error {
 			return harness.Target{API: p.ops}.Get(s.t.Context(), "/readyz", func([]byte) error { return nil })
 		})
 	}
@@ -183,7 +186,7 @@ func (s *system) await(
 	condition func(pipelineapi.Consumer) bool,
 ) (status pipelineapi.Consumer) {
 	s.t.Helper()
-	harness.Eventually(s.t, longTimeout, inbound+": "+description, func() (err error) {
+	poll.Eventually(s.t, longTimeout, inbound+": "+description, func() (err error) {
 		status, err = s.status(inbound)
 		if err == nil && !condition(status) {
 			return fmt.Errorf("got %+v with %+v", status, *status.Inbound)

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package topics_test
 
 import (
@@ -10,13 +12,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
 // awaitOutput repeats a subcommand until it prints a text. Runs of spaces count as one.
 func awaitOutput(t *testing.T, target harness.Target, text string, args ...string) {
 	t.Helper()
-	harness.Eventually(t, harness.Timeout, strings.Join(args, " ")+" prints "+text, func() error {
+	poll.Eventually(t, harness.Timeout, strings.Join(args, " ")+" prints "+text, func() error {
 		result := target.CLI(t, args...)
 		if !strings.Contains(strings.Join(strings.Fields(result.Stdout+result.Stderr), " "), text) {
 			return errors.New(result.String())

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package topics_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -47,7 +50,7 @@ func (s *system) awaitOffsets(want int64) {
 	defer conn.Close(s.t.Context())
 
 	query := `SELECT sum(next) FROM ` + s.Prefix + `_inbound.inbounds, unnest(offsets) AS next WHERE name = 'credits'`
-	harness.Eventually(s.t, longTimeout, "all records are read", func() error {
+	poll.Eventually(s.t, longTimeout, "all records are read", func() error {
 		var got int64
 		if err := conn.QueryRow(s.t.Context(), query).Scan(&got); err != nil || got >= want {
 			return err

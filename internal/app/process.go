@@ -23,7 +23,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
 	"github.com/cqrsflow/cqrsflow/internal/app/monitor"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/app/supervisor"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
@@ -130,7 +129,7 @@ type Process struct {
 	// consumers contains the consumers of all kinds. The start steps fill it in.
 	consumers *consumeradmin.Admin
 	// supervisor pauses the consumers that this process runs. It is nil if no role has consumers.
-	supervisor *supervisor.Supervisor
+	supervisor *supervisor
 
 	admin *kadm.Client
 	// self identifies this process in its consumer groups.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/app/supervisor"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 )
 
@@ -52,7 +51,7 @@ func (p *Process) RunConsumer(c Running) {
 
 	ready := func() (bool, string) {
 		if gate.IsPaused() {
-			return false, supervisor.ErrPaused.Error()
+			return false, errPaused.Error()
 		}
 		if c.Ready != nil {
 			return c.Ready()
@@ -70,7 +69,7 @@ func (p *Process) RunConsumer(c Running) {
 }
 
 // PauseCheck returns the function with which an engine confirms that a consumer is not paused, whenever it takes over
-// work. See supervisor.Supervisor.CheckPause.
+// work. See supervisor.CheckPause.
 func (p *Process) PauseCheck(consumer string) func(context.Context) error {
 	return func(ctx context.Context) error { return p.supervisor.CheckPause(ctx, consumer) }
 }
@@ -81,7 +80,7 @@ func (p *Process) superviseConsumers(ctx context.Context) (err error) {
 		return err
 	}
 
-	if p.supervisor, err = supervisor.New(ctx, p.consumers.States, p.Log); err != nil {
+	if p.supervisor, err = newSupervisor(ctx, p.consumers.States, p.Log); err != nil {
 		return err
 	}
 

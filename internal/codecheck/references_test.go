@@ -34,7 +34,7 @@ var externalNames = []string{
 	"minAddress", "TestPay", "TestOpenOrders",
 }
 
-// typeAlongPages name files and code that the reader creates. The tests in integration/tutorial check these pages.
+// typeAlongPages name files and code that the reader creates. The tests in integration/guides check these pages.
 var typeAlongPages = []string{
 	"docs/tutorial/first-aggregate.md", "docs/tutorial/transactions.md", "docs/tutorial/policies.md",
 	"docs/tutorial/payments.md", "docs/tutorial/refunds.md", "docs/tutorial/queries.md", "docs/tutorial/testing.md",

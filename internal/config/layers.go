@@ -89,7 +89,7 @@ func (s *Schema) readFlags(flags map[string]string) *layer {
 // otherEnv are variables that start with EnvPrefix but are not settings. CONFIG names the YAML file; the others belong
 // to the tests.
 var otherEnv = []string{
-	"CONFIG", "INTEGRATION", "FULL", "SERVERS", "KAFKA_IMAGE", "POSTGRES_IMAGE", "ELASTICSEARCH_IMAGE",
+	"CONFIG", "INTEGRATION", "SERVERS", "KAFKA_IMAGE", "POSTGRES_IMAGE", "ELASTICSEARCH_IMAGE",
 }
 
 // serviceLinks matches the variables that Kubernetes and Docker add to every container next to a service named cqrsflow

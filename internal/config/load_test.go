@@ -296,7 +296,6 @@ func TestErrors(t *testing.T) {
 func TestVariablesOfOthers(t *testing.T) {
 	environ := []string{
 		"CQRSFLOW_INTEGRATION=require",
-		"CQRSFLOW_FULL=1",
 		"CQRSFLOW_KAFKA_IMAGE=x",
 		// Set by Kubernetes next to services named cqrsflow and cqrsflow-gateway.
 		"CQRSFLOW_SERVICE_HOST=10.0.0.1",

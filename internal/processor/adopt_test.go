@@ -12,13 +12,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // awaitMarker waits until a snapshot round has covered a number of events.
 func (l *testEnv) awaitMarker(events int) {
-	logtest.Until(l.t, "the round is complete", func() bool {
+	poll.Until(l.t, "the round is complete", func() bool {
 		return slices.ContainsFunc(l.committedRecords(accountTopics.Snapshots), func(r *kgo.Record) bool {
 			var marker cqrsflowv1.CheckpointMarker
 			isMarker := string(r.Key) == markerKey && proto.Unmarshal(r.Value, &marker) == nil

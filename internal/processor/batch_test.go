@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // A transaction that is too large for the broker, or takes too long, is retried with half of the commands. So a backlog
@@ -107,7 +108,7 @@ func TestASecondRevocationDuringATransaction(t *testing.T) {
 		return p
 	}
 	first := member("first")
-	await(t, "the first member serves all partitions", func() bool { return served(first) == 3 })
+	poll.Until(t, "the first member serves all partitions", func() bool { return served(first) == 3 })
 	pub := l.publisher()
 	done := make(chan struct{})
 	go func() {
@@ -116,12 +117,12 @@ func TestASecondRevocationDuringATransaction(t *testing.T) {
 	}()
 	<-held
 	second := member("second")
-	await(t, "the second member serves a partition", func() bool { return served(second) == 1 })
+	poll.Until(t, "the second member serves a partition", func() bool { return served(second) == 1 })
 	third := member("third")
-	await(t, "the third member serves a partition", func() bool { return served(third) == 1 })
+	poll.Until(t, "the third member serves a partition", func() bool { return served(third) == 1 })
 	close(free)
 	<-done
-	await(t, "the first member has released its lost partitions", func() bool {
+	poll.Until(t, "the first member has released its lost partitions", func() bool {
 		parts, _, _ := first.Status()
 		return len(parts) == 1
 	})
@@ -148,19 +149,4 @@ func served(p *Processor) (n int) {
 	}
 
 	return n
-}
-
-// await polls until ok returns true, and fails the test after 30 seconds.
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(30 * time.Second)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -46,7 +46,7 @@ func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
 			defer client.Close()
 			require.NoError(t, client.ProduceSync(t.Context(), copied).FirstErr())
 
-			logtest.Until(t, "the copy is decided", func() bool {
+			poll.Until(t, "the copy is decided", func() bool {
 				return len(e.committedRecords(accountTopics.Outcomes)) == 2
 			})
 			require.Empty(t, e.deadLetters())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // fillableDisk is a file system that can run out of space.
@@ -41,7 +42,7 @@ func (d *fillableDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // awaitLeft waits until a processor has no partitions, for the given reason.
 func awaitLeft(t *testing.T, p *Processor, reason error) {
 	t.Helper()
-	logtest.Until(t, "the processor has left the group", func() bool {
+	poll.Until(t, "the processor has left the group", func() bool {
 		partitions, joined, err := p.Status()
 		return len(partitions) == 0 && !joined && errors.Is(err, reason)
 	})

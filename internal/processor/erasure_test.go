@@ -22,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -84,7 +84,7 @@ func (e *erasureEnv) send(stream string, body proto.Message) *hotelv1.Guest {
 // awaitSnapshot waits until the latest record with a key in the snapshots topic satisfies the condition.
 func (e *erasureEnv) awaitSnapshot(key, description string, condition func(*kgo.Record) bool) {
 	e.t.Helper()
-	logtest.Until(e.t, description, func() bool {
+	poll.Until(e.t, description, func() bool {
 		for _, r := range slices.Backward(e.committedRecords(accountTopics.Snapshots)) {
 			if string(r.Key) == key {
 				return condition(r)
@@ -106,7 +106,7 @@ func (e *erasureEnv) awaitState(text string, contained bool) {
 // awaitGone waits until no file in dir contains the text.
 func (e *erasureEnv) awaitGone(dir, text string) {
 	e.t.Helper()
-	logtest.Until(e.t, "no file contains the name", func() bool { return !filesContain(dir, text) })
+	poll.Until(e.t, "no file contains the name", func() bool { return !filesContain(dir, text) })
 }
 
 // filesContain reports whether a file in dir contains a text. Only random texts survive Pebble's compression.

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -99,7 +100,7 @@ func TestCommitWithoutACoordinator(t *testing.T) {
 		defer close(done)
 		l.sendDeposits(p, "storm", 5)
 	}()
-	await(t, "the status reports that the transaction does not end", func() bool {
+	poll.Until(t, "the status reports that the transaction does not end", func() bool {
 		_, _, why := proc.Status()
 		return why != nil && strings.Contains(why.Error(), "end a transaction")
 	})

@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -59,7 +59,7 @@ func (l *testEnv) manualFollower(change ...func(*Config)) manualFollower {
 func (f manualFollower) currentCut() (current *cut) {
 	info, err := f.p.describe(f.t.Context(), f.typ)
 	require.NoError(f.t, err)
-	logtest.Until(f.t, "no transaction is open", func() bool {
+	poll.Until(f.t, "no transaction is open", func() bool {
 		current, err = f.p.observe(f.t.Context()).cutOf(f.topics, 0)
 		return err == nil && !current.endsAtCommitted
 	})
@@ -209,7 +209,7 @@ func TestErasureLeavesAFollowedStore(t *testing.T) {
 		name = rand.Text()
 		env.send("a", &hotelv1.Register{Name: name})
 		f.catchUp()
-		logtest.Until(t, "the first purge has written the name", func() bool { return filesContain(f.part.dir, name) })
+		poll.Until(t, "the first purge has written the name", func() bool { return filesContain(f.part.dir, name) })
 		return env, f, name
 	}
 
@@ -268,7 +268,7 @@ func TestAColdProcessStaysOutOfTheGroup(t *testing.T) {
 
 			groupChecks, unblock := l.blockReads()
 			cold, _ := l.startProcessor(l.following("cold"))
-			logtest.Until(t, "the process waits", func() bool { return groupChecks.Load() > 3 })
+			poll.Until(t, "the process waits", func() bool { return groupChecks.Load() > 3 })
 			assert.False(t, hasJoined(cold))
 			assert.True(t, cold.IsWarmingUp())
 			assert.Equal(t, []FollowedStore{{Aggregate: "account", Lag: 2}}, cold.FollowedStores())
@@ -278,10 +278,10 @@ func TestAColdProcessStaysOutOfTheGroup(t *testing.T) {
 			} else {
 				stopOwner()
 				checks := groupChecks.Load()
-				logtest.Until(t, "the owner has time to return", func() bool { return groupChecks.Load() > checks+3 })
+				poll.Until(t, "the owner has time to return", func() bool { return groupChecks.Load() > checks+3 })
 			}
 
-			logtest.Until(t, "the process joins", func() bool { return hasJoined(cold) })
+			poll.Until(t, "the process joins", func() bool { return hasJoined(cold) })
 			unblock()
 			stopOwner()
 			assert.EqualValues(t, 2, state(t, l.do(commands, command("a", "deposit"), amount(1))).Balance)
@@ -295,7 +295,7 @@ func TestAProcessDoesNotWaitForItsDeadPredecessor(t *testing.T) {
 		id := deadmembers.New("", "follower", "127.0.0.1:1").ClientID()
 		cfg.Kafka = append(slices.Clone(cfg.Kafka), kgo.ClientID(id))
 	})
-	logtest.Until(t, "the predecessor is a member", func() bool { return hasJoined(predecessor) })
+	poll.Until(t, "the predecessor is a member", func() bool { return hasJoined(predecessor) })
 	assert.True(t, newStandby(l.manualFollower().p).isAlone(t.Context()))
 }
 
@@ -319,7 +319,7 @@ func TestRollingUpdatesWithFollowers(t *testing.T) {
 		stops[i%2]()
 		var p *Processor
 		p, stops[i%2] = l.startProcessor(configs[i%2], twoWorkers, frequentRounds)
-		logtest.Until(t, "the new process owns its share", func() bool {
+		poll.Until(t, "the new process owns its share", func() bool {
 			send()
 			owned, _, _ := p.Status()
 			return len(owned) >= partitions/2

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -105,7 +106,7 @@ func TestRemovedRunningMemberCannotCommit(t *testing.T) {
 func TestMissingMember(t *testing.T) {
 	l := newTestEnv(t, 2)
 	first, _ := l.startProcessor(longSession)
-	await(t, "the processor serves all partitions", func() bool { return served(first) == 2 })
+	poll.Until(t, "the processor serves all partitions", func() bool { return served(first) == 2 })
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
 	assigned := make(chan struct{})
@@ -117,7 +118,7 @@ func TestMissingMember(t *testing.T) {
 		}))
 	defer dead.Close()
 	<-assigned
-	await(t, "the members share the partitions", func() bool { return served(first) == 1 })
+	poll.Until(t, "the members share the partitions", func() bool { return served(first) == 1 })
 	mine, _, _ := first.Status()
 	kill()
 	l.startProcessor(longSession, secondProcess(l))
@@ -147,7 +148,7 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 		return nil, nil, false
 	})
 	p, stop := l.startProcessor(longSession)
-	await(t, "the processor serves all partitions", func() bool { return served(p) == 3 })
+	poll.Until(t, "the processor serves all partitions", func() bool { return served(p) == 3 })
 	cl, err := kgo.NewClient(l.kafka...)
 	if err != nil {
 		t.Fatal(err)
@@ -177,12 +178,12 @@ func TestEndWhileTheGroupWaits(t *testing.T) {
 	defer deaf.Close()
 	defer kill() // before closing them, or they would wait for each other
 	<-assigned
-	await(t, "the members share the partitions", func() bool { return served(p) == 2 })
+	poll.Until(t, "the members share the partitions", func() bool { return served(p) == 2 })
 	before := joins.Load()
 	other := l.member(ctx, p)
 	defer other.Close()
 	defer kill()
-	await(t, "the processor waits for the group", func() bool { return joins.Load() > before })
+	poll.Until(t, "the processor waits for the group", func() bool { return joins.Load() > before })
 	pub := l.publisher()
 	for n := range 10 { // these commands cannot be committed
 		if _, err := pub.Publish(t.Context(), command(fmt.Sprint("s", n), "deposit"), "account", record.JSON,

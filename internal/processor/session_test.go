@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Heartbeats must be more frequent than the session timeout, however short it is. The Kafka client rejects any other
@@ -40,13 +41,13 @@ func TestStatusFollowsTheMembership(t *testing.T) {
 		return resp, nil, denied.Load()
 	})
 	proc, _ := l.startProcessor(func(c *Config) { c.Workers, c.Logger = 1, quiet })
-	await(t, "the status reports why the worker cannot join", func() bool {
+	poll.Until(t, "the status reports why the worker cannot join", func() bool {
 		_, joined, why := proc.Status()
 		return !joined && errors.Is(why, kerr.GroupAuthorizationFailed)
 	})
 
 	denied.Store(false)
-	await(t, "the worker joins", func() bool {
+	poll.Until(t, "the worker joins", func() bool {
 		_, joined, _ := proc.Status()
 		return joined
 	})

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/experiment"
@@ -78,7 +78,7 @@ func TestUnitsOfTenantsAreMeasured(t *testing.T) {
 	post("", "experiments/trial/define", `{"plan": {"unit": "customer", "aggregate": "order", "control": "v1",
 		"candidate": "v2", "primary": {"name": "rating", "kind": "mean"}}}`)
 	post("", "experiments/trial/start", "")
-	logtest.Until(t, "the API assigns units", func() bool {
+	poll.Until(t, "the API assigns units", func() bool {
 		shown := serve(http.MethodGet, "", "experiments/trial/assignment?unit=acme/ada", "")
 		return strings.Contains(shown.Body.String(), `"assigned":true`)
 	})

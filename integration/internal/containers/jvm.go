@@ -11,7 +11,7 @@ import (
 func jitOptions() string {
 	bench := flag.Lookup("test.bench")
 	benchmarking := bench != nil && bench.Value.String() != ""
-	if testmode.Full() || benchmarking {
+	if testmode.Full || benchmarking {
 		return ""
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // BrokerFault is one way for a broker to fail (Begin) and to recover (End).
@@ -85,7 +86,7 @@ func awaitPartitions(ctx context.Context, broker string, wanted func(partition) 
 		return err
 	}
 	defer cl.Close()
-	return harness.Until(harness.Timeout, func() error {
+	return poll.Try(harness.Timeout, func() error {
 		// Send the request to the seed broker, because the client might choose the failed broker.
 		all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, cl.SeedBrokers()[0])
 		if err != nil {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // servedPartitions matches the number of partitions in the response of a command processor's /readyz.
@@ -14,7 +16,9 @@ var servedPartitions = regexp.MustCompile(`"(\d+) partitions"`)
 // AwaitBalanced waits until each command processor serves an equal share of all partitions.
 func AwaitBalanced(t testing.TB, processors ...*Role) {
 	t.Helper()
-	Eventually(t, Timeout, "the processors serve equal shares", func() error { return checkBalanced(t, processors) })
+	poll.Eventually(t, Timeout, "the processors serve equal shares", func() error {
+		return checkBalanced(t, processors)
+	})
 }
 
 // checkBalanced returns an error unless each processor reports an equal share of the partitions.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Dev is a `cqrsflow dev` that keeps its data directory and its addresses across restarts.
@@ -35,7 +36,7 @@ func NewDev(t testing.TB, flags ...string) *Dev {
 	}, flags...)
 	// After dev was killed, its embedded PostgreSQL ends a little later. Wait for that before the directory is removed.
 	t.Cleanup(func() {
-		Eventually(t, Timeout, "the embedded PostgreSQL ends", func() error {
+		poll.Eventually(t, Timeout, "the embedded PostgreSQL ends", func() error {
 			// The file is missing after a clean stop, but a killed server leaves it behind.
 			text, _ := os.ReadFile(filepath.Join(dev.Dir, "postgres", "pgdata", "postmaster.pid"))
 			line, _, _ := strings.Cut(string(text), "\n")
@@ -73,7 +74,7 @@ func (d *Dev) AwaitReady(t testing.TB) { AwaitReady(t, d.Process, "http://"+d.op
 func (d *Dev) Target(t testing.TB) Target {
 	t.Helper()
 	var file *devfile.File
-	Eventually(t, Timeout, "dev.json", func() (err error) {
+	poll.Eventually(t, Timeout, "dev.json", func() (err error) {
 		if !d.Running() {
 			t.Fatalf("dev has ended: %s\n%s", d.state(), tail(d.Stderr.String()))
 		}
@@ -102,7 +103,7 @@ func (d *Dev) Target(t testing.TB) Target {
 // ends.
 func AwaitReady(t testing.TB, p *Process, ops string) {
 	t.Helper()
-	Eventually(t, Timeout, p.Name+" becomes ready", func() error {
+	poll.Eventually(t, Timeout, p.Name+" becomes ready", func() error {
 		if !p.Running() {
 			t.Fatalf("%s has ended: %s\n%s", p.Name, p.state(), tail(p.Stderr.String()))
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Limited is a process with limited memory. The kernel kills it if it needs more.
@@ -43,7 +44,7 @@ func (l *Limited) Start(t testing.TB) {
 // Await waits until check returns nil. It fails the test immediately if the process ends.
 func (l *Limited) Await(t testing.TB, within time.Duration, what string, check func() error) {
 	t.Helper()
-	Eventually(t, within, what, func() error {
+	poll.Eventually(t, within, what, func() error {
 		if err := l.Ended(t.Context()); err != nil {
 			t.Fatalf("%s, which had %d MiB resident: %v", l.role.name, l.Peak()>>20, err)
 		}
@@ -75,7 +76,7 @@ func (s *System) RunLimited(
 		Env:    append([]string{"TMPDIR=" + dir}, s.Settings...),
 		Dirs:   []string{dir},
 	}, Binary(t), args...)
-	Eventually(t, timeout, fmt.Sprintf("%v ends", args), func() error {
+	poll.Eventually(t, timeout, fmt.Sprintf("%v ends", args), func() error {
 		program.Peak() // sample the memory while the process is alive
 		if err = program.Ended(t.Context()); err == nil {
 			return errors.New("it is running")

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -147,7 +148,7 @@ func RunExternalServer(t testing.TB, ready func() error, program string, args ..
 			t.Logf("the end of the output of %s:\n%s", program, text[max(0, len(text)-tailBytes):])
 		}
 	})
-	Eventually(t, 5*time.Minute, program+" is ready", func() error {
+	poll.Eventually(t, 5*time.Minute, program+" is ready", func() error {
 		select {
 		case <-ended:
 			t.Fatalf("%s has ended: %s", program, cmd.ProcessState)

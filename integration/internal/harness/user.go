@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/pquerna/otp/totp"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // User is a user with an e-mail address and a password. The methods send HTTP requests as that user, without
@@ -116,7 +118,7 @@ func (u *User) Register(t testing.TB) (confirmation string) {
 func (u *User) Login(t testing.TB) (got Tokens) {
 	t.Helper()
 	u.Access = ""
-	Eventually(t, Timeout, u.Email+" logs in", func() error {
+	poll.Eventually(t, Timeout, u.Email+" logs in", func() error {
 		resp, err := u.TryRequest(t, http.MethodPost, "/v1/auth/login", u.Credentials())
 		if err != nil {
 			return err
@@ -152,7 +154,7 @@ var linkToken = regexp.MustCompile(`#token=(\S+)`)
 // MailToken waits for a mail to the user, removes it from the outbox, and returns the token in it.
 func (u *User) MailToken(t testing.TB) (token string) {
 	t.Helper()
-	Eventually(t, Timeout, "a mail to "+u.Email, func() error {
+	poll.Eventually(t, Timeout, "a mail to "+u.Email, func() error {
 		files, err := filepath.Glob(filepath.Join(u.Outbox, "*.eml"))
 		if err != nil {
 			return err

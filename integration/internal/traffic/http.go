@@ -16,6 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // HTTP sends orders over HTTP. Set the exported fields, then call Run once.
@@ -224,7 +225,7 @@ func (h *HTTP) read(ctx context.Context, id string, n int, position string) erro
 
 // send repeats a request until it gets a final response. Status 503, status 504 and a broken connection are not final.
 func (h *HTTP) send(ctx context.Context, method, path, body, header string) (resp harness.Response, err error) {
-	err = harness.Until(h.RetryTimeout, func() error {
+	err = poll.Try(h.RetryTimeout, func() error {
 		if ctx.Err() != nil {
 			return nil
 		}

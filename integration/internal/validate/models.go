@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/model"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Everything compares the log, the SQL read models, the history and the search with the expected orders, and checks the
@@ -150,7 +151,7 @@ func (l *Log) history(ctx context.Context, target harness.Target) error {
 	}
 
 	// Wait for the outcomes here. Complete cannot wait for them, because only the log shows how many there are.
-	err = harness.Until(30*time.Second, func() error {
+	err = poll.Try(30*time.Second, func() error {
 		found, err := queryByKey(ctx, conn,
 			`SELECT aggregate || '/' || partition || '@' || command_offset, command_id
 			FROM history_outcomes WHERE aggregate IN ('order', 'customer')`,

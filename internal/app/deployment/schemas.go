@@ -13,7 +13,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
-	"github.com/cqrsflow/cqrsflow/internal/schema/schemaregistry"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -57,12 +56,12 @@ func RecordFormat(ctx context.Context, settings *config.Settings, types []*aggre
 }
 
 // newSchemaRegistry returns nil if no registry is configured. The methods of a nil registry do nothing.
-func newSchemaRegistry(settings *config.Settings, types []*aggregates.Type) (*schemaregistry.Registry, error) {
+func newSchemaRegistry(settings *config.Settings, types []*aggregates.Type) (*registry, error) {
 	if settings.Schemas.URL == "" {
 		return nil, nil
 	}
 
-	return schemaregistry.New(schemaregistry.Config{
+	return newRegistry(registryConfig{
 		URL:      settings.Schemas.URL,
 		Username: settings.Schemas.Username,
 		Password: settings.Schemas.Password,

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
-	"github.com/cqrsflow/cqrsflow/internal/telemetry/commandstats"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -32,7 +31,7 @@ type Monitor struct {
 
 	// commands contains the statistics of commands, by aggregate type. visibility contains, by projection, the delays
 	// from recording an event until queries can read it.
-	commands, visibility commandstats.Meter
+	commands, visibility meter
 	// lastRequest is the time of the last call of Status, in Unix nanoseconds.
 	lastRequest atomic.Int64
 	// samples passes outcomes to Run, which measures when their events become visible.

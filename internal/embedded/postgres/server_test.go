@@ -1,4 +1,4 @@
-//go:build unix
+//go:build unix && (integration || full)
 
 package postgres
 
@@ -12,13 +12,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -173,7 +173,7 @@ func TestCloseEndsConnections(t *testing.T) {
 		_, err := tx.Exec(context.Background(), "SELECT pg_sleep(600)")
 		result <- err
 	}()
-	waitFor(t, func() bool {
+	poll.Until(t, "the statement runs", func() bool {
 		return query[bool](t, s.URL(),
 			"SELECT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'busy' AND wait_event = 'PgSleep')")
 	})
@@ -304,7 +304,7 @@ func TestDeathSignal(t *testing.T) {
 	c := startChild(t, dir, nil)
 	pid := postmaster(t, dir)
 	c.kill()
-	waitFor(t, func() bool { return !running(pid) })
+	poll.Until(t, "the server has ended", func() bool { return !running(pid) })
 
 	socket := socketDir(t, dir)
 	serve(t, dir)
@@ -343,21 +343,6 @@ func TestURLWithStandardTools(t *testing.T) {
 	require.Equal(t, "cqrsflow", cfg.Database)
 	require.True(t, strings.HasPrefix(cfg.Host, "/"))
 	require.Less(t, len(cfg.Host)+len("/.s.PGSQL.5432"), 104)
-}
-
-func waitFor(t *testing.T, condition func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(20 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatal("condition not met in time")
-		}
-	}
 }
 
 var _ io.Closer = (*Server)(nil)

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package history_test
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -55,9 +58,9 @@ func project(t *testing.T, log *logtest.Log, store *pgstore.Store) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
-	logtest.Until(t, "history is ready", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(t, "history is ready", func() bool { ok, _ := r.Ready(); return ok })
 	// Ready does not wait for these checkpoints. If outcomes leave nothing to store, their checkpoint is written later.
-	logtest.Until(t, "the checkpoints of events and of outcomes are stored", func() bool {
+	poll.Until(t, "the checkpoints of events and of outcomes are stored", func() bool {
 		return count(t, store, "SELECT count(DISTINCT source) FROM cqrsflow_meta.checkpoints") == 2
 	})
 	cancel()

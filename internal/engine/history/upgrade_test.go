@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package history_test
 
 import (
@@ -12,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // nextModel is the history of a later release, which adds a column without a rebuild.
@@ -89,7 +91,7 @@ func (db *oldDatabase) lock(t *testing.T, sql string) pgx.Tx {
 // awaitBlocked waits until n sessions wait for the lock on a table or a view.
 func (db *oldDatabase) awaitBlocked(t *testing.T, n int) {
 	t.Helper()
-	logtest.Until(t, "the sessions wait for their locks", func() bool {
+	poll.Until(t, "the sessions wait for their locks", func() bool {
 		return count(t, db.store,
 			`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'relation'`) == n
 	})

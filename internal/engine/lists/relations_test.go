@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package lists_test
 
 import (
@@ -174,7 +176,7 @@ func (n planNode) rowsRead() (count int) {
 // about the users in the array.
 func TestPagesOfRelationsUseIndexes(t *testing.T) {
 	total := 30_000
-	if testmode.Full() {
+	if testmode.Full {
 		total = 300_000
 	}
 

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 )
 
@@ -155,7 +156,7 @@ func TestDeadLettersInABacklogHaveLinearCost(t *testing.T) {
 			b := newBacklog(t, tc.parallel)
 
 			b.run(t, log)
-			logtest.Until(t, "every event is applied or dead-lettered", func() bool {
+			poll.Until(t, "every event is applied or dead-lettered", func() bool {
 				return b.deadLetters(t, 1) == bad && b.rows(t) == tc.events-bad
 			})
 			b.expectLinear(t, tc.events)
@@ -169,14 +170,14 @@ func TestRetryOfDeadLettersHasLinearCost(t *testing.T) {
 	placeOrders(t, log, events, 1, "check")
 	b := newBacklog(t, false)
 	b.run(t, log)
-	logtest.Until(t, "every event is dead-lettered", func() bool { return b.deadLetters(t, 1) == events })
+	poll.Until(t, "every event is dead-lettered", func() bool { return b.deadLetters(t, 1) == events })
 	b.calls.Store(0)
 
 	if _, err := b.store.Retry(t.Context(), pgstore.Selection{}); err != nil {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "every event is dead-lettered again", func() bool { return b.deadLetters(t, 2) == events })
+	poll.Until(t, "every event is dead-lettered again", func() bool { return b.deadLetters(t, 2) == events })
 	b.expectLinear(t, events)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // rejectingModel dead-letters the events whose notes are "reject".
@@ -35,7 +36,7 @@ func TestCustomProjectionDeadLettersAnEvent(t *testing.T) {
 	b.model = rejectingModel{b.model}
 
 	b.run(t, log)
-	logtest.Until(t, "two events are dead-lettered with their reason, and the others are applied", func() bool {
+	poll.Until(t, "two events are dead-lettered with their reason, and the others are applied", func() bool {
 		letters := count(t, b.store, `SELECT count(*) FROM cqrsflow_meta.dead_letters WHERE reason = 'unsupported notes'`)
 		return letters == 2 && b.rows(t) == 8
 	})

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const numbersMigration = `-- +goose Up
@@ -61,7 +61,7 @@ func (f *indexFixture) startIndexing() <-chan error {
 // awaitSession returns the process ID of another session, once one meets the condition.
 func (f *indexFixture) awaitSession(condition string) (pid int) {
 	query := `SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND `
-	logtest.Until(f.t, condition, func() bool {
+	poll.Until(f.t, condition, func() bool {
 		return f.store.Pool().QueryRow(f.t.Context(), query+condition).Scan(&pid) == nil
 	})
 	return pid

@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -163,9 +164,9 @@ func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 			cfg.BeginAt = consumers.Start
 			cfg.OnCommit = func(_, _, deadLetters int) { reported.Add(int32(deadLetters)) }
 			r, stop := start(t, cfg)
-			logtest.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+			poll.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
-			logtest.Until(t, "the reactor handles the later events", func() bool { return r.Status().Commands == 4 })
+			poll.Until(t, "the reactor handles the later events", func() bool { return r.Status().Commands == 4 })
 			if ok, why := r.Ready(); !ok {
 				t.Errorf("not ready: %s", why)
 			}
@@ -207,11 +208,11 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	events := log.Append(t, "order", paid(stream, "c-1"), paid(stream, "c-1"), paid(stream, "c-1"))
 	r, stop := start(t, cfg)
-	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 
 	// With the old code, the events are dead-lettered again after a single retry.
 	mustMark(t, 3, r.Retry, stream)
-	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && listDeadLetters(t, r)[0].Attempts == 2 })
+	poll.Until(t, "tried again", func() bool { return tried.Load() == 2 && listDeadLetters(t, r)[0].Attempts == 2 })
 	assertDeadLetters(t, r, stream+"@0 attempts 2", stream+"@1 attempts 0", stream+"@2 attempts 0")
 	for _, p := range listDeadLetters(t, r) {
 		if p.Retry {
@@ -225,7 +226,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	broken.Store(false)
 	log.Append(t, "order", paid(other, "c-2"), paid(stream, "c-1"))
 	r, stop = start(t, cfg)
-	logtest.Until(t, "the other stream is reacted to", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "the other stream is reacted to", func() bool { return r.Status().Commands == 1 })
 	if r.Status().DeadLettered != 1 {
 		t.Errorf("%d streams are dead-lettered after a restart", r.Status().DeadLettered)
 	}
@@ -234,9 +235,9 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 		t.Fatal(n, err)
 	}
 
-	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	log.Append(t, "order", paid(stream, "c-1"))
-	logtest.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
+	poll.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
 	stop()
 	assertDeadLetters(t, r)
 	var got []string
@@ -281,7 +282,7 @@ func TestDropSkipsOneEvent(t *testing.T) {
 	})
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 
 	// Two operators drop the same event while the reactor is not running. Only one event is dropped.
@@ -296,13 +297,13 @@ func TestDropSkipsOneEvent(t *testing.T) {
 	assert.True(t, list[1].Retry)
 
 	r, stop = start(t, cfg)
-	logtest.Until(t, "the next bad event is dead-lettered", func() bool {
+	poll.Until(t, "the next bad event is dead-lettered", func() bool {
 		return slices.Contains(describeDeadLetters(listDeadLetters(t, r)), stream+"@2 attempts 1")
 	})
 	assertDeadLetters(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
 	assertSent(t, log, "c-2")
 	mustMark(t, 1, r.Drop, stream)
-	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
 	assertSent(t, log, "c-2", "c-4")
 	assertDeadLetters(t, r)
@@ -329,9 +330,9 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	log.Append(t, "order", paid(stream, "c-bad"))
 	r, stop := start(t, cfg)
-	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	mustMark(t, 1, r.Retry, stream)
-	logtest.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
+	poll.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
 	// This mark is from before the last attempt.
 	writeRecord(t, log, "purchases!"+stream, `{"format":1,"action":"retry","offset":0,"attempts":1}`)
@@ -345,10 +346,10 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	assert.False(t, listDeadLetters(t, r)[0].Retry)
 	r, stop = start(t, cfg)
 	log.Append(t, "order", paid(other, "c-1"))
-	logtest.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
 	mustMark(t, 1, r.Retry, stream) // a valid mark, which is processed after the records above
 	// Stopping the reactor before the attempt is committed would abort its transaction.
-	logtest.Until(t, "the attempt is committed", func() bool {
+	poll.Until(t, "the attempt is committed", func() bool {
 		letters := listDeadLetters(t, r)
 		return len(letters) == 1 && letters[0].Attempts == 3
 	})
@@ -417,7 +418,7 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	})
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
+	poll.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
 	status := r.Status()
 	assert.Zero(t, status.DeadLettered)
 	assert.Zero(t, status.DeadLetteredEvents)
@@ -425,21 +426,21 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 
 	assertDeadLetters(t, r)
 	failing.Store(false)
-	logtest.Until(t, "it is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "it is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	assertDeadLetters(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
 
 	// The same applies to a retry. Commands and pointers are aborted together, so the drop remains to be carried out.
 	before := failed.Load()
 	failing.Store(true)
 	mustMark(t, 1, r.Drop, stream)
-	logtest.Until(t, "tries were aborted", func() bool { return failed.Load() >= before+2 })
+	poll.Until(t, "tries were aborted", func() bool { return failed.Load() >= before+2 })
 	assertSent(t, log, "c-1")
 	if list := listDeadLetters(t, r); len(list) != 2 || !list[0].Dropped {
 		t.Errorf("after aborted tries: %+v, want 2 events, the first marked as dropped", list)
 	}
 
 	failing.Store(false)
-	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	stop()
 	assertSent(t, log, "c-1", "c-2")
 	assertDeadLetters(t, r)
@@ -473,11 +474,11 @@ func TestUnknownOutcomeOfADeadLetteringTransaction(t *testing.T) {
 	})
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "dead-lettered", func() bool {
+	poll.Until(t, "dead-lettered", func() bool {
 		return len(listDeadLetters(t, r)) == 2 && r.Status().DeadLettered == 1
 	})
 	mustMark(t, 1, r.Drop, stream)
-	logtest.Until(t, "nothing is dead-lettered", func() bool {
+	poll.Until(t, "nothing is dead-lettered", func() bool {
 		return len(listDeadLetters(t, r)) == 0 && len(commands(t, log)) > 0
 	})
 	stop()
@@ -509,10 +510,10 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 	}
 
 	first, stopFirst := start(t, cfg)
-	logtest.Until(t, "all are dead-lettered", func() bool { return first.Status().DeadLettered == partitions })
+	poll.Until(t, "all are dead-lettered", func() bool { return first.Status().DeadLettered == partitions })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
-	logtest.Until(t, "each has half of them", func() bool {
+	poll.Until(t, "each has half of them", func() bool {
 		return first.Status().DeadLettered == partitions/2 && second.Status().DeadLettered == partitions/2
 	})
 	for p := range int32(partitions) { // these events follow the dead letters on both members
@@ -521,20 +522,20 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 		want = append(want, fmt.Sprintf("next-%d", p), fmt.Sprintf("good-%d", p))
 	}
 
-	logtest.Until(t, "the others flow", func() bool {
+	poll.Until(t, "the others flow", func() bool {
 		return first.Status().Commands+second.Status().Commands == partitions
 	})
-	logtest.Until(t, "all events of the bad streams are dead-lettered", func() bool {
+	poll.Until(t, "all events of the bad streams are dead-lettered", func() bool {
 		return len(listDeadLetters(t, first)) == 2*partitions
 	})
 	stopFirst()
-	logtest.Until(t, "the second has all", func() bool { return second.Status().DeadLettered == partitions })
+	poll.Until(t, "the second has all", func() bool { return second.Status().DeadLettered == partitions })
 	broken.Store(false)
 	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // works on any member
 		t.Fatal(n, err)
 	}
 
-	logtest.Until(t, "nothing is dead-lettered", func() bool { return second.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return second.Status().DeadLettered == 0 })
 	stopSecond()
 	assertSent(t, log, want...)
 	assertDeadLetters(t, second)
@@ -562,10 +563,10 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	})
 	cfg.BeginAt = consumers.Start
 	r, _ := start(t, cfg)
-	logtest.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == n })
+	poll.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == n })
 	broken.Store(false)
 	mustMark(t, n, r.Retry, "o-1")
-	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	ends, err := kadm.NewClient(newClient(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
 	if err != nil {
 		t.Fatal(err)
@@ -636,13 +637,13 @@ func TestPointersOfALostLog(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the reactor has handled all events", func() bool {
+	poll.Until(t, "the reactor has handled all events", func() bool {
 		return r.Status().Commands == 1 && r.Status().DeadLetteredEvents == 1
 	})
 	assertDeadLetters(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
 	for _, s := range []string{"gone-3", "gone-4"} {
 		mustMark(t, 1, r.Retry, s)
-		logtest.Until(t, "it was tried", func() bool {
+		poll.Until(t, "it was tried", func() bool {
 			return slices.ContainsFunc(listDeadLetters(t, r), func(p reactors.DeadLetter) bool {
 				return string(p.Stream) == s && (p.Attempts == 2)
 			})
@@ -650,7 +651,7 @@ func TestPointersOfALostLog(t *testing.T) {
 		mustMark(t, 1, r.Drop, s)
 	}
 
-	logtest.Until(t, "they are dropped", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "they are dropped", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 	assertSent(t, log, "c-1")
 	assertDeadLetters(t, r, "o-2@1 attempts 1")
@@ -665,7 +666,7 @@ func TestDeadLetterOfALaterFormatStopsTheReactor(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the status names the format", func() bool {
+	poll.Until(t, "the status names the format", func() bool {
 		return strings.Contains(r.Status().Reason, "it has format 2")
 	})
 	if _, err := r.DeadLetters(t.Context()); !errors.Is(err, event.ErrCorrupt) {
@@ -684,11 +685,11 @@ func TestEachDeadLetterIsOneRecord(t *testing.T) {
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 2 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 2 })
 	for range 3 {
 		at := listDeadLetters(t, r)[0].Attempts
 		mustMark(t, 1, r.Retry, "o-1")
-		logtest.Until(t, "tried", func() bool { return listDeadLetters(t, r)[0].Attempts == at+1 })
+		poll.Until(t, "tried", func() bool { return listDeadLetters(t, r)[0].Attempts == at+1 })
 	}
 
 	stop()

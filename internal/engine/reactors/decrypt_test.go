@@ -12,6 +12,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func paidEncrypted(t *testing.T, order, customer string) logtest.Command {
@@ -20,7 +21,7 @@ func paidEncrypted(t *testing.T, order, customer string) logtest.Command {
 
 func awaitCommand(t *testing.T, log *logtest.Log) {
 	t.Helper()
-	logtest.Until(t, "a command is sent", func() bool { return len(commands(t, log)) > 0 })
+	poll.Until(t, "a command is sent", func() bool { return len(commands(t, log)) > 0 })
 }
 
 func TestReactorWaitsForKeys(t *testing.T) {
@@ -32,7 +33,7 @@ func TestReactorWaitsForKeys(t *testing.T) {
 
 	// A process of the release before personal data leaves the event to its successor.
 	old, stop := start(t, cfg)
-	logtest.Until(t, "the old release waits", func() bool {
+	poll.Until(t, "the old release waits", func() bool {
 		return strings.Contains(old.Status().Reason, "personaldata.Part()")
 	})
 	stop()
@@ -51,7 +52,7 @@ func TestReactorWaitsForKeys(t *testing.T) {
 	awaitCommand(t, log)
 	assertSent(t, log, "ada")
 	assertDeadLetters(t, r)
-	logtest.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
+	poll.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
 }
 
 func TestAlteredEventIsDeadLettered(t *testing.T) {
@@ -65,7 +66,7 @@ func TestAlteredEventIsDeadLettered(t *testing.T) {
 	r, _ := start(t, cfg)
 	awaitCommand(t, log)
 	assertSent(t, log, "ada")
-	logtest.Until(t, "there is a dead letter", func() bool { return len(listDeadLetters(t, r)) == 1 })
+	poll.Until(t, "there is a dead letter", func() bool { return len(listDeadLetters(t, r)) == 1 })
 	require.Contains(t, listDeadLetters(t, r)[0].Reason, "has been altered")
 }
 
@@ -85,7 +86,7 @@ func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
 	cipher := &ciphertest.Cipher{}
 	cfg.Cipher = cipher
 	r, _ := start(t, cfg)
-	logtest.Until(t, "there is a dead letter", func() bool { return len(listDeadLetters(t, r)) == 1 })
+	poll.Until(t, "there is a dead letter", func() bool { return len(listDeadLetters(t, r)) == 1 })
 
 	fixed.Store(true)
 	cipher.Unavailable.Store(true)

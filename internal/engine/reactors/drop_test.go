@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -65,7 +66,7 @@ func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
 
 			sendAgain(t, cfg, r)
 
-			logtest.Until(t, "the dead letter is removed, or the command is sent", func() bool {
+			poll.Until(t, "the dead letter is removed, or the command is sent", func() bool {
 				return len(listDeadLetters(t, r)) == 0 || len(commands(t, log)) > 1
 			})
 			assert.Len(t, commands(t, log), 1)
@@ -118,18 +119,18 @@ func TestAnEventThatIsDroppedDuringALongRetryCausesNoCommand(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	cfg.DeadLetterPollInterval = time.Millisecond // shorter than a drop takes
 	r, stop := start(t, cfg)
-	logtest.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == kept+1 })
+	poll.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == kept+1 })
 	stop() // so that the reactor reads all marks at once
 	isFixed.Store(true)
 	_, err := r.Retry(t.Context(), "", "")
 	require.NoError(t, err)
 	r, _ = start(t, cfg)
-	logtest.Until(t, "the retry has begun", func() bool { return retries.Load() > 0 })
+	poll.Until(t, "the retry has begun", func() bool { return retries.Load() > 0 })
 
 	mustMark(t, 1, r.Drop, "last")
 	close(isDropped)
 
-	logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 	assert.NotContains(t, customers(t, log), "dropped")
 }
 
@@ -140,7 +141,7 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 
 	// Another writer's transaction begins between the drop's read and its write.
@@ -168,7 +169,7 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 		count, err = r.Retry(t.Context(), "", "")
 		retried <- err
 	}()
-	logtest.Until(t, "the retry waits", func() bool {
+	poll.Until(t, "the retry waits", func() bool {
 		return requests.Load() > requestsWithoutWaiting || len(retried) > 0
 	})
 	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryCommit))
@@ -211,21 +212,21 @@ func TestADropOutlastsAnAttemptThatFailsAfterIt(t *testing.T) {
 			})
 			cfg.BeginAt = consumers.Start
 			r, _ := start(t, cfg)
-			logtest.Until(t, "both events are dead letters", func() bool { return len(listDeadLetters(t, r)) == 2 })
+			poll.Until(t, "both events are dead letters", func() bool { return len(listDeadLetters(t, r)) == 2 })
 			mustMark(t, 2, r.Retry, "o-1")
-			logtest.Until(t, "the retry has begun", func() bool { return calls.Load() == 2 })
+			poll.Until(t, "the retry has begun", func() bool { return calls.Load() == 2 })
 
 			_, err := test.drop(t.Context(), r)
 			close(isDropped)
 			require.NoError(t, err)
 
-			logtest.Until(t, "the retry has failed", func() bool {
+			poll.Until(t, "the retry has failed", func() bool {
 				letters := listDeadLetters(t, r)
 				return len(letters) == 0 || letters[0].Attempts == 2
 			})
 			_, err = r.Retry(t.Context(), "", "")
 			require.NoError(t, err)
-			logtest.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+			poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
 			assertSent(t, log, test.sent...)
 		})
 	}

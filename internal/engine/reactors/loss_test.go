@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -46,7 +47,7 @@ func newClient(t *testing.T, log *logtest.Log) *kgo.Client {
 // awaitReason waits until the reason in the reactor's status contains want.
 func awaitReason(t *testing.T, r *reactors.Reactor, want string) {
 	t.Helper()
-	logtest.Until(t, "the reason contains "+want, func() bool { return strings.Contains(r.Status().Reason, want) })
+	poll.Until(t, "the reason contains "+want, func() bool { return strings.Contains(r.Status().Reason, want) })
 }
 
 // If the events topic is deleted and recreated while a reactor runs, the reactor stops. After a recovery, it needs
@@ -58,11 +59,11 @@ func TestRecreatedTopicStopsTheReactor(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	_, stop := start(t, cfg)
-	logtest.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
+	poll.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
 	stop()
 	cfg.BeginAt = ""
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
 	adm := kadm.NewClient(newClient(t, log))
 	if _, err := adm.DeleteTopics(t.Context(), orderEvents); err != nil {
 		t.Fatal(err)
@@ -79,7 +80,7 @@ func TestRecreatedTopicStopsTheReactor(t *testing.T) {
 
 	seekTo(t, cfg, seek.Target{Name: seek.End})
 	r, _ = start(t, cfg)
-	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
 	if n := len(commands(t, log)); n != 10 {
 		t.Errorf("got %d commands, want 10", n)
 	}
@@ -94,7 +95,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	_, stop := start(t, cfg)
-	logtest.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
+	poll.Until(t, "all is sent", func() bool { return len(commands(t, log)) == 10 })
 	stop()
 	adm := kadm.NewClient(newClient(t, log))
 	var beyond kadm.Offsets
@@ -114,7 +115,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	log.Append(t, "order", paidOrders(10, 20)...) // beyond 30
 	seekTo(t, cfg, seek.Target{Name: seek.Start})
 	_, stop = start(t, cfg)
-	logtest.Until(t, "all is sent", func() bool { return len(countByID(commands(t, log))) == 20 })
+	poll.Until(t, "all is sent", func() bool { return len(countByID(commands(t, log))) == 20 })
 	stop()
 	if lost := recoverLog(t, log); len(lost) > 0 {
 		t.Errorf("recovered again: %+v, want no loss", lost)
@@ -125,7 +126,7 @@ func TestOffsetBeyondTheEnd(t *testing.T) {
 	cfg.BeginAt = ""
 	r, _ = start(t, cfg)
 	log.Append(t, "order", paid("o-new", "c-1"))
-	logtest.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })
 	if got := len(commands(t, log)); got != n+1 {
 		t.Errorf("%d commands, want %d", got, n+1)
 	}

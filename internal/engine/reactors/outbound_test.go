@@ -30,6 +30,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -131,7 +132,7 @@ func (f *outboundFixture) assertPublished(want map[string][]int) {
 		total += len(versions)
 	}
 
-	logtest.Until(f.t, fmt.Sprint(total, " records are published"), func() bool { return len(f.records()) >= total })
+	poll.Until(f.t, fmt.Sprint(total, " records are published"), func() bool { return len(f.records()) >= total })
 	got := map[string][]int{}
 	for _, rec := range f.records() {
 		version, _ := strconv.Atoi(string(rec.Value))
@@ -174,7 +175,7 @@ func TestOutboundPartitions(t *testing.T) {
 	f.createTopic(7, nil)
 	f.pay(20, 3)
 	r, _ := start(t, f.cfg)
-	logtest.Until(t, "all is published", func() bool { return r.Status().Published == 60 })
+	poll.Until(t, "all is published", func() bool { return r.Status().Published == 60 })
 
 	javaDefault := kgo.StickyKeyPartitioner(nil).ForTopic(publicTopic)
 	withoutKey := map[int32]int{}
@@ -230,11 +231,11 @@ func TestOutboundIsExactlyOnceUnderFaults(t *testing.T) {
 	for round := range 3 {
 		_, stopSecond := start(t, second)
 		f.pay(10, 10)
-		logtest.Until(t, "the other streams continue", func() bool { return len(f.records()) > 90*(round+1) })
+		poll.Until(t, "the other streams continue", func() bool { return len(f.records()) > 90*(round+1) })
 		stopSecond()
 	}
 
-	logtest.Until(t, "o-3 is dead-lettered", func() bool { return len(listDeadLetters(t, r)) == 29 })
+	poll.Until(t, "o-3 is dead-lettered", func() bool { return len(listDeadLetters(t, r)) == 29 })
 	broken.Store(false)
 	mustMark(t, 29, r.Retry, "o-3")
 	f.pay(10, 5)
@@ -294,7 +295,7 @@ func TestOutboundRepeatsNothingAfterAnUnknownOutcome(t *testing.T) {
 		return resp, nil, true
 	})
 	start(t, f.cfg)
-	logtest.Until(t, "the outcome is unknown", func() bool {
+	poll.Until(t, "the outcome is unknown", func() bool {
 		return strings.Contains(f.logs.String(), "restarting from the committed offsets")
 	})
 	if !committed.Load() {
@@ -336,13 +337,13 @@ func TestOutboundDeadLettersOnlyTheResponsibleEvents(t *testing.T) {
 			want["o-3"] = []int{1}
 			want["o-17"] = []int{1}
 			f.assertPublished(want)
-			logtest.Until(t, "there are 4 dead letters", func() bool { return len(listDeadLetters(t, r)) == 4 })
+			poll.Until(t, "there are 4 dead letters", func() bool { return len(listDeadLetters(t, r)) == 4 })
 			if reason := listDeadLetters(t, r)[0].Reason; !strings.Contains(reason, c.wantReason) {
 				t.Errorf("the reason is %q, want one with %q", reason, c.wantReason)
 			}
 
 			mustMark(t, 2, r.Retry, "o-3")
-			logtest.Until(t, "the retry has failed", func() bool {
+			poll.Until(t, "the retry has failed", func() bool {
 				isRetried := func(letter reactors.DeadLetter) bool { return letter.Attempts == 2 }
 				return slices.ContainsFunc(listDeadLetters(t, r), isRetried)
 			})
@@ -374,12 +375,12 @@ func TestOutboundSplitsABatchThatIsTooLarge(t *testing.T) {
 // awaitBlocked waits until the status and the log contain the problem.
 func (f *outboundFixture) awaitBlocked(r *reactors.Reactor, want string) {
 	f.t.Helper()
-	logtest.Until(f.t, "the outbound topic is blocked: "+want, func() bool {
+	poll.Until(f.t, "the outbound topic is blocked: "+want, func() bool {
 		ready, reason := r.Ready()
 		return !ready && strings.Contains(reason, want)
 	})
 	awaitReason(f.t, r, want)
-	logtest.Until(f.t, "the log contains "+want, func() bool { return strings.Contains(f.logs.String(), want) })
+	poll.Until(f.t, "the log contains "+want, func() bool { return strings.Contains(f.logs.String(), want) })
 	if !r.Degraded() {
 		f.t.Error("the outbound topic is not degraded, so it keeps the process from becoming ready")
 	}
@@ -387,7 +388,7 @@ func (f *outboundFixture) awaitBlocked(r *reactors.Reactor, want string) {
 
 func (f *outboundFixture) awaitRecovered(r *reactors.Reactor) {
 	f.t.Helper()
-	logtest.Until(f.t, "the outbound topic has recovered", func() bool { return r.Status().Reason == "" })
+	poll.Until(f.t, "the outbound topic has recovered", func() bool { return r.Status().Reason == "" })
 }
 
 func TestOutboundWaitsForItsTopic(t *testing.T) {
@@ -397,7 +398,7 @@ func TestOutboundWaitsForItsTopic(t *testing.T) {
 	f.pay(3, 1)
 	r, stop := start(t, f.cfg)
 	f.awaitBlocked(r, "public.orders does not exist")
-	logtest.Until(t, "the group is joined, so that its offsets do not expire", func() bool { return r.Status().Joined })
+	poll.Until(t, "the group is joined, so that its offsets do not expire", func() bool { return r.Status().Joined })
 
 	// The starting point was fixed by the first start, although the topic was missing.
 	f.pay(3, 2)
@@ -428,7 +429,7 @@ func TestOutboundWaitsForItsSchemas(t *testing.T) {
 
 	r, _ := start(t, f.cfg)
 	f.awaitBlocked(r, "the registry is down")
-	logtest.Until(t, "the group is joined, so that its offsets do not expire", func() bool { return r.Status().Joined })
+	poll.Until(t, "the group is joined, so that its offsets do not expire", func() bool { return r.Status().Joined })
 
 	isRegistered.Store(true)
 	f.assertPublished(versions(3, 1, 2))
@@ -465,7 +466,7 @@ func TestOutboundFollowsChangesOfItsTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "the partitions are noticed", func() bool {
+	poll.Until(t, "the partitions are noticed", func() bool {
 		return strings.Contains(f.logs.String(), "partitions=5")
 	})
 	f.pay(20, 1)
@@ -501,14 +502,14 @@ func TestOutboundUsesFirstOnlyOnce(t *testing.T) {
 	f.cfg.LagInterval = 20 * time.Millisecond
 	waiting, _ := start(t, f.cfg) // start fails the test if Run returns an error
 	f.awaitBlocked(waiting, "cqrsflow consumer seek billing")
-	logtest.Until(t, "the events count as lag", func() bool {
+	poll.Until(t, "the events count as lag", func() bool {
 		return slices.ContainsFunc(waiting.Status().Partitions, func(p reactors.PartitionLag) bool { return p.Lag > 0 })
 	})
 
 	seekTo(t, f.cfg, seek.Target{Name: seek.End})
 	f.cfg.Instance = "b"
 	r, _ := start(t, f.cfg)
-	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
+	poll.Until(t, "the group is joined", func() bool { return r.Status().Joined })
 	f.pay(3, 1)
 	f.assertPublished(versions(3, 1, 2))
 	f.awaitRecovered(waiting)
@@ -525,7 +526,7 @@ func TestOutboundWarnsOfAnotherTopic(t *testing.T) {
 
 	f.cfg.Outbound.Topic = "public.renamed"
 	start(t, f.cfg)
-	logtest.Until(t, "the former topic is logged", func() bool {
+	poll.Until(t, "the former topic is logged", func() bool {
 		return strings.Contains(f.logs.String(), "former="+publicTopic)
 	})
 }
@@ -554,7 +555,7 @@ func TestOutboundRepeatsNothingAfterASlowFirstStart(t *testing.T) {
 		}
 	})))
 	start(t, slow)
-	logtest.Until(t, "the slow process has found no offsets", held.Load)
+	poll.Until(t, "the slow process has found no offsets", held.Load)
 
 	_, stop := start(t, f.cfg)
 	f.assertPublished(versions(3, 1, 1))
@@ -579,7 +580,7 @@ func TestRetryIsNotStoppedByLostEvents(t *testing.T) {
 	intact := inPartition(0, f.Partitions, 1)
 	f.Append(t, "order", paid(lost, "c"), paid(intact, "c"))
 	r, _ := start(t, f.cfg)
-	logtest.Until(t, "both are dead-lettered", func() bool { return len(listDeadLetters(t, r)) == 2 })
+	poll.Until(t, "both are dead-lettered", func() bool { return len(listDeadLetters(t, r)) == 2 })
 
 	var before kadm.Offsets
 	before.AddOffset(orderEvents, 0, listDeadLetters(t, r)[1].Offset, -1)
@@ -593,7 +594,7 @@ func TestRetryIsNotStoppedByLostEvents(t *testing.T) {
 	}
 
 	f.assertPublished(map[string][]int{intact: {1}})
-	logtest.Until(t, "only the lost event is left", func() bool {
+	poll.Until(t, "only the lost event is left", func() bool {
 		letters := listDeadLetters(t, r)
 		return len(letters) == 1 && strings.Contains(letters[0].Reason, "the log no longer has a record")
 	})
@@ -617,7 +618,7 @@ func TestOutboundRepeatsNothingAfterAnInterruptedRead(t *testing.T) {
 	partition := topology.PartitionOf("o-0", f.Partitions)
 	f.Append(t, "order", paid(inPartition(partition, f.Partitions, 0), "c")) // its dead letter keeps the member reading
 	r, _ := start(t, f.cfg)
-	logtest.Until(t, "all is dead-lettered", func() bool { return r.Status().DeadLetteredEvents == events+1 })
+	poll.Until(t, "all is dead-lettered", func() bool { return r.Status().DeadLetteredEvents == events+1 })
 
 	f.Cluster.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		for _, topic := range req.(*kmsg.FetchRequest).Topics {
@@ -640,7 +641,7 @@ func TestOutboundRepeatsNothingAfterAnInterruptedRead(t *testing.T) {
 	})
 	fixed.Store(true)
 	mustMark(t, events, r.Retry, "o-0")
-	logtest.Until(t, "the read has failed", func() bool { return fault.Hits() == 1 })
+	poll.Until(t, "the read has failed", func() bool { return fault.Hits() == 1 })
 	f.pay(1, 1)
 	f.assertPublished(versions(1, 1, events+1))
 }
@@ -659,7 +660,7 @@ func checkRetryKeepsDeadLetter(t *testing.T, known ...string) {
 	f.createTopic(1, nil)
 	f.pay(1, 1)
 	r, stop := start(t, f.cfg)
-	logtest.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 	stop()
 
 	older := *f.cfg.Aggregates["order"]
@@ -668,6 +669,6 @@ func checkRetryKeepsDeadLetter(t *testing.T, known ...string) {
 	f.cfg.Wants = map[string][]string{"order": known[:1]}
 	r, _ = start(t, f.cfg)
 	mustMark(t, 1, r.Retry, "o-0")
-	logtest.Until(t, "the retry has ended", func() bool { return r.Status().Transactions > 0 })
+	poll.Until(t, "the retry has ended", func() bool { return r.Status().Transactions > 0 })
 	assertDeadLetters(t, r, "o-0@0 attempts 2")
 }

@@ -37,6 +37,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
@@ -199,8 +200,8 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the command is sent", func() bool { return r.Status().Commands == 1 })
-	logtest.Until(t, "the foreign record was seen", func() bool { return r.Status().Foreign == 1 })
+	poll.Until(t, "the command is sent", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "the foreign record was seen", func() bool { return r.Status().Foreign == 1 })
 	if ok, why := r.Ready(); !ok {
 		t.Errorf("not ready: %s", why)
 	}
@@ -264,7 +265,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	second := paid("o-2", "c-9")
 	second.Outcome = "pay-o-2"
 	log.Append(t, "order", second)
-	logtest.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "the next command is sent", func() bool { return r.Status().Commands == 1 })
 	stop()
 	recs = commands(t, log)
 	if len(recs) != 2 {
@@ -295,7 +296,7 @@ func TestReactionsAreSigned(t *testing.T) {
 		As:   principal.Principal{Kind: principal.Service, ID: reactors.ServiceName},
 	}).Sign
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the command is sent", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "the command is sent", func() bool { return r.Status().Commands == 1 })
 	stop()
 	recs := commands(t, log)
 	if len(recs) != 1 {
@@ -335,9 +336,9 @@ func TestReactorWithoutAStartingPointWaitsForASeek(t *testing.T) {
 	plan := seekTo(t, cfg, seek.Target{Name: seek.End})
 	require.EqualValues(t, 5, plan.Skips, "the skipped events")
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(t, "the reactor is ready", func() bool { ok, _ := r.Ready(); return ok })
 	log.Append(t, "order", paid("o-new", "c-1"))
-	logtest.Until(t, "the new event is reacted to", func() bool { return r.Status().Commands >= 1 })
+	poll.Until(t, "the new event is reacted to", func() bool { return r.Status().Commands >= 1 })
 	stop()
 	if n := len(commands(t, log)); n != 1 {
 		t.Errorf("got %d commands, want 1, because earlier events must be skipped", n)
@@ -358,7 +359,7 @@ func TestSeekToATime(t *testing.T) {
 	seekTo(t, cfg, seek.Target{Time: since})
 
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the later event is reacted to", func() bool { return r.Status().Commands >= 1 })
+	poll.Until(t, "the later event is reacted to", func() bool { return r.Status().Commands >= 1 })
 	stop()
 	if n := len(commands(t, log)); n != 1 {
 		t.Errorf("got %d commands, want 1, because earlier events must be skipped", n)
@@ -383,7 +384,7 @@ func TestOverlappingSeeksLeaveNoRepeatedEventUnmarked(t *testing.T) {
 	assert.True(t, slices.ContainsFunc(pendingAtStart(t, log, cfg).Replays, containsEvent), "the mark in a backup")
 
 	r, stop := start(t, cfg)
-	logtest.Until(t, "the event is reacted to again", func() bool { return r.Status().Commands >= 1 })
+	poll.Until(t, "the event is reacted to again", func() bool { return r.Status().Commands >= 1 })
 	stop()
 	sent := commands(t, log)
 	require.Len(t, sent, 2)
@@ -405,15 +406,15 @@ func TestTwoMembersSendEachCommandOnce(t *testing.T) {
 			log.Append(t, "order", paidOrders(i*10, i*10+10)...)
 		}
 	}()
-	logtest.Until(t, "the first works", func() bool { return first.Status().Commands > 20 })
+	poll.Until(t, "the first works", func() bool { return first.Status().Commands > 20 })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
-	logtest.Until(t, "the second works", func() bool {
+	poll.Until(t, "the second works", func() bool {
 		return second.Status().Commands > 0 || first.Status().Commands == 200
 	})
 	stopSecond()
 	<-written
-	logtest.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 200 })
+	poll.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 200 })
 	for id, n := range countByID(commands(t, log)) {
 		if n != 1 {
 			t.Errorf("command %s was sent %d times", id, n)
@@ -459,7 +460,7 @@ func TestAFailedRecordAbortsTheBatch(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "all is done", func() bool { return r.Status().Commands >= 30 })
+	poll.Until(t, "all is done", func() bool { return r.Status().Commands >= 30 })
 	stop()
 	if failed.Load() == 0 {
 		t.Fatal("no produce request failed, so the test proves nothing")
@@ -496,8 +497,8 @@ func TestUnknownTransactionOutcomeStartsANewSession(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	logtest.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 30 })
-	logtest.Until(t, "it has recovered", func() bool { ok, _ := r.Ready(); return ok && r.Status().Failing.IsZero() })
+	poll.Until(t, "all is done", func() bool { return len(countByID(commands(t, log))) == 30 })
+	poll.Until(t, "it has recovered", func() bool { ok, _ := r.Ready(); return ok && r.Status().Failing.IsZero() })
 	stop()
 	if failed.Load() < 2 {
 		t.Fatal("too few EndTxn requests failed, so the test proves nothing")
@@ -521,7 +522,7 @@ func TestLoopsEnd(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt, cfg.MaxReactions = consumers.Start, 3
 	r, _ := start(t, cfg)
-	logtest.Until(t, "one has reacted and one is dead-lettered", func() bool {
+	poll.Until(t, "one has reacted and one is dead-lettered", func() bool {
 		s := r.Status()
 		return s.Commands == 1 && s.DeadLetteredEvents == 1
 	})
@@ -554,7 +555,7 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	logtest.Until(t, "they are acknowledged", func() bool {
+	poll.Until(t, "they are acknowledged", func() bool {
 		offsets, _ := kadm.NewClient(cl).FetchOffsets(t.Context(), "cqrsflow.purchases.v1")
 		o, _ := offsets.Lookup(topology.TopicsOf("", "order").Events, 0)
 		return o.At > last.Offset
@@ -564,7 +565,7 @@ func TestUnwantedEventsNeedNoTransaction(t *testing.T) {
 	}
 
 	cause := log.Append(t, "order", paid("o-1", "ada"))[0]
-	logtest.Until(t, "it reacts", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "it reacts", func() bool { return r.Status().Commands == 1 })
 	if c, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil); err != nil ||
 		!c.After.Equal(cause.RecordedTime) {
 		t.Errorf("the command is to be recorded after %v, its cause was recorded %v; %v",

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // A reactor that has recovered is ready, even if no event has come since.
@@ -29,7 +30,7 @@ func TestReadyAfterARecovery(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	cfg.UnreadyAfter = 300 * time.Millisecond
 	r, _ := start(t, cfg)
-	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
+	poll.Until(t, "the group is joined", func() bool { return r.Status().Joined })
 	deadline := time.After(5 * time.Second)
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -56,13 +57,13 @@ func TestDegradedByAnEventOfAnUnknownType(t *testing.T) {
 	cfg := config(t, log)
 	cfg.BeginAt = consumers.Start
 	r, _ := start(t, cfg)
-	logtest.Until(t, "the group is joined", func() bool { return r.Status().Joined })
+	poll.Until(t, "the group is joined", func() bool { return r.Status().Joined })
 	if r.Degraded() {
 		t.Errorf("a working reactor is degraded: %s", r.Status().Reason)
 	}
 
 	log.Append(t, "order", logtest.Raw("o-1", "order.v9.Unheard", nil))
-	logtest.Until(t, "the reactor is degraded", r.Degraded)
+	poll.Until(t, "the reactor is degraded", r.Degraded)
 }
 
 // Progress in one partition must not clear the failure of another, whose broker answers later.
@@ -88,7 +89,7 @@ func TestFailureOutlastsProgressInOtherPartitions(t *testing.T) {
 	// The second transaction shows that the reactor has finished the poll of the first.
 	for transactions := range int64(2) {
 		log.Append(t, "customer", logtest.One("c-1", &customerv1.PurchaseRecorded{Order: "o-2"}))
-		logtest.Until(t, "a transaction is committed", func() bool { return r.Status().Transactions > transactions })
+		poll.Until(t, "a transaction is committed", func() bool { return r.Status().Transactions > transactions })
 	}
 
 	require.Contains(t, r.Status().Reason, "order.v9.Unheard")
@@ -121,7 +122,7 @@ func TestFailureEndsWhenAnotherMemberHasPassedTheEvent(t *testing.T) {
 	stop()
 
 	resumeOnce()
-	logtest.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
+	poll.Until(t, "the failure has ended", func() bool { return r.Status().Failing.IsZero() })
 }
 
 // suspendingWriter discards log lines. For a line that contains text, it first waits until resume is closed.
@@ -146,14 +147,14 @@ func TestLag(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	cfg.LagInterval = 20 * time.Millisecond
 	r, _ := start(t, cfg)
-	logtest.Until(t, "the reactor has no lag", func() bool {
+	poll.Until(t, "the reactor has no lag", func() bool {
 		partitions := r.Status().Partitions
 		return len(partitions) == 1 && partitions[0].Next > 0 && partitions[0].Lag == 0
 	})
 
 	log.Append(t, "order", logtest.Raw("o-2", "order.v9.Unheard", nil))
-	logtest.Until(t, "the reactor is degraded", r.Degraded)
-	logtest.Until(t, "the failing reactor has a lag", func() bool {
+	poll.Until(t, "the reactor is degraded", r.Degraded)
+	poll.Until(t, "the failing reactor has a lag", func() bool {
 		partitions := r.Status().Partitions
 		return len(partitions) == 1 && partitions[0].Aggregate == "order" && partitions[0].Lag > 0
 	})

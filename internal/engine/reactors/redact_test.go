@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestDeadLettersQuoteNoPersonalData(t *testing.T) {
@@ -27,7 +28,7 @@ func TestDeadLettersQuoteNoPersonalData(t *testing.T) {
 			cfg.Aggregates["order"] = &personalOrders
 
 			r, _ := start(t, cfg)
-			logtest.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+			poll.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
 			reason := listDeadLetters(t, r)[0].Reason
 			require.Contains(t, reason, "parsing time")
 			require.NotContains(t, reason, "Quirinal")

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -49,7 +50,7 @@ func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 	r, _ := start(t, cfg)
 	await := func(n int) []*kgo.Record {
 		t.Helper()
-		logtest.Until(t, "the command is sent", func() bool { return len(commands(t, log)) >= n })
+		poll.Until(t, "the command is sent", func() bool { return len(commands(t, log)) >= n })
 		all := commands(t, log)
 		if len(all) != n || len(countByID(all)) != 1 {
 			t.Fatalf("want %d commands with the same ID: %v", n, countByID(all))

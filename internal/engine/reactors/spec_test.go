@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // An event causes the commands of all reactions for its type, in their order.
@@ -106,9 +107,9 @@ func TestFirst(t *testing.T) {
 		cfg := config(t, log)
 		cfg.BeginAt = first
 		r, stop := start(t, cfg)
-		logtest.Until(t, "it has joined", func() bool { return r.Status().Joined })
+		poll.Until(t, "it has joined", func() bool { return r.Status().Joined })
 		log.Append(t, "order", paid("o-2", "c-2"))
-		logtest.Until(t, "it has reacted", func() bool { return len(commands(t, log)) >= want })
+		poll.Until(t, "it has reacted", func() bool { return len(commands(t, log)) >= want })
 		stop()
 		if n := len(commands(t, log)); n != want {
 			t.Errorf("from the %s: %d commands, want %d", first, n, want)
@@ -148,7 +149,7 @@ func TestAnotherAggregate(t *testing.T) {
 	before := config(t, log)
 	before.BeginAt = consumers.Start
 	r, _ := start(t, before)
-	logtest.Until(t, "the old version has reacted", func() bool {
+	poll.Until(t, "the old version has reacted", func() bool {
 		return len(commands(t, log)) == 1 && r.Status().Joined
 	})
 
@@ -163,7 +164,7 @@ func TestAnotherAggregate(t *testing.T) {
 		return nil, nil
 	}
 	r, _ = start(t, next)
-	logtest.Until(t, "it has the other partition", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(t, "it has the other partition", func() bool { ok, _ := r.Ready(); return ok })
 	log.Append(t, "customer", logtest.One("c-2", &customerv1.PurchaseRecorded{Order: "o-2"}))
 	if first := <-received; first != "c-2" {
 		t.Errorf("the first event is of %s, want c-2, because earlier events must be skipped", first)
@@ -189,7 +190,7 @@ func TestUnknownTypeIsNotSkipped(t *testing.T) {
 	cfg.Aggregates = map[string]*aggregates.Type{"order": &order}
 	cfg.BeginAt = ""
 	start(t, cfg)
-	logtest.Until(t, "the next version continues there", func() bool { return len(commands(t, log)) == 1 })
+	poll.Until(t, "the next version continues there", func() bool { return len(commands(t, log)) == 1 })
 }
 
 // During a rolling update, the events of a new aggregate type can be recorded before its reactor has started.

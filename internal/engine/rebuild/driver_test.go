@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package rebuild_test
 
 import (
@@ -31,8 +33,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -64,7 +66,7 @@ func projections(t testing.TB) []pgmodel.Projection {
 	return []pgmodel.Projection{
 		lists.Projection(readtest.List(t, "order")),
 		lists.Projection(readtest.List(t, "customer")),
-		shopparts.Sales,
+		readtest.Sales,
 		history.Projection(),
 	}
 }
@@ -221,7 +223,7 @@ func (f *fixture) startProcessWith(projections ...pgmodel.Projection) *process {
 
 func (p *process) awaitReady(t *testing.T) {
 	t.Helper()
-	logtest.Until(t, "everything is ready", func() bool {
+	poll.Until(t, "everything is ready", func() bool {
 		for _, d := range p.drivers {
 			if ok, _ := d.Ready(); !ok {
 				return false
@@ -265,7 +267,7 @@ func (f *fixture) rebuild(names ...string) (await func()) {
 	return func() {
 		f.t.Helper()
 		for _, name := range names {
-			logtest.Until(f.t, name+" is rebuilt", func() bool {
+			poll.Until(f.t, name+" is rebuilt", func() bool {
 				all, err := f.versions(name).Versions(f.t.Context())
 				if err != nil {
 					f.t.Fatal(err)
@@ -308,7 +310,7 @@ func TestIndexesOfFilledVersions(t *testing.T) {
 	}
 
 	f.startProcess().awaitReady(t)
-	logtest.Until(t, "the first version is indexed", func() bool { return indexes(1) == want })
+	poll.Until(t, "the first version is indexed", func() bool { return indexes(1) == want })
 	f.rebuild("orders")()
 	if n := indexes(2); n != want {
 		t.Errorf("readers see a version with %d of %d indexes", n, want)
@@ -340,7 +342,7 @@ func (f *fixture) awaitTotals(when string) {
 			}
 		}
 	}()
-	logtest.Until(f.t, "the totals are correct "+when, func() bool {
+	poll.Until(f.t, "the totals are correct "+when, func() bool {
 		got = f.queryInts(totals, len(want))
 		for i := range got {
 			if got[i] > want[i] {
@@ -394,7 +396,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 	two.awaitReady(t)
 	three.awaitReady(t)
 	for _, d := range two.drivers {
-		logtest.Until(t, "the old version's runner has ended", func() bool {
+		poll.Until(t, "the old version's runner has ended", func() bool {
 			return len(d.Runners()) == 1 && d.Runners()[2] != nil
 		})
 	}
@@ -437,7 +439,7 @@ func TestRebuildRepairsAStoppedProjection(t *testing.T) {
 		}
 
 		p := f.startProcess()
-		logtest.Until(t, "the projections have stopped", func() bool {
+		poll.Until(t, "the projections have stopped", func() bool {
 			for _, d := range p.drivers {
 				if ok, why := d.Ready(); ok || !contains(why, "stopped") {
 					return false
@@ -476,7 +478,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "the driver has tried", func() bool {
+	poll.Until(t, "the driver has tried", func() bool {
 		p.drivers["orders"].Wake()
 		return f.queryInts(`SELECT count(*) FROM pg_namespace WHERE nspname = 'cqrsflow_orders_v2'`, 1)[0] > 0
 	})
@@ -484,7 +486,7 @@ func TestCancelledWhileItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "only the active version is fed", func() bool {
+	poll.Until(t, "only the active version is fed", func() bool {
 		r := p.drivers["orders"].Runners()
 		return len(r) == 1 && r[1] != nil
 	})
@@ -597,7 +599,7 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 	}
 
 	f.startProcessWith(numbers).awaitReady(t)
-	logtest.Until(t, "there are three rows", func() bool {
+	poll.Until(t, "there are three rows", func() bool {
 		return f.queryInts(`SELECT count(*) FROM cqrsflow_views.numbers`, 1)[0] == 3
 	})
 	if _, err := f.store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.numbers SET large = large - 1 WHERE id = 'o-1';
@@ -694,7 +696,7 @@ func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
 		t.Errorf("%d rows are of the old schema version", n)
 	}
 
-	logtest.Until(t, "the old program has noticed", func() bool {
+	poll.Until(t, "the old program has noticed", func() bool {
 		ok, why := before.drivers["orders"].Ready()
 		return !ok && contains(why, "later release") && contains(why, "rebuild orders") &&
 			len(before.drivers["orders"].Runners()) == 0
@@ -702,7 +704,7 @@ func TestNewReleaseBuildsItsSchemaVersion(t *testing.T) {
 	f.sell(5)
 	f.awaitTotals("fed by the new program")
 	outdated := f.startProcess()
-	logtest.Until(t, "an old release logs the fix at its start", func() bool {
+	poll.Until(t, "an old release logs the fix at its start", func() bool {
 		return contains(outdated.log.String(), "this release is older than the read model") &&
 			contains(outdated.log.String(), "rebuild orders")
 	})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package rebuild_test
 
 import (
@@ -10,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // laggingStore hides the progress of version 2 in partition 0, as if a slow process owned that partition.
@@ -51,7 +53,7 @@ func TestIndexesWaitForThePartitionsOfOtherProcesses(t *testing.T) {
 	f.startProcessWith(projections(t)[0])
 
 	await := f.rebuild("orders")
-	logtest.Until(t, "the driver decides", func() bool { return lagging.checks.Load()+lagging.indexings.Load() > 1 })
+	poll.Until(t, "the driver decides", func() bool { return lagging.checks.Load()+lagging.indexings.Load() > 1 })
 	require.Zero(t, lagging.indexings.Load())
 
 	lagging.hasCaughtUp.Store(true)
@@ -83,8 +85,8 @@ func TestAStuckIndexIsReportedAndDelaysNoRebuild(t *testing.T) {
 	f.sell(3)
 	f.wrapStore = func(store rebuild.Store) rebuild.Store { return &stuckStore{Store: store} }
 	driver := f.startProcessWith(projections(t)[0]).drivers["orders"]
-	logtest.Until(t, "it is reported", func() bool { return driver.Problem() == "cannot index version 1: no space" })
+	poll.Until(t, "it is reported", func() bool { return driver.Problem() == "cannot index version 1: no space" })
 
 	f.rebuild("orders")()
-	logtest.Until(t, "the problem has ended", func() bool { return driver.Problem() == "" })
+	poll.Until(t, "the problem has ended", func() bool { return driver.Problem() == "" })
 }

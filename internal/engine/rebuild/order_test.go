@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package rebuild_test
 
 import (
@@ -16,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // customProjection returns a custom projection with one view, and creates its tables.
@@ -78,7 +81,7 @@ func TestMembersFindTheirTeams(t *testing.T) {
 	}
 	expect := func(when string, version int) {
 		t.Helper()
-		logtest.Until(t, "all members are applied", func() bool {
+		poll.Until(t, "all members are applied", func() bool {
 			return f.queryInt(fmt.Sprintf(`SELECT count(*) FROM cqrsflow_members_v%d.tries`, version)) == all
 		})
 		if n := f.queryInt(`SELECT count(*) FROM cqrsflow_views.members`); n != all {
@@ -100,7 +103,7 @@ func TestMembersFindTheirTeams(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		logtest.Until(t, "it is rebuilt", func() bool {
+		poll.Until(t, "it is rebuilt", func() bool {
 			known, _ := versions.Versions(t.Context())
 			active, _ := rebuild.Of(known, rebuild.Active)
 			return active.Number == version
@@ -136,7 +139,7 @@ func TestCountersDoNotDeadlock(t *testing.T) {
 		f.log.Append(t, "order", some...)
 	}
 
-	logtest.Until(t, "all are counted", func() bool {
+	poll.Until(t, "all are counted", func() bool {
 		return f.queryInt(`SELECT coalesce(sum(n), 0) FROM cqrsflow_views.counters`) == events
 	})
 	for _, p := range processes {

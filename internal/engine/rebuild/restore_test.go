@@ -1,11 +1,13 @@
+//go:build integration || full
+
 package rebuild_test
 
 import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // Tables, views and checkpoints are dropped while two processes write them. The processes recreate and fill them
@@ -31,7 +33,7 @@ func TestDroppedTablesAreRecreated(t *testing.T) {
 	} {
 		pgtest.Exec(t, f.store.Pool(), damage.sql)
 
-		logtest.Until(t, damage.what+" is there again", func() bool {
+		poll.Until(t, damage.what+" is there again", func() bool {
 			var n, followed int64
 			err := f.store.Pool().QueryRow(t.Context(),
 				`SELECT (SELECT count(DISTINCT consumer) FROM cqrsflow_meta.checkpoints), least((SELECT count(*) FROM cqrsflow_views.orders), (SELECT sum(orders) FROM cqrsflow_views.customers), (SELECT sum(orders) FROM cqrsflow_views.daily_sales),

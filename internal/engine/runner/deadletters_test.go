@@ -16,6 +16,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const partition0 = "order.events/0"
@@ -37,7 +38,7 @@ func TestRejectionDeadLettersOnlyItsStream(t *testing.T) {
 	r, stop := start(t, config(t, log, sink))
 	awaitReady(t, r)
 	log.Append(t, "order", logtest.One("bad", &orderv1.OrderDelivered{}), shipped("good"))
-	logtest.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 3 })
+	poll.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 3 })
 	if diff := cmp.Diff([]event.Version{1}, sink.versions("bad")); diff != "" {
 		t.Errorf("versions of the dead-lettered stream (-want +got): %s", diff)
 	}
@@ -65,7 +66,7 @@ func TestRejectionDeadLettersOnlyItsStream(t *testing.T) {
 	r, _ = start(t, config(t, log, sink))
 	awaitReady(t, r)
 	log.Append(t, "order", paid("bad"), paid("good"))
-	logtest.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 4 })
+	poll.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 4 })
 	if n := len(sink.deadLetters(partition0)); n != 4 {
 		t.Errorf("got %d dead letters, want 4", n)
 	}
@@ -90,11 +91,11 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	r, _ := start(t, config(t, log, sink))
 	awaitReady(t, r)
 	log.Append(t, "order", logtest.One("bad", &orderv1.OrderDelivered{}), paid("good"))
-	logtest.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 2 })
+	poll.Until(t, "the other stream continues", func() bool { return len(sink.versions("good")) == 2 })
 
 	// The sink still rejects the event. Each retry mark causes one attempt, and the event stays dead-lettered.
 	markAll(sink, partition0)
-	logtest.Until(t, "the attempt is counted", func() bool { return sink.deadLetters(partition0)[0].Attempts == 2 })
+	poll.Until(t, "the attempt is counted", func() bool { return sink.deadLetters(partition0)[0].Attempts == 2 })
 	deadLetters := sink.deadLetters(partition0)
 	if diff := cmp.Diff([]string{"bad:2", "bad:0", "bad:0"}, streamsAndAttempts(deadLetters)); diff != "" {
 		t.Errorf("dead letters (-want +got): %s", diff)
@@ -105,13 +106,13 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 
 	broken.Store(false)
 	markAll(sink, partition0)
-	logtest.Until(t, "the stream is drained", func() bool { return len(sink.versions("bad")) == 4 })
+	poll.Until(t, "the stream is drained", func() bool { return len(sink.versions("bad")) == 4 })
 	if diff := cmp.Diff([]event.Version{1, 2, 3, 4}, sink.versions("bad")); diff != "" {
 		t.Errorf("the drained stream: %s", diff)
 	}
 
 	log.Append(t, "order", paid("bad"))
-	logtest.Until(t, "the stream flows again", func() bool { return len(sink.versions("bad")) == 5 })
+	poll.Until(t, "the stream flows again", func() bool { return len(sink.versions("bad")) == 5 })
 	if n := len(sink.deadLetters(partition0)); n != 0 {
 		t.Errorf("%d dead letters are left, want none", n)
 	}
@@ -139,7 +140,7 @@ func TestARetryThatIsRequestedAgainDuringItsFailureBeginsAnew(t *testing.T) {
 	cfg.BatchRecords = 2
 	cfg.DeadLetterPollInterval = time.Nanosecond // a poll is due after each attempt
 	start(t, cfg)
-	logtest.Until(t, "all events are dead-lettered", func() bool { return len(sink.deadLetters(partition0)) == 5 })
+	poll.Until(t, "all events are dead-lettered", func() bool { return len(sink.deadLetters(partition0)) == 5 })
 
 	sink.edit(partition0, func(s *partitionState) {
 		first := s.deadLetters[0]
@@ -147,7 +148,7 @@ func TestARetryThatIsRequestedAgainDuringItsFailureBeginsAnew(t *testing.T) {
 		s.deadLetters[0] = first
 	})
 
-	logtest.Until(t, "the events are applied in order", func() bool {
+	poll.Until(t, "the events are applied in order", func() bool {
 		return slices.Equal(sink.versions("bad"), []event.Version{1, 2, 3, 4, 5})
 	})
 }
@@ -166,7 +167,7 @@ func TestDroppedEventLeavesOneGap(t *testing.T) {
 			s.deadLetters[o] = p
 		}
 	})
-	logtest.Until(t, "the successor is drained over the gap", func() bool { return len(sink.versions("bad")) == 2 })
+	poll.Until(t, "the successor is drained over the gap", func() bool { return len(sink.versions("bad")) == 2 })
 	if diff := cmp.Diff([]event.Version{1, 3}, sink.versions("bad")); diff != "" {
 		t.Errorf("the stream: %s", diff)
 	}
@@ -191,7 +192,7 @@ func TestDeadLetteredWhileItsHeadWasDropped(t *testing.T) {
 			s.deadLetters[o] = p
 		}
 	})
-	logtest.Until(t, "the successor is drained over the gap", func() bool { return len(sink.versions("bad")) == 2 })
+	poll.Until(t, "the successor is drained over the gap", func() bool { return len(sink.versions("bad")) == 2 })
 	if n := len(sink.deadLetters(partition0)); n != 0 {
 		t.Errorf("%d dead letters are left, want none", n)
 	}
@@ -210,14 +211,14 @@ func TestDropOfTheLastEventLeavesTheGapToTheNext(t *testing.T) {
 			s.deadLetters[o] = p
 		}
 	})
-	logtest.Until(t, "the stream is no longer dead-lettered", func() bool {
+	poll.Until(t, "the stream is no longer dead-lettered", func() bool {
 		return r.Status().Partitions[0].DeadLetteredStreams == 0
 	})
 	stop() // the gap is remembered
 	r, _ = start(t, config(t, log, sink))
 	awaitReady(t, r)
 	log.Append(t, "order", shipped("bad"), logtest.One("bad", &orderv1.OrderDelivered{}))
-	logtest.Until(t, "the stream flows", func() bool { return len(sink.versions("bad")) == 3 })
+	poll.Until(t, "the stream flows", func() bool { return len(sink.versions("bad")) == 3 })
 	if diff := cmp.Diff([]event.Version{1, 3, 4}, sink.versions("bad")); diff != "" {
 		t.Errorf("the stream: %s", diff)
 	}
@@ -267,7 +268,7 @@ func TestManyDeadLettersDrainInSeveralBatches(t *testing.T) {
 			}
 		}
 	})
-	logtest.Until(t, "the stream is drained", func() bool { return len(sink.versions("bad")) == 3001 })
+	poll.Until(t, "the stream is drained", func() bool { return len(sink.versions("bad")) == 3001 })
 	versions := sink.versions("bad")
 	if !slices.IsSorted(versions) {
 		t.Error("the drained events are out of order")
@@ -298,13 +299,13 @@ func TestEachOutcomeOfALongStreamIsRetriedOnce(t *testing.T) {
 	cfg := config(t, log, sink)
 	cfg.Sources = []runner.Source{runner.Outcomes}
 	start(t, cfg)
-	logtest.Until(t, "all outcomes are dead-lettered", func() bool {
+	poll.Until(t, "all outcomes are dead-lettered", func() bool {
 		return len(sink.deadLetters(partition)) == outcomes
 	})
 
 	markAll(sink, partition)
 
-	logtest.Until(t, "the last outcome is retried", func() bool {
+	poll.Until(t, "the last outcome is retried", func() bool {
 		return sink.deadLetters(partition)[outcomes-1].Attempts > 1
 	})
 	if attempts := sink.deadLetters(partition)[0].Attempts; attempts != 2 {

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func placedEncrypted(t *testing.T, stream string) logtest.Command {
@@ -36,8 +37,8 @@ func TestPartitionWaitsForKeys(t *testing.T) {
 	began := time.Now()
 	r, _ := start(t, cfg)
 	cipher.AwaitFailures(t)
-	logtest.Until(t, "the other partition continues", func() bool { return sink.count() == 1 })
-	logtest.Until(t, "the status has the reason", func() bool {
+	poll.Until(t, "the other partition continues", func() bool { return sink.count() == 1 })
+	poll.Until(t, "the status has the reason", func() bool {
 		return strings.Contains(r.Status().Reason, "the key is missing")
 	})
 	require.Empty(t, sink.versions(event.StreamID(secret)))
@@ -87,7 +88,7 @@ func TestRunnerWithoutCipherLeavesTheEventToItsSuccessor(t *testing.T) {
 	cfg := orderedConfig(t, log, sink)
 
 	old, stop := start(t, cfg)
-	logtest.Until(t, "the partition stops", func() bool {
+	poll.Until(t, "the partition stops", func() bool {
 		return strings.Contains(old.Status().Reason, "personaldata.Part()")
 	})
 	stop()
@@ -138,7 +139,7 @@ func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
 	cipher.AwaitFailures(t)
 
 	cipher.Unavailable.Store(false)
-	logtest.Until(t, "the retry succeeds without another request", func() bool {
+	poll.Until(t, "the retry succeeds without another request", func() bool {
 		return slices.Equal(sink.versions("secret"), []event.Version{1})
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // These tests drop a dead letter after its retry has begun. The dropped event must not be applied afterwards.
@@ -53,7 +54,7 @@ func dropStream(sink *memorySink, stream event.StreamKey) {
 // awaitNoDeadLetters waits until the runner has applied or forgotten all dead letters of its only partition.
 func awaitNoDeadLetters(t *testing.T, r *runner.Runner) {
 	t.Helper()
-	logtest.Until(t, "no stream is dead-lettered", func() bool {
+	poll.Until(t, "no stream is dead-lettered", func() bool {
 		return r.Status().Partitions[0].DeadLetteredStreams == 0
 	})
 }
@@ -90,14 +91,14 @@ func TestAnEventThatIsDroppedAfterAnUnsuccessfulRetryIsNotApplied(t *testing.T) 
 			cfg.Ordered = tc.ordered
 			cfg.DeadLetterPollInterval = time.Second // much longer than the pause before the repetition
 			r, _ := start(t, cfg)
-			logtest.Until(t, "both streams are dead-lettered", func() bool {
+			poll.Until(t, "both streams are dead-lettered", func() bool {
 				return len(sink.deadLetters(partition0)) == 2
 			})
 
 			isFixed.Store(true)
 			markAll(sink, partition0)
 
-			logtest.Until(t, "the other retry succeeds", func() bool { return len(sink.versions("kept")) == 1 })
+			poll.Until(t, "the other retry succeeds", func() bool { return len(sink.versions("kept")) == 1 })
 			awaitNoDeadLetters(t, r)
 			assert.Empty(t, sink.versions("dropped"))
 		})
@@ -124,13 +125,13 @@ func TestADropEndsARetryThatKeepsFailing(t *testing.T) {
 	awaitReady(t, r)
 	isRetried.Store(true)
 	markAll(sink, partition0)
-	logtest.Until(t, "the retry fails", func() bool { return r.Status().Partitions[0].State == runner.Retrying })
+	poll.Until(t, "the retry fails", func() bool { return r.Status().Partitions[0].State == runner.Retrying })
 
 	dropStream(sink, "bad")
 
-	logtest.Until(t, "the partition is live", func() bool { return r.Status().Partitions[0].State == runner.Live })
+	poll.Until(t, "the partition is live", func() bool { return r.Status().Partitions[0].State == runner.Live })
 	log.Append(t, "order", placed("good"))
-	logtest.Until(t, "the partition continues", func() bool { return len(sink.versions("good")) == 1 })
+	poll.Until(t, "the partition continues", func() bool { return len(sink.versions("good")) == 1 })
 }
 
 func TestAnEventThatIsDroppedDuringALongRetryIsNotApplied(t *testing.T) {
@@ -159,14 +160,14 @@ func TestAnEventThatIsDroppedDuringALongRetryIsNotApplied(t *testing.T) {
 	cfg.BatchRecords = 2
 	cfg.DeadLetterPollInterval = time.Microsecond // a poll is due after each batch
 	r, _ := start(t, cfg)
-	logtest.Until(t, "all streams are dead-lettered", func() bool {
+	poll.Until(t, "all streams are dead-lettered", func() bool {
 		return len(sink.deadLetters(partition0)) == streams
 	})
 
 	isFixed.Store(true)
 	markAll(sink, partition0)
 
-	logtest.Until(t, "the other retries succeed", func() bool { return sink.count() >= streams-1 })
+	poll.Until(t, "the other retries succeed", func() bool { return sink.count() >= streams-1 })
 	awaitNoDeadLetters(t, r)
 	assert.Empty(t, sink.versions(event.StreamID(last)))
 }
@@ -202,11 +203,11 @@ func TestARetryWaitsWhileItsDeadLettersCannotBeRead(t *testing.T) {
 	awaitReady(t, r)
 	isFixed.Store(true)
 	markAll(sink, partition0)
-	logtest.Until(t, "the read fails repeatedly", func() bool { return failedReads.Load() > 1 || sink.count() > 0 })
+	poll.Until(t, "the read fails repeatedly", func() bool { return failedReads.Load() > 1 || sink.count() > 0 })
 
 	isUnreadable.Store(false)
 
-	logtest.Until(t, "the other retry succeeds", func() bool { return len(sink.versions("kept")) == 1 })
+	poll.Until(t, "the other retry succeeds", func() bool { return len(sink.versions("kept")) == 1 })
 	awaitNoDeadLetters(t, r)
 	assert.Empty(t, sink.versions("dropped"))
 }
@@ -234,6 +235,6 @@ func TestAnEventThatIsDroppedDuringTheRejectionOfAnotherIsNotApplied(t *testing.
 
 	markAll(sink, partition0)
 
-	logtest.Until(t, "the retry has ended", func() bool { return sink.deadLetters(partition0)[0].Attempts == 2 })
+	poll.Until(t, "the retry has ended", func() bool { return sink.deadLetters(partition0)[0].Attempts == 2 })
 	assert.Empty(t, sink.versions("dropped"))
 }

@@ -8,6 +8,7 @@ import (
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // discardSink is a sink that keeps only its checkpoint.
@@ -28,7 +29,7 @@ func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {
 	r, stop := startRunner(t, log, &discardSink{})
 	var w *worker
 	var queue []*kgo.Record
-	logtest.Until(t, "both are applied", func() bool {
+	poll.Until(t, "both are applied", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for _, w = range r.mu.workers {

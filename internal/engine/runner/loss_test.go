@@ -12,13 +12,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // awaitStates waits until the runner's partitions have the given states.
 func awaitStates(t *testing.T, r *runner.Runner, want ...runner.State) {
 	t.Helper()
-	logtest.Until(t, "the partitions are in their states", func() bool {
+	poll.Until(t, "the partitions are in their states", func() bool {
 		s := r.Status()
 		if len(s.Partitions) != len(want) {
 			return false
@@ -82,7 +83,7 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 	})
 	r, _ = start(t, config(t, log, sink))
 	awaitStates(t, r, runner.Live, runner.Live)
-	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 80 })
+	poll.Until(t, "everything is applied", func() bool { return sink.count() == 80 })
 	if before != 40 {
 		t.Errorf("%d events were applied before the recovery, want 40", before)
 	}
@@ -146,7 +147,7 @@ func TestUnknownTopicForAWhile(t *testing.T) {
 		return resp, nil, true
 	})
 	log.Append(t, "order", orders(0, 20)...)
-	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 40 })
+	poll.Until(t, "everything is applied", func() bool { return sink.count() == 40 })
 	if rejected.Load() <= 5 {
 		t.Error("the brokers did not reject the first five fetches")
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -37,7 +38,7 @@ func TestPartitionThatCannotBeOpenedDoesNotBlockOthers(t *testing.T) {
 		return nil
 	}
 	r, _ := start(t, config(t, log, sink))
-	logtest.Until(t, "the others are read", func() bool { return sink.count() == readable })
+	poll.Until(t, "the others are read", func() bool { return sink.count() == readable })
 	if ok, _ := r.Ready(); ok {
 		t.Error("the runner is ready although a partition is not being read")
 	}
@@ -88,6 +89,6 @@ func TestDeadLetteredOutcomeExpired(t *testing.T) {
 	}
 	sink.mu.Unlock()
 	r, _ = start(t, cfg)
-	logtest.Until(t, "the dead letter is dropped", func() bool { return len(sink.deadLetters(place)) == 0 })
+	poll.Until(t, "the dead letter is dropped", func() bool { return len(sink.deadLetters(place)) == 0 })
 	awaitReady(t, r)
 }

@@ -17,6 +17,7 @@ import (
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -84,7 +85,7 @@ func (j *jointSink) ApplyAll(ctx context.Context, steps []runner.Step) error {
 // expect waits for the wanted number of events, and checks the order of their streams.
 func (j *jointSink) expect(t *testing.T, want []event.StreamID) {
 	t.Helper()
-	logtest.Until(t, "all events are applied", func() bool { return j.count() >= len(want) })
+	poll.Until(t, "all events are applied", func() bool { return j.count() >= len(want) })
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for i, id := range want {
@@ -149,7 +150,7 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 	sink.expect(t, want) // live
 	down.Store(true)
 	want = append(want, appendAlternating(t, log, 40, 20)...)
-	logtest.Until(t, "a partition is retrying", func() bool {
+	poll.Until(t, "a partition is retrying", func() bool {
 		return slices.ContainsFunc(r.Status().Partitions, func(p runner.PartitionStatus) bool {
 			return p.State == runner.Retrying
 		})
@@ -285,15 +286,15 @@ func TestJointSinkIsolatesFailures(t *testing.T) {
 	broken.Store(true)
 	log.Append(t, "order", append(orders(0, 40), placed(string(rejected)))...)
 	awaitStates(t, r, runner.Live, runner.Live, runner.Retrying, runner.Live)
-	logtest.Until(t, "the other partitions continue, and the event is dead-lettered", func() bool {
+	poll.Until(t, "the other partitions continue, and the event is dead-lettered", func() bool {
 		p := r.Status().Partitions
 		return p[0].Lag+p[1].Lag+p[3].Lag == 0 && len(sink.deadLetters("order.events/1")) == 1
 	})
 	broken.Store(false)
-	logtest.Until(t, "all are applied", func() bool { return sink.count() == 80 })
+	poll.Until(t, "all are applied", func() bool { return sink.count() == 80 })
 	for i := 40; ; i += 10 {
 		log.Append(t, "order", orders(i, i+10)...)
-		logtest.Until(t, "all are applied", func() bool { return sink.count() == 2*(i+10) })
+		poll.Until(t, "all are applied", func() bool { return sink.count() == 2*(i+10) })
 		sink.mu.Lock()
 		widest := sink.widest
 		sink.mu.Unlock()
@@ -349,18 +350,18 @@ func TestRunnersShareTheFetch(t *testing.T) {
 		log.Append(t, "order", orders(n, n+1)...)
 		n++
 		for _, sink := range sinks {
-			logtest.Until(t, "they are applied", func() bool { return sink.count() == 2*n })
+			poll.Until(t, "they are applied", func() bool { return sink.count() == 2*n })
 		}
 
 		return records.Load() == before+2
 	}
-	logtest.Until(t, "the fetch is shared", func() bool { return once(sinks...) })
+	poll.Until(t, "the fetch is shared", func() bool { return once(sinks...) })
 	stuck.Lock()
 	for range 100 {
 		once(sinks[:2]...)
 	}
 	stuck.Unlock()
-	logtest.Until(t, "the fetch is shared again", func() bool { return once(sinks...) })
+	poll.Until(t, "the fetch is shared again", func() bool { return once(sinks...) })
 	for _, sink := range sinks {
 		requireAppliedOnce(t, sink, 0, n)
 	}

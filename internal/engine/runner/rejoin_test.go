@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // A runner that was removed from its group because it did not respond joins again and continues, without a warning in
@@ -30,11 +31,11 @@ func TestRemovedMemberRejoins(t *testing.T) {
 		resp.ErrorCode = kerr.UnknownMemberID.Code
 		return resp, nil, true
 	})
-	logtest.Until(t, "the runner is removed from the group", func() bool {
+	poll.Until(t, "the runner is removed from the group", func() bool {
 		return strings.Contains(logged.String(), "reading failed")
 	})
 	log.Append(t, "order", orders(1, 2)...)
-	logtest.Until(t, "it continues", func() bool { return sink.count() == 4 })
+	poll.Until(t, "it continues", func() bool { return sink.count() == 4 })
 	if text := logged.String(); strings.Contains(text, "level=WARN") {
 		t.Error(text)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // A consumer of selected types, such as a subscriber, leaves an event of an unknown type to the next release.
@@ -23,7 +24,7 @@ func TestUnknownTypeStopsAConsumerOfSelectedTypes(t *testing.T) {
 	cfg.Wants = map[string][]string{"order": {"order.v1.OrderPaid"}}
 	cfg.Filter = func(e *event.Envelope) bool { return e.Type != newType }
 	old, stop := start(t, cfg)
-	logtest.Until(t, "the old release waits", func() bool {
+	poll.Until(t, "the old release waits", func() bool {
 		partitions := old.Status().Partitions
 		return len(partitions) == 1 && partitions[0].State == runner.Stopped
 	})
@@ -36,7 +37,7 @@ func TestUnknownTypeStopsAConsumerOfSelectedTypes(t *testing.T) {
 	cfg.Filter = nil
 	cfg.Raw = true // the test has no schema for the type
 	start(t, cfg)
-	logtest.Until(t, "the new release gets the event", func() bool { return sink.count() == 1 })
+	poll.Until(t, "the new release gets the event", func() bool { return sink.count() == 1 })
 }
 
 func TestNewLogIsReadFromItsStart(t *testing.T) {

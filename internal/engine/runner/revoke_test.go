@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestRevokedPartitionIsNeverAcknowledged(t *testing.T) {
@@ -108,7 +109,7 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 
 	stuck.Store(true)
 	log.Append(t, "order", orders(0, 8)...)
-	logtest.Until(t, "both partitions have a batch in progress", func() bool {
+	poll.Until(t, "both partitions have a batch in progress", func() bool {
 		for _, p := range first.Status().Partitions {
 			if p.Lag == 0 {
 				return false
@@ -123,11 +124,11 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 
 	// Another member joins, takes a partition, makes no progress, and leaves.
 	second, stopSecond := start(t, other)
-	logtest.Until(t, "the second has a partition", func() bool { return len(second.Status().Partitions) > 0 })
+	poll.Until(t, "the second has a partition", func() bool { return len(second.Status().Partitions) > 0 })
 	stopSecond()
 	awaitStates(t, first, runner.Live, runner.Live)
 	g.release()
 	close(unstick)
-	logtest.Until(t, "everything is applied", func() bool { return sink.count() == 32 })
+	poll.Until(t, "everything is applied", func() bool { return sink.count() == 32 })
 	requireAppliedOnce(t, sink, 0, 16)
 }

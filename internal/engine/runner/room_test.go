@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -86,7 +87,7 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	t.Cleanup(free) // the runner waits for its batch
 	place := func() { log.Append(t, "order", logtest.One("o-1", &orderv1.OrderPlaced{Customer: "c"})) }
 	place()
-	logtest.Until(t, "the sink has a batch", func() bool {
+	poll.Until(t, "the sink has a batch", func() bool {
 		select {
 		case <-sink.began:
 			return true
@@ -107,7 +108,7 @@ func TestRunnersShareTheMemoryOfQueues(t *testing.T) {
 	}
 
 	free()
-	logtest.Until(t, "all is applied", func() bool {
+	poll.Until(t, "all is applied", func() bool {
 		p := r.Status().Partitions
 		return len(p) == 1 && p[0].Applied == 10
 	})
@@ -119,7 +120,7 @@ func TestBatchThatIsTooLargeStopsThePartition(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", logtest.Raw("o-1", "order.v1.OrderPlaced", bytes.Repeat([]byte("bomb"), 4<<10)))
 	r, _ := startRunner(t, log, &discardSink{}, kgo.MaxDecompressBatchBytes(8<<10))
-	logtest.Until(t, "the partition is stopped", func() bool {
+	poll.Until(t, "the partition is stopped", func() bool {
 		p := r.Status().Partitions
 		return len(p) == 1 && p[0].State == Stopped && strings.Contains(p[0].Reason, "decompresses to more than")
 	})
@@ -162,7 +163,7 @@ func TestStuckPartitionDoesNotBlockOthers(t *testing.T) {
 	place(0)
 	<-sink.slow.began
 	place(1)
-	logtest.Until(t, "the other partition has its event", func() bool {
+	poll.Until(t, "the other partition has its event", func() bool {
 		for _, p := range r.Status().Partitions {
 			if p.Partition.Number == 1 && p.Applied == 1 {
 				return true

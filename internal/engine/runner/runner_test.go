@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -88,7 +89,7 @@ func requireAppliedOnce(t *testing.T, sink *memorySink, from, to int) {
 
 func awaitReady(t *testing.T, r *runner.Runner) {
 	t.Helper()
-	logtest.Until(t, "the runner is ready", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(t, "the runner is ready", func() bool { ok, _ := r.Ready(); return ok })
 }
 
 func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
@@ -102,10 +103,10 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 	awaitReady(t, r)
 	requireAppliedOnce(t, sink, 0, 50)
 	log.Append(t, "order", orders(50, 60)...)
-	logtest.Until(t, "the new events are applied", func() bool { return sink.count() == 120 })
+	poll.Until(t, "the new events are applied", func() bool { return sink.count() == 120 })
 	requireAppliedOnce(t, sink, 50, 60)
 
-	logtest.Until(t, "lag is zero", func() bool {
+	poll.Until(t, "lag is zero", func() bool {
 		s := r.Status()
 		for _, p := range s.Partitions {
 			if p.Lag != 0 {
@@ -139,7 +140,7 @@ func TestEveryEventIsAppliedOnceInOrderAndLagBecomesZero(t *testing.T) {
 	again, _ := start(t, config(t, log, sink))
 	awaitReady(t, again)
 	log.Append(t, "order", orders(60, 61)...)
-	logtest.Until(t, "the last events are applied", func() bool { return sink.count() == 122 })
+	poll.Until(t, "the last events are applied", func() bool { return sink.count() == 122 })
 }
 
 func groupLag(t *testing.T, log *logtest.Log) int64 {
@@ -205,7 +206,7 @@ func TestCheckpointIsCommittedToTheGroupAtStart(t *testing.T) {
 	r, _ = start(t, config(t, log, sink))
 	awaitReady(t, r)
 	next := r.Status().Partitions[0].Checkpoint.Next
-	logtest.Until(t, "the group is where the checkpoint is", func() bool {
+	poll.Until(t, "the group is where the checkpoint is", func() bool {
 		o, ok := committed(t, log)
 		return ok && o == next
 	})
@@ -259,12 +260,12 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 		}
 	}()
 	second, stop := start(t, cfg)
-	logtest.Until(t, "both own partitions", func() bool {
+	poll.Until(t, "both own partitions", func() bool {
 		return len(second.Status().Partitions) == 4 && len(first.Status().Partitions) == 4
 	})
 	stop()
 	<-written
-	logtest.Until(t, "all events are applied", func() bool { return sink.count() == 400 })
+	poll.Until(t, "all events are applied", func() bool { return sink.count() == 400 })
 	requireAppliedOnce(t, sink, 0, 200)
 	if sink.mu.closedUse != 0 {
 		t.Errorf("%d calls came after Close", sink.mu.closedUse)
@@ -293,7 +294,7 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 	// On a busy machine, the first batch can take longer than UnreadyAfter, and is reported as hanging until it fails.
 	awaitUnready(t, r, "the store is down")
 
-	logtest.Until(t, "lag is known while nothing is read", func() bool {
+	poll.Until(t, "lag is known while nothing is read", func() bool {
 		var lag int64
 		for _, p := range r.Status().Partitions {
 			lag += p.Lag
@@ -302,7 +303,7 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 		return lag >= 200
 	})
 	down.Store(false)
-	logtest.Until(t, "all events are applied", func() bool { return sink.count() == 200 })
+	poll.Until(t, "all events are applied", func() bool { return sink.count() == 200 })
 	requireAppliedOnce(t, sink, 0, 100)
 	awaitReady(t, r)
 	if len(sink.deadLetters("order.events/0"))+len(sink.deadLetters("order.events/1")) != 0 {
@@ -337,7 +338,7 @@ func TestAHangingBatchIsReportedUntilItFails(t *testing.T) {
 // awaitUnready waits until the runner is not ready, for a reason that contains want.
 func awaitUnready(t *testing.T, r *runner.Runner, want string) {
 	t.Helper()
-	logtest.Until(t, "the runner is not ready, because "+want, func() bool {
+	poll.Until(t, "the runner is not ready, because "+want, func() bool {
 		ready, reason := r.Ready()
 		return !ready && strings.Contains(reason, want)
 	})
@@ -370,14 +371,14 @@ func TestFencedWorkerContinuesAtTheStoredCheckpoint(t *testing.T) {
 	awaitReady(t, r)
 	// Another owner moves the checkpoint.
 	log.Append(t, "order", placed("o-9"))
-	logtest.Until(t, "the event is applied", func() bool { return sink.count() == 7 })
+	poll.Until(t, "the event is applied", func() bool { return sink.count() == 7 })
 	sink.edit("order.events/0", func(s *partitionState) {
 		s.checkpoint.Next = 0
 		s.checkpoint.CommandOffset = -1
 		sink.mu.applied = map[event.StreamID][]event.Version{}
 	})
 	log.Append(t, "order", paid("o-9"))
-	logtest.Until(t, "everything is applied again from the checkpoint that was found", func() bool {
+	poll.Until(t, "everything is applied again from the checkpoint that was found", func() bool {
 		return sink.count() == 8
 	})
 	requireAppliedOnce(t, sink, 0, 3)
@@ -402,7 +403,7 @@ func TestUndoneTransactionsAreRepeated(t *testing.T) {
 	}
 	log.Append(t, "order", orders(0, 3)...)
 	start(t, config(t, log, sink))
-	logtest.Until(t, "the events are applied again", func() bool { return crashed.Load() && sink.count() == 6 })
+	poll.Until(t, "the events are applied again", func() bool { return crashed.Load() && sink.count() == 6 })
 	requireAppliedOnce(t, sink, 0, 3)
 }
 
@@ -425,7 +426,7 @@ func TestAFailoverIsNoticedWithoutFurtherEvents(t *testing.T) {
 	}
 	log.Append(t, "order", orders(0, 3)...)
 	start(t, config(t, log, sink))
-	logtest.Until(t, "the events are applied again and confirmed", func() bool { return confirmations.Load() > 2 })
+	poll.Until(t, "the events are applied again and confirmed", func() bool { return confirmations.Load() > 2 })
 	requireAppliedOnce(t, sink, 0, 3)
 }
 
@@ -446,10 +447,10 @@ func TestABatchOfUnknownOutcomeIsNotAppliedTwice(t *testing.T) {
 	cfg := config(t, log, sink)
 	cfg.BatchRecords = 7
 	r, _ := start(t, cfg)
-	logtest.Until(t, "everything is applied", func() bool { return sink.count() >= 40 })
+	poll.Until(t, "everything is applied", func() bool { return sink.count() >= 40 })
 	requireAppliedOnce(t, sink, 0, 20)
 	log.Append(t, "order", orders(20, 21)...)
-	logtest.Until(t, "it continues", func() bool { return sink.count() >= 42 })
+	poll.Until(t, "it continues", func() bool { return sink.count() >= 42 })
 	requireAppliedOnce(t, sink, 20, 21)
 	awaitReady(t, r)
 }
@@ -474,7 +475,7 @@ func TestLostLogStopsOnlyItsPartition(t *testing.T) {
 			sink.edit("order.events/1", c.edit)
 			r, _ = start(t, config(t, log, sink))
 			log.Append(t, "order", orders(20, 40)...)
-			logtest.Until(t, "one partition stopped, the other is live", func() bool {
+			poll.Until(t, "one partition stopped, the other is live", func() bool {
 				s := r.Status()
 				return len(s.Partitions) == 2 && s.Partitions[1].State == runner.Stopped &&
 					s.Partitions[0].State == runner.Live && sink.count() > 40
@@ -508,7 +509,7 @@ func TestRecreatedTopicStopsThePartition(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "the partition stopped", func() bool {
+	poll.Until(t, "the partition stopped", func() bool {
 		s := r.Status()
 		return len(s.Partitions) == 1 && s.Partitions[0].State == runner.Stopped
 	})
@@ -531,7 +532,7 @@ func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
 	r, _ := start(t, cfg)
 	awaitReady(t, r)
 	log.Append(t, "order", logtest.One("o-2", &orderv1.OrderShipped{}, &orderv1.OrderDelivered{}))
-	logtest.Until(t, "the command offset has passed events that are not wanted", func() bool {
+	poll.Until(t, "the command offset has passed events that are not wanted", func() bool {
 		return r.Status().Partitions[0].Checkpoint.CommandOffset == 7
 	})
 	if events.Load() != 3 {
@@ -570,7 +571,7 @@ func TestUnknownTypeStopsAProjectionOfAllTypes(t *testing.T) {
 	log.Append(t, "order", orders(5, 6)...)
 	sink := newMemorySink()
 	r, _ := start(t, config(t, log, sink))
-	logtest.Until(t, "the partition stopped", func() bool {
+	poll.Until(t, "the partition stopped", func() bool {
 		s := r.Status()
 		return len(s.Partitions) == 1 && s.Partitions[0].State == runner.Stopped
 	})
@@ -661,10 +662,10 @@ func TestExactCheckpointReachesTheLogsEnd(t *testing.T) {
 		r, _ := start(t, cfg)
 		r.SetExactCheckpoints(exact)
 		awaitReady(t, r)
-		logtest.Until(t, "the event is applied", func() bool { return sink.count() == 1 })
+		poll.Until(t, "the event is applied", func() bool { return sink.count() == 1 })
 		log.Abort(t, "order", placed("o-2"))
 		var end int64
-		logtest.Until(t, "the runner has passed the marker", func() bool {
+		poll.Until(t, "the runner has passed the marker", func() bool {
 			ends, err := cfg.Ends(t.Context(), kadm.NewClient(cl))
 			if err != nil || len(ends) != 1 || ends[0].Start != 0 || ends[0].Partition.String() != partition0 {
 				t.Fatalf("%+v, %v", ends, err)

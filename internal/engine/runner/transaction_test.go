@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -82,7 +83,7 @@ func TestTransactionsReachTheSinkWhole(t *testing.T) {
 		return nil, nil, false
 	})
 	start(t, cfg)
-	logtest.Until(t, "all events are applied", func() bool { return sink.count() == transactions*size })
+	poll.Until(t, "all events are applied", func() bool { return sink.count() == transactions*size })
 }
 
 // markerWriter returns a function that appends a transaction marker to the topic, by aborting a transaction.

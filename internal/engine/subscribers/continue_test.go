@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -18,6 +20,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -41,7 +44,7 @@ func TestContinueBeginsRetryForAnew(t *testing.T) {
 	w.now = func() time.Time { return time.Now().Add(time.Duration(hoursPassed.Load()) * time.Hour) }
 	f.ship("a", "a")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+	poll.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
 }
 
 func TestAMistakenContinueIsADeadLetter(t *testing.T) {
@@ -122,14 +125,14 @@ func TestAnOperatorSeesAndDropsAnEventThatNeverEnds(t *testing.T) {
 	}}
 	f.ship("a", "a")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the stream is listed", func() bool {
+	poll.Until(t, "the stream is listed", func() bool {
 		streams, _ := f.store.WaitingStreams(t.Context(), pgstore.Selection{}, 1) // an error leaves the list empty
 		return len(streams) == 1 && strings.Contains(streams[0].Reason, "has more work")
 	})
 
 	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
 	require.NoError(t, err)
-	logtest.Until(t, "the next event is handled", w.handledInOrder("a/2"))
+	poll.Until(t, "the next event is handled", w.handledInOrder("a/2"))
 }
 
 func TestContinueDoesNotRepeatAnEarlierHandler(t *testing.T) {
@@ -161,5 +164,5 @@ func TestContinuedWorkDoesNotWaitForABacklog(t *testing.T) {
 	shipped := &orderv1.OrderShipped{}
 	f.log.Append(t, "order", logtest.One("long", shipped), logtest.One("a", shipped), logtest.One("b", shipped))
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the work continues after one other call", w.handledInOrder("a/1", "long/1", "b/1"))
+	poll.Until(t, "the work continues after one other call", w.handledInOrder("a/1", "long/1", "b/1"))
 }

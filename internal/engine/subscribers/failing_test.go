@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -18,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // provider is the system that a subscriber with one partition calls. It refuses the streams whose IDs begin with "bad".
@@ -87,7 +90,7 @@ func (p *provider) advance(d time.Duration) { p.change(func() { p.now = p.now.Ad
 
 func (p *provider) awaitHandled(id string) {
 	p.t.Helper()
-	logtest.Until(p.t, id+" is handled", func() bool {
+	poll.Until(p.t, id+" is handled", func() bool {
 		p.recorder.mu.Lock()
 		defer p.recorder.mu.Unlock()
 		return slices.Contains(p.recorder.handled, id)
@@ -122,7 +125,7 @@ func (p *provider) failKey(streams ...string) (stop func()) {
 	p.t.Helper()
 	p.ship(streams...)
 	stop = p.run(p.recorder, consumers.Start)
-	logtest.Until(p.t, "the key is failing", func() bool { return len(p.failingKeys()) == 1 })
+	poll.Until(p.t, "the key is failing", func() bool { return len(p.failingKeys()) == 1 })
 	p.takeCalls()
 	return stop
 }
@@ -329,7 +332,7 @@ func TestConcurrency(t *testing.T) {
 				return nil
 			}
 			f.start(tc.recorder, consumers.Start)
-			logtest.Until(t, "the calls begin", func() bool { return len(begun) >= tc.want })
+			poll.Until(t, "the calls begin", func() bool { return len(begun) >= tc.want })
 			assert.Len(t, begun, tc.want)
 		})
 	}
@@ -362,7 +365,7 @@ func TestAKeyFailsAgainIfOnlyOneProbeSucceeds(t *testing.T) {
 
 	p.advance(time.Minute)
 	p.awaitHandled("a/1")
-	logtest.Until(t, "the key fails anew", func() bool {
+	poll.Until(t, "the key fails anew", func() bool {
 		keys := p.failingKeys()
 		return len(keys) == 1 && keys[0].Probes == 0
 	})

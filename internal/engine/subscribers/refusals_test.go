@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -13,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -60,7 +62,7 @@ func TestARefusalDuringAnUpdateIsRetried(t *testing.T) {
 	w := refunding(t, b)
 	f.ship("a")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the handler is called again", w.handledExactly("a/1", "a/1"))
+	poll.Until(t, "the handler is called again", w.handledExactly("a/1", "a/1"))
 	assert.Empty(t, b.paid())
 }
 
@@ -97,7 +99,7 @@ func TestARejectedCorrectionIsNotCompensated(t *testing.T) {
 	w.retryFor = time.Hour
 	f.ship("a")
 	stop := f.run(w, consumers.Start)
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1"))
 	stop()
 
 	f.seek(seek.Target{Name: seek.Start})
@@ -106,7 +108,7 @@ func TestARejectedCorrectionIsNotCompensated(t *testing.T) {
 	_, err := f.store.Apply(t.Context(), pgstore.Selection{Consumer: "mails"}, wire.HoldDifferent)
 	require.NoError(t, err)
 
-	logtest.Until(t, "the reason changes", func() bool { return f.awaitDeadLetter().Reason != held.Reason })
+	poll.Until(t, "the reason changes", func() bool { return f.awaitDeadLetter().Reason != held.Reason })
 	assert.Contains(t, f.awaitDeadLetter().Reason, "the correction was rejected, and the original command stands")
 	assert.Empty(t, b.paid())
 }

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -25,7 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
@@ -122,12 +124,12 @@ func (f *fixture) finish(w *recorder) {
 	f.t.Helper()
 	f.ship("a")
 	f.run(w, consumers.Start)
-	logtest.Until(f.t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(f.t, "the event is handled", w.handledExactly("a/1"))
 }
 
 func (f *fixture) awaitDeadLetter() (letter pgstore.DeadLetter) {
 	f.t.Helper()
-	logtest.Until(f.t, "the event is a dead letter", func() bool {
+	poll.Until(f.t, "the event is a dead letter", func() bool {
 		letters, _ := f.store.DeadLetters(f.t.Context(), pgstore.Selection{}) // an error leaves the list empty
 		if len(letters) > 0 {
 			letter = letters[0]
@@ -178,7 +180,7 @@ func TestTheRetryOfADeadLetterDoesNotSendACompensatedCommand(t *testing.T) {
 	_, err := f.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"})
 	require.NoError(t, err)
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1"))
 	assert.Equal(t, []event.StreamID{"source"}, b.paid())
 }
 
@@ -195,7 +197,7 @@ func (f *fixture) interruptAfterRejection(b *bank) {
 	w.retryFor = time.Hour
 	f.ship("a")
 	stop := f.run(w, consumers.Start)
-	logtest.Until(f.t, "the command is rejected", isRejected.Load)
+	poll.Until(f.t, "the command is rejected", isRejected.Load)
 	stop()
 }
 
@@ -206,7 +208,7 @@ func TestAfterACrashTheHandlerGetsTheSameRejection(t *testing.T) {
 
 	w := calling(func(ctx context.Context, _ int32) error { return b.transfer(ctx) })
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1"))
 	assert.Equal(t, []event.StreamID{"source"}, b.paid())
 }
 
@@ -218,7 +220,7 @@ func TestAfterACrashAHandlerStillWaitsForTheStream(t *testing.T) {
 	w := calling(func(ctx context.Context, _ int32) error { return b.pay(ctx, "target") })
 	w.retryFor = time.Hour
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1"))
 	assert.Equal(t, []event.StreamID{"target"}, b.paid())
 }
 
@@ -288,7 +290,7 @@ func TestARejectionThatCannotBeStoredEndsTheCall(t *testing.T) {
 	})
 	f.ship("a")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the handler is called again", w.handledExactly("a/1", "a/1"))
+	poll.Until(t, "the handler is called again", w.handledExactly("a/1", "a/1"))
 	assert.Equal(t, []event.StreamID{"target"}, b.paid())
 }
 
@@ -302,7 +304,7 @@ func TestALateCallForAFinishedEventGetsNoRejection(t *testing.T) {
 	})
 	f.finish(w)
 	f.ship("a")
-	logtest.Until(t, "the next batch is handled", w.handledExactly("a/1", "a/2"))
+	poll.Until(t, "the next batch is handled", w.handledExactly("a/1", "a/2"))
 
 	require.ErrorIs(t, b.transfer(<-contexts), event.ErrUnavailable)
 	assert.Empty(t, b.paid())
@@ -359,7 +361,7 @@ func TestOnlyTheOldRejectionsOfFinishedEventsAreDeleted(t *testing.T) {
 	_, err := f.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"})
 	require.NoError(t, err)
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1"))
 
 	var finished []string
 	var unfinished int

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -31,7 +34,7 @@ func (f *fixture) requireWaiting(w *recorder, text string) {
 	f.t.Helper()
 	driver, stop := f.start(w, consumers.Start)
 	defer stop()
-	logtest.Until(f.t, "the subscriber reports "+text, func() bool {
+	poll.Until(f.t, "the subscriber reports "+text, func() bool {
 		_, reason := driver.Ready()
 		return strings.Contains(reason, text)
 	})
@@ -58,13 +61,13 @@ func TestOlderDatabaseRepeatsNothing(t *testing.T) {
 	stop := f.run(w, consumers.Start)
 	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
 	f.ship("a", "b", "c")
-	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
+	poll.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop()
 
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier`)
 	f.ship("a", "b", "c")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "only the new events are handled", w.handledExactly("a/1", "a/2", "b/1", "b/2", "c/1", "c/2"))
+	poll.Until(t, "only the new events are handled", w.handledExactly("a/1", "a/2", "b/1", "b/2", "c/1", "c/2"))
 }
 
 func TestLostDeadLettersWaitForAnOperator(t *testing.T) {
@@ -85,7 +88,7 @@ func TestLostDeadLettersWaitForAnOperator(t *testing.T) {
 			}
 			f.ship("a", "a", "a")
 			stop := f.run(w, consumers.Start)
-			logtest.Until(t, "two events are dead letters", func() bool {
+			poll.Until(t, "two events are dead letters", func() bool {
 				streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
 				return err == nil && len(streams) == 1 && streams[0].Events == 2
 			})
@@ -99,7 +102,7 @@ func TestLostDeadLettersWaitForAnOperator(t *testing.T) {
 			plan := f.seek(seek.Target{Name: to})
 			require.EqualValues(t, 2, plan.Repeats+plan.Skips, "the events in doubt")
 			f.run(w, consumers.Start)
-			logtest.Until(t, "the subscriber continues", w.handledExactly(want...))
+			poll.Until(t, "the subscriber continues", w.handledExactly(want...))
 		})
 	}
 }
@@ -121,13 +124,13 @@ func TestFailoverRecreatesRecentDeadLetters(t *testing.T) {
 	stop := f.run(w, consumers.Start)
 	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
 	f.ship("a", "a", "a")
-	logtest.Until(t, "two events are dead letters", hasDeadLetters)
+	poll.Until(t, "two events are dead letters", hasDeadLetters)
 	stop()
 
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
 		DELETE FROM cqrsflow_meta.dead_letters`)
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the two events are dead letters again", hasDeadLetters)
+	poll.Until(t, "the two events are dead letters again", hasDeadLetters)
 	require.True(t, w.handledExactly("a/1")(), "the event before the dead letters must not be repeated")
 }
 
@@ -143,11 +146,11 @@ func TestFailoverOfARunningSubscriberKeepsItsDeadLetters(t *testing.T) {
 	f.run(w, consumers.Start)
 	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
 	f.ship("a")
-	logtest.Until(t, "the event is a dead letter", hasDeadLetter)
+	poll.Until(t, "the event is a dead letter", hasDeadLetter)
 
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
 		DELETE FROM cqrsflow_meta.dead_letters`)
-	logtest.Until(t, "the event is a dead letter again", hasDeadLetter)
+	poll.Until(t, "the event is a dead letter again", hasDeadLetter)
 }
 
 func TestCopiedLogWaitsForAnOperator(t *testing.T) {
@@ -155,7 +158,7 @@ func TestCopiedLogWaitsForAnOperator(t *testing.T) {
 	f, w := newFixture(t), &recorder{}
 	f.ship("a", "a")
 	shipped := time.Now().UnixMilli()
-	logtest.Until(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > shipped })
+	poll.Until(t, "the next millisecond", func() bool { return time.Now().UnixMilli() > shipped })
 	failure := time.Now().Truncate(time.Millisecond)
 	f.ship("a")
 
@@ -177,12 +180,12 @@ func TestCopiedLogWaitsForAnOperator(t *testing.T) {
 	require.EqualValues(t, 1, plan.Repeats, "the repeated events")
 	require.EqualValues(t, 2, plan.Skips, "the skipped events")
 	stop := f.run(w, consumers.Start)
-	logtest.Until(t, "the events since that time are handled", w.handledExactly("a/3"))
+	poll.Until(t, "the events since that time are handled", w.handledExactly("a/3"))
 	stop()
 
 	f.ship("a")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the subscriber needs only one seek", w.handledExactly("a/3", "a/4"))
+	poll.Until(t, "the subscriber needs only one seek", w.handledExactly("a/3", "a/4"))
 }
 
 func TestRecoveryWithALostDatabaseRepeatsNothing(t *testing.T) {
@@ -190,7 +193,7 @@ func TestRecoveryWithALostDatabaseRepeatsNothing(t *testing.T) {
 	f, w := newFixture(t), &recorder{}
 	f.ship("a")
 	stop := f.run(w, consumers.Start)
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1"))
 	stop()
 	f.ship("a")
 
@@ -203,7 +206,7 @@ func TestRecoveryWithALostDatabaseRepeatsNothing(t *testing.T) {
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints`)
 
 	f.run(w, consumers.Start)
-	logtest.Until(t, "only the unread event is handled", w.handledExactly("a/1", "a/2"))
+	poll.Until(t, "only the unread event is handled", w.handledExactly("a/1", "a/2"))
 }
 
 // Restored events have the broker's timestamp of their restore.
@@ -216,7 +219,7 @@ func TestOldEventsAreNotRepeatedWithoutAnOperator(t *testing.T) {
 	old := logtest.One("a", &orderv1.OrderShipped{})
 	old.Recorded = time.Now().Add(-2 * time.Hour)
 	f.log.Append(t, "order", old)
-	logtest.Until(t, "the event is a dead letter", func() bool {
+	poll.Until(t, "the event is a dead letter", func() bool {
 		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
 		return err == nil && len(streams) == 1
 	})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -27,6 +29,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -139,7 +142,7 @@ func (f *fixture) ship(ids ...string) {
 func (f *fixture) run(w *recorder, first consumers.InitialPosition) (stop func()) {
 	f.t.Helper()
 	driver, stop := f.start(w, first)
-	logtest.Until(f.t, "the subscriber is ready", func() bool { ok, _ := driver.Ready(); return ok })
+	poll.Until(f.t, "the subscriber is ready", func() bool { ok, _ := driver.Ready(); return ok })
 	return stop
 }
 
@@ -234,11 +237,11 @@ func TestFromNowOn(t *testing.T) {
 	f.ship("a", "b")
 	stop = f.run(w, consumers.End)
 	f.ship("c")
-	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
+	poll.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop()
 	f.run(w, consumers.End)
 	f.ship("d")
-	logtest.Until(t, "no event is handled twice", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
+	poll.Until(t, "no event is handled twice", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
 }
 
 // If the progress is lost with the database, no event is repeated or missed.
@@ -247,7 +250,7 @@ func TestLostProgress(t *testing.T) {
 	f, w := newFixture(t), &recorder{}
 	f.ship("a", "b", "c")
 	stop := f.run(w, consumers.Start)
-	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
+	poll.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop() // commits the offsets to the group
 	f.ship("d")
 	if _, err := f.store.Pool().Exec(t.Context(), `DELETE FROM cqrsflow_meta.checkpoints`); err != nil {
@@ -255,7 +258,7 @@ func TestLostProgress(t *testing.T) {
 	}
 
 	f.run(w, consumers.Start)
-	logtest.Until(t, "only the next event is handled", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
+	poll.Until(t, "only the next event is handled", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
 }
 
 // After a recovery of the log, a subscriber continues with the events that were recorded later.
@@ -264,7 +267,7 @@ func TestAfterALoss(t *testing.T) {
 	f, w := newFixture(t), &recorder{}
 	f.ship("a", "b", "c")
 	stop := f.run(w, consumers.Start)
-	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
+	poll.Until(t, "all events are handled", w.handledExactly("a/1", "b/1", "c/1"))
 	stop()
 	client, err := kgo.NewClient(f.log.Client()...)
 	if err != nil {
@@ -278,7 +281,7 @@ func TestAfterALoss(t *testing.T) {
 
 	f.ship("d", "e", "f")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "only the new events are handled", w.handledExactly("a/1", "b/1", "c/1", "d/1", "e/1", "f/1"))
+	poll.Until(t, "only the new events are handled", w.handledExactly("a/1", "b/1", "c/1", "d/1", "e/1", "f/1"))
 }
 
 // A failed call is retried until it succeeds. Successful calls of the same batch are not repeated.
@@ -296,7 +299,7 @@ func TestFailuresAreRepeated(t *testing.T) {
 	}
 	f.ship("a", "b", "c", "d")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "all events are handled once", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
+	poll.Until(t, "all events are handled once", w.handledExactly("a/1", "b/1", "c/1", "d/1"))
 	if tries != 3 {
 		t.Errorf("got %d failures, want 3", tries)
 	}
@@ -324,9 +327,9 @@ func TestRejectedEventsAreDeadLettered(t *testing.T) {
 		Events:  []proto.Message{&orderv1.OrderShipped{}},
 	})
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the other stream continues", w.handledExactly("c/1"))
+	poll.Until(t, "the other stream continues", w.handledExactly("c/1"))
 	var letters []pgstore.DeadLetter
-	logtest.Until(t, "three events are dead-lettered", func() bool {
+	poll.Until(t, "three events are dead-lettered", func() bool {
 		var err error
 		if letters, err = f.store.DeadLetters(t.Context(), pgstore.Selection{Consumer: "mails"}); err != nil {
 			t.Fatal(err)
@@ -345,7 +348,7 @@ func TestRejectedEventsAreDeadLettered(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "all events are handled", w.handledExactly("a/1", "a/2", "b/1", "c/1"))
+	poll.Until(t, "all events are handled", w.handledExactly("a/1", "a/2", "b/1", "c/1"))
 }
 
 func TestADropEndsTheFailingRetryOfADeadLetter(t *testing.T) {
@@ -371,7 +374,7 @@ func testDropDuringRetry(t *testing.T, retryFor time.Duration) {
 	f.ship("a")
 	f.run(w, consumers.Start)
 	selection := pgstore.Selection{Consumer: "mails", Stream: "a"}
-	logtest.Until(t, "the event is dead-lettered", func() bool {
+	poll.Until(t, "the event is dead-lettered", func() bool {
 		letters, err := f.store.DeadLetters(t.Context(), selection)
 		return err == nil && len(letters) == 1
 	})
@@ -379,13 +382,13 @@ func testDropDuringRetry(t *testing.T, retryFor time.Duration) {
 		t.Fatal(err)
 	}
 
-	logtest.Until(t, "the retry is repeated", func() bool { return calls.Load() > 2 })
+	poll.Until(t, "the retry is repeated", func() bool { return calls.Load() > 2 })
 	if _, err := f.store.Drop(t.Context(), selection); err != nil {
 		t.Fatal(err)
 	}
 
 	f.ship("a", "b")
-	logtest.Until(t, "the partition continues", w.handledExactly("a/2", "b/1"))
+	poll.Until(t, "the partition continues", w.handledExactly("a/2", "b/1"))
 }
 
 // A subscriber cannot be rebuilt, because a rebuild would repeat all of its side effects.
@@ -416,7 +419,7 @@ func TestCallsThatHang(t *testing.T) {
 	}}
 	f.ship("deaf", "slow", "a", "b", "c", "d")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the other events are handled", w.handledExactly("a/1", "b/1", "c/1", "d/1", "slow/1"))
+	poll.Until(t, "the other events are handled", w.handledExactly("a/1", "b/1", "c/1", "d/1", "slow/1"))
 }
 
 func TestEachRejectedEventIsHandledOnce(t *testing.T) {
@@ -449,7 +452,7 @@ func TestRepeatedFailureQuotesNoPersonalData(t *testing.T) {
 	driver, _ := f.start(&recorder{fails: func(string) error { return parseErr }}, consumers.Start)
 
 	var status string
-	logtest.Until(t, "the status has the failure", func() bool {
+	poll.Until(t, "the status has the failure", func() bool {
 		for _, version := range driver.Runners() {
 			status = fmt.Sprintf("%+v", version.Status())
 		}

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package subscribers_test
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // failingFor returns a recorder with RetryFor whose calls for one stream fail.
@@ -40,7 +42,7 @@ func (w *recorder) handledInOrder(want ...string) func() bool {
 
 func (f *fixture) awaitWaiting(events int) {
 	f.t.Helper()
-	logtest.Until(f.t, "the events wait", func() bool {
+	poll.Until(f.t, "the events wait", func() bool {
 		counts, err := f.store.CountWaiting(f.t.Context())
 		return err == nil && counts["mails"] == events
 	})
@@ -63,8 +65,8 @@ func TestAStreamIsDeadLetteredAfterRetryFor(t *testing.T) {
 	f.ship("a", "a", "b")
 	f.run(w, consumers.Start)
 
-	logtest.Until(t, "the other stream is handled", w.handledExactly("b/1"))
-	logtest.Until(t, "both events are dead letters", func() bool {
+	poll.Until(t, "the other stream is handled", w.handledExactly("b/1"))
+	poll.Until(t, "both events are dead letters", func() bool {
 		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
 		return err == nil && len(streams) == 1 && streams[0].Events == 2 &&
 			streams[0].Reason == "gave up after 1s: the endpoint is down"
@@ -76,7 +78,7 @@ func TestAStreamIsDeadLetteredAfterRetryFor(t *testing.T) {
 	f.ship("a")
 	_, err := f.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"})
 	require.NoError(t, err)
-	logtest.Until(t, "the stream is handled in order", w.handledInOrder("b/1", "a/1", "a/2", "a/3"))
+	poll.Until(t, "the stream is handled in order", w.handledInOrder("b/1", "a/1", "a/2", "a/3"))
 }
 
 // The commit of a retry can succeed although its response is lost.
@@ -94,7 +96,7 @@ func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
 	}
 	f.ship("dead")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the partition has a dead letter", func() bool {
+	poll.Until(t, "the partition has a dead letter", func() bool {
 		letters, err := f.store.DeadLetters(t.Context(), pgstore.Selection{})
 		return err == nil && len(letters) == 1
 	})
@@ -106,7 +108,7 @@ func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
 
 	// The dispatcher stops polling when it has removed the last waiting event.
 	f.ship("b")
-	logtest.Until(t, "another event is handled", w.handledExactly("b/1"))
+	poll.Until(t, "another event is handled", w.handledExactly("b/1"))
 	f.awaitWaiting(0)
 	w.mu.Lock()
 	w.fails = nil
@@ -116,7 +118,7 @@ func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
 	_, err := f.store.Pool().Exec(t.Context(), putRow, row)
 	require.NoError(t, err)
 
-	logtest.Until(t, "the event is handled", w.handledExactly("a/1", "b/1"))
+	poll.Until(t, "the event is handled", w.handledExactly("a/1", "b/1"))
 }
 
 func TestTheLateFailureOfADroppedEventDoesNotRepeatTheNextOne(t *testing.T) {
@@ -145,18 +147,18 @@ func TestTheLateFailureOfADroppedEventDoesNotRepeatTheNextOne(t *testing.T) {
 	f.ship("a", "a")
 	f.run(w, consumers.Start)
 	f.awaitWaiting(2)
-	logtest.Until(t, "the first event is retried", func() bool { return callsOfFirst.Load() == 2 })
+	poll.Until(t, "the first event is retried", func() bool { return callsOfFirst.Load() == 2 })
 
 	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
 	require.NoError(t, err)
 
 	// There is room for a further call only when the failure of the dropped event has been stored.
-	logtest.Until(t, "the next event is called", func() bool { return nextIsCalled.Err() != nil })
+	poll.Until(t, "the next event is called", func() bool { return nextIsCalled.Err() != nil })
 	f.ship("b")
-	logtest.Until(t, "another stream is handled", w.handledInOrder("b/1"))
+	poll.Until(t, "another stream is handled", w.handledInOrder("b/1"))
 	releaseNext()
 	f.ship("a")
-	logtest.Until(t, "each event is handled once", w.handledInOrder("b/1", "a/2", "a/3"))
+	poll.Until(t, "each event is handled once", w.handledInOrder("b/1", "a/2", "a/3"))
 }
 
 func TestMaxWaitingHoldsThePartition(t *testing.T) {
@@ -169,13 +171,13 @@ func TestMaxWaitingHoldsThePartition(t *testing.T) {
 	f.awaitWaiting(1)
 
 	f.ship("a")
-	logtest.Until(t, "the limit is reported", func() bool { return strings.Contains(driver.Problem(), "MaxWaiting") })
+	poll.Until(t, "the limit is reported", func() bool { return strings.Contains(driver.Problem(), "MaxWaiting") })
 	f.awaitWaiting(1)
 
 	w.mu.Lock()
 	w.fails = nil
 	w.mu.Unlock()
-	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+	poll.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
 }
 
 func TestAReleaseWithoutRetryForHandlesTheWaitingEvents(t *testing.T) {
@@ -184,7 +186,7 @@ func TestAReleaseWithoutRetryForHandlesTheWaitingEvents(t *testing.T) {
 	f.leaveWaiting()
 	f.ship("a")
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the stream is handled in order", w.handledInOrder("a/1", "a/2", "a/3"))
+	poll.Until(t, "the stream is handled in order", w.handledInOrder("a/1", "a/2", "a/3"))
 }
 
 // A crash of PostgreSQL can undo that an event was handled, while the next event of its stream is being handled.
@@ -205,7 +207,7 @@ func TestARepeatedEventIsFollowedByTheLaterOnesAgain(t *testing.T) {
 		return nil
 	}}
 	f.run(w, consumers.Start)
-	logtest.Until(t, "the stream ends with its last event", w.handledInOrder("a/1", "a/2", "a/1", "a/2"))
+	poll.Until(t, "the stream ends with its last event", w.handledInOrder("a/1", "a/2", "a/1", "a/2"))
 }
 
 // A former owner can block a key with the failure of an event that the new owner then handles.
@@ -215,7 +217,7 @@ func TestAKeyWithoutAFailingEventDoesNotStayBlocked(t *testing.T) {
 	f.leaveWaiting()
 	f.exec(`UPDATE cqrsflow_meta.waiting SET attempts = 0, due_at = 'infinity' WHERE due_at IS NOT NULL`)
 	f.run(w, consumers.Start)
-	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+	poll.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
 }
 
 func TestAFailoverAfterASeekDoesNotLoseDeadLetters(t *testing.T) {
@@ -231,5 +233,5 @@ func TestAFailoverAfterASeekDoesNotLoseDeadLetters(t *testing.T) {
 
 	f.seek(seek.Target{Name: seek.Start})
 	f.run(w, consumers.Start)
-	logtest.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
+	poll.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
 }

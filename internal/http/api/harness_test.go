@@ -30,7 +30,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -471,12 +471,12 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		DeadLetters:   f.deadLetters,
 		Progress:      progress,
 		Lists: []queryservice.List{
-			listOf(t, all[0], shopparts.Orders, f.orders),
-			listOf(t, all[1], shopparts.Customers, f.customers),
+			listOf(t, all[0], readtest.Orders, f.orders),
+			listOf(t, all[1], readtest.Customers, f.customers),
 		},
 		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
-	cfg.Comments = shopparts.Comments()
+	cfg.Comments = readtest.Comments()
 	cfg.Models = []readstore.Model{f.orders.model, f.customers.model, salesModel}
 	for _, change := range changes {
 		change(&cfg)

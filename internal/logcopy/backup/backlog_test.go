@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -11,7 +13,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -35,8 +37,8 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	debit(fast, 10)
 	debit(fast, 11)
 	store, stop := live.subscribe()
-	logtest.Until(t, "the mails are sent", func() bool { return len(live.sent) == 4 })
-	logtest.Until(t, "the checkpoints are stored", func() bool {
+	poll.Until(t, "the mails are sent", func() bool { return len(live.sent) == 4 })
+	poll.Until(t, "the checkpoints are stored", func() bool {
 		checkpoints, _ := store.EventCheckpoints(ctx, "mails", 1)
 		behind := func(c pgstore.EventCheckpoint) bool { return c.Next < 4 }
 		return len(checkpoints) == 2 && !slices.ContainsFunc(checkpoints, behind)
@@ -58,7 +60,7 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	require.Equal(t, map[string]int64{"mails": 3}, restored.Pending)
 
 	m.subscribe()
-	logtest.Until(t, "the pending mails are sent", func() bool { return len(m.sent) >= 3 })
+	poll.Until(t, "the pending mails are sent", func() bool { return len(m.sent) >= 3 })
 	require.Equal(t, []int32{1, 2, 3}, []int32{<-m.sent, <-m.sent, <-m.sent})
 	m.startProcessor(t.TempDir())
 	m.send("", "purse/"+fast, &schoolv1.Transfer{To: "a", Amount: 12})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -22,7 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata"
@@ -177,7 +179,7 @@ func TestPendingReactionsHappenOnce(t *testing.T) {
 	transfer("b", "d", saga.PoisonEventAmount)   // b/3
 	transfer("b", "d", 1)                        // b/5: dead-lettered behind b/3
 	transfer("c", "d", saga.PoisonCommandAmount) // c/3
-	logtest.Until(t, "three reactions are dead-lettered", func() bool {
+	poll.Until(t, "three reactions are dead-lettered", func() bool {
 		letters, _ := r.DeadLetters(t.Context())
 		return len(letters) == 3
 	})
@@ -187,7 +189,7 @@ func TestPendingReactionsHappenOnce(t *testing.T) {
 	transfer("a", "d", 2) // a/7: sent, but not decided
 	stopProcessor()
 	r, stopReactor = live.startReactor()
-	logtest.Until(t, "it is sent", func() bool { return r.Status().Commands == 1 })
+	poll.Until(t, "it is sent", func() bool { return r.Status().Commands == 1 })
 	stopReactor()
 	live.take(dir)
 	live.startProcessor(t.TempDir())

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -11,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
 
@@ -28,7 +30,7 @@ func TestFinalBackup(t *testing.T) {
 		return live.client.ProduceSync(ctx, command).FirstErr()
 	}
 	awaitIdle := func() {
-		logtest.Until(t, "the processor has left", func() bool { return live.topology.CheckIdle(t.Context()) == nil })
+		poll.Until(t, "the processor has left", func() bool { return live.topology.CheckIdle(t.Context()) == nil })
 	}
 	stop := live.startProcessor(stores)
 	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -30,7 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -212,7 +214,7 @@ func (l *fixture) events() (all []event.Envelope) {
 // awaitEvents waits until there are n events of a type, and returns their origins.
 func (l *fixture) awaitEvents(n int, body proto.Message) (origins []string) {
 	l.t.Helper()
-	logtest.Until(l.t, fmt.Sprint(n, " of ", codec.Name(body)), func() bool {
+	poll.Until(l.t, fmt.Sprint(n, " of ", codec.Name(body)), func() bool {
 		origins = nil
 		for _, e := range l.events() {
 			if e.Type == codec.Name(body) {

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -23,7 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -138,7 +140,7 @@ func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
 
 func (m *mailFixture) expect(amounts ...int32) {
 	m.t.Helper()
-	logtest.Until(m.t, "the mails are sent", func() bool { return len(m.sent) >= len(amounts) })
+	poll.Until(m.t, "the mails are sent", func() bool { return len(m.sent) >= len(amounts) })
 	for _, want := range amounts {
 		if got := <-m.sent; got != want {
 			m.t.Errorf("a mail about %d, want %d", got, want)

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -8,7 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -31,7 +33,7 @@ func TestMetadataSurvivesADeadLetterAndARestartOfTheProcessor(t *testing.T) {
 		return outcome
 	}
 	require.Equal(t, event.Accepted, transfer("first").Kind)
-	logtest.Until(t, "the credit is dead-lettered", func() bool {
+	poll.Until(t, "the credit is dead-lettered", func() bool {
 		letters, err := credits.DeadLetters(t.Context())
 		return err == nil && len(letters) == 1
 	})

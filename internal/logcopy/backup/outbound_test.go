@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -18,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -28,7 +30,7 @@ const addressesTopic = "public.addresses"
 // value.
 func (l *fixture) awaitPublished(count int) (values []string, ids map[string]string) {
 	l.t.Helper()
-	logtest.Until(l.t, fmt.Sprint(count, " records are published"), func() bool {
+	poll.Until(l.t, fmt.Sprint(count, " records are published"), func() bool {
 		values = nil
 		ids = map[string]string{}
 		ends, err := l.admin.ListCommittedOffsets(l.t.Context(), addressesTopic)
@@ -87,7 +89,7 @@ func TestRestoreRepeatsOnlyUnpublishedEvents(t *testing.T) {
 
 	r, stop := live.startReactor()
 	change(live, "a1", "b1", "a2", "a3") // a2 and a3 are dead-lettered
-	logtest.Until(t, "two events are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == 2 })
+	poll.Until(t, "two events are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == 2 })
 	live.awaitPublished(2)
 	stop()
 	change(live, "b2", "a4") // not read
@@ -147,7 +149,7 @@ func TestRestoredOutboundTopicWaitsWithoutItsOffsets(t *testing.T) {
 	}
 	assertWaits := func(l *fixture) {
 		r, _ := l.startReactor()
-		logtest.Until(l.t, "the outbound topic has started", func() bool { return r.Status().Joined || r.Degraded() })
+		poll.Until(l.t, "the outbound topic has started", func() bool { return r.Status().Joined || r.Degraded() })
 		if reason := r.Status().Reason; !strings.Contains(reason, "consumer seek addresses") {
 			l.t.Errorf("the outbound topic reports %q, want a lost position", reason)
 		}

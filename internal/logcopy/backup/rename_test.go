@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -12,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
 
@@ -74,7 +76,7 @@ func TestDeadLetteredCommandIsRestoredForANewRelease(t *testing.T) {
 	live := newFixture(t, 1, saga.Parts(true))
 	live.startProcessor(t.TempDir())
 	awaitLetter := func(r *reactors.Reactor, reason string) {
-		logtest.Until(t, "there is a dead letter about "+reason, func() bool {
+		poll.Until(t, "there is a dead letter about "+reason, func() bool {
 			letters, _ := r.DeadLetters(t.Context())
 			return len(letters) == 1 && strings.Contains(letters[0].Reason, reason)
 		})

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package backup
 
 import (
@@ -11,7 +13,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // testProgressDuringTheCut lets a subscriber handle an event while the events are copied. The cut can lack a command
@@ -87,7 +89,7 @@ func testBackupAfterARecovery(t *testing.T, server *postgres.Server, db *pgx.Con
 }
 
 func (m *mailFixture) awaitNoLag() {
-	logtest.Until(m.t, "the subscriber has committed all events", func() bool {
+	poll.Until(m.t, "the subscriber has committed all events", func() bool {
 		lags, _ := m.admin.Lag(m.t.Context(), contract.GroupID("", "mails", 1))
 		return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0
 	})

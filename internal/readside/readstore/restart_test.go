@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -29,7 +29,7 @@ func TestGuard(t *testing.T) {
 	start := func(t *testing.T, direct pgschema.Database) *readstore.Waiter {
 		w := waiter(t, readstore.WaiterConfig{Pool: pool, Direct: direct, Recheck: time.Hour, IdleRecheck: time.Hour})
 		if direct.URL != unreachable.URL {
-			logtest.Until(t, "the waiter listens", w.IsListening)
+			poll.Until(t, "the waiter listens", w.IsListening)
 		}
 
 		_, err := w.Wait(within(t, soon), ordersModel, written)
@@ -42,7 +42,7 @@ func TestGuard(t *testing.T) {
 		w := start(t, pgschema.Database{})
 
 		// The pool may still be opening connections, each of which needs one more statement.
-		logtest.Until(t, "a confirmation succeeds although its context has ended", func() bool {
+		poll.Until(t, "a confirmation succeeds although its context has ended", func() bool {
 			require.NoError(t, w.Guard()(t.Context()))
 			return w.Guard()(within(t, 0)) == nil
 		})
@@ -77,7 +77,7 @@ func TestGuard(t *testing.T) {
 		s.Exec(`UPDATE cqrsflow_meta.checkpoints SET command_offset = -1`)
 
 		require.ErrorIs(t, confirm(t.Context()), event.ErrUnavailable)
-		logtest.Until(t, "the repeated query waits for the write", func() bool {
+		poll.Until(t, "the repeated query waits for the write", func() bool {
 			_, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, written)
 			require.Error(t, err)
 			return errors.Is(err, query.ErrBehind)

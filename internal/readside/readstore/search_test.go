@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
-// Elasticsearch runs the same searches in integration/search.
+// Elasticsearch runs the same searches in integration.
 func TestSearchInPostgres(t *testing.T) {
 	t.Parallel()
 	searchtest.Run(t, pgtest.URL, func(testing.TB) *elastic.Client { return nil })

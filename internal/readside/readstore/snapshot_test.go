@@ -9,8 +9,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -37,7 +37,7 @@ func TestCountsAndRowsHaveOneSnapshot(t *testing.T) {
 		found, err = s.States.List(ctx, readstore.StateFilter{Limit: 10, Count: true, Facets: s.List.Fields})
 		listed <- err
 	}()
-	logtest.Until(t, "the list waits for the lock", func() (isWaiting bool) {
+	poll.Until(t, "the list waits for the lock", func() (isWaiting bool) {
 		const sql = "SELECT EXISTS (SELECT FROM pg_locks WHERE pg_backend_pid() = ANY (pg_blocking_pids(pid)))"
 		require.NoError(t, deletion.QueryRow(ctx, sql).Scan(&isWaiting))
 		return isWaiting

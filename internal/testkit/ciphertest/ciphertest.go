@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // intactPrefix begins the bodies that Cipher can decrypt. The clear body follows.
@@ -68,7 +69,7 @@ func (c *Cipher) Secret(context.Context, []byte) (secret.Bytes, error) {
 func (c *Cipher) AwaitFailures(t testing.TB) {
 	t.Helper()
 	want := c.Failures.Load() + 3
-	logtest.Until(t, "decryption has failed repeatedly", func() bool { return c.Failures.Load() >= want })
+	poll.Until(t, "decryption has failed repeatedly", func() bool { return c.Failures.Load() >= want })
 }
 
 // Encrypted returns a command that appends an encrypted event.

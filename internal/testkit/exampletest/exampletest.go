@@ -75,7 +75,7 @@ func Build(dir string, includeShop bool) (string, error) {
 		{"test", "-mod=mod", "-ldflags=-w", "./..."},
 		{"build", "-mod=mod", "-ldflags=-w", "-o", "shop", "."},
 	}
-	if includeShop || !testmode.Full() { // the module's tests link several more programs
+	if includeShop || !testmode.Full { // the module's tests link several more programs
 		commands = commands[1:]
 	}
 

@@ -316,19 +316,3 @@ func (l *Log) AppendExternal(t testing.TB, aggregate, stream string) {
 		t.Fatal(err)
 	}
 }
-
-// Until waits until the condition is true, and fails the test after 30 s.
-func Until(t testing.TB, description string, condition func() bool) {
-	t.Helper()
-	began := time.Now()
-	deadline := began.Add(30 * time.Second)
-	for !condition() {
-		if time.Now().After(deadline) {
-			t.Fatalf("still waiting for: %s", description)
-		}
-
-		// Many conditions query a server. Frequent checks would take its CPU time from the work that is awaited.
-		const minPause, maxPause = 5 * time.Millisecond, 50 * time.Millisecond
-		<-time.After(min(max(time.Since(began)/5, minPause), maxPause))
-	}
-}

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -48,14 +48,14 @@ func TestExecRepeatsAStatementAfterADeadlock(t *testing.T) {
 	t.Cleanup(background.Wait)
 
 	background.Go(func() { pgtest.Exec(t, pool, `DROP TABLE a, b, c`) })
-	logtest.Until(t, "Exec waits for b", isAwaited("b"))
+	poll.Until(t, "Exec waits for b", isAwaited("b"))
 
 	background.Go(func() {
 		_, err := reader.Exec(ctx, `SELECT FROM a`)
 		assert.NoError(t, err)
 		assert.NoError(t, reader.Commit(ctx))
 	})
-	logtest.Until(t, "the reader waits for a", isAwaited("a"))
+	poll.Until(t, "the reader waits for a", isAwaited("a"))
 
 	require.NoError(t, delay.Rollback(ctx))
 	background.Wait()

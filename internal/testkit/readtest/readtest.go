@@ -22,7 +22,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/shopparts"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -53,8 +52,8 @@ func List(t testing.TB, aggregate string) *listing.List {
 	}
 
 	list, err := listing.New(typ, map[string]listing.Options{
-		"order":    shopparts.Orders,
-		"customer": shopparts.Customers,
+		"order":    Orders,
+		"customer": Customers,
 	}[aggregate])
 	if err != nil {
 		t.Fatal(err)
@@ -86,7 +85,7 @@ func projections(t testing.TB) []pgmodel.Projection {
 	return []pgmodel.Projection{
 		lists.Projection(List(t, "order")),
 		lists.Projection(List(t, "customer")),
-		shopparts.Sales,
+		Sales,
 		history.Projection(),
 	}
 }

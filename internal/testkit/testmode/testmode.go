@@ -1,10 +1,11 @@
-// Package testmode selects the tests of a run. There are three levels:
+// Package testmode selects the tests of a run. Each level includes the levels before it:
 //
 //   - `go test -short ./...` runs the tests that need no server process.
-//   - `go test ./...` adds the tests with embedded servers and, if Docker is available, with containers.
-//   - CQRSFLOW_FULL=1, which .ci/full sets, adds the slow fault suites and enlarges some workloads.
-//
-// A package that has only slow tests also needs the build tag "full", so that the other levels do not link it in vain.
+//   - `go test ./...` runs all unit tests, and the eight capabilities of DESIGN.md end to end.
+//   - `-tags integration` adds the other tests of whole applications. Their files have the build constraint
+//     "integration || full".
+//   - `-tags full`, which .ci/full uses, adds the slow fault suites and enlarges some workloads. A package that has
+//     only slow tests has the build constraint "full". A slow test in any other package calls [RequireFull].
 package testmode
 
 import (
@@ -40,17 +41,12 @@ func RequirePrograms(t testing.TB, names ...string) {
 	}
 }
 
-// Full reports whether the slow tests are enabled.
-func Full() bool {
-	return os.Getenv("CQRSFLOW_FULL") != ""
-}
-
-// RequireFull skips the test unless the slow tests are enabled. Make sure that .ci/full or .ci/run selects the test.
+// RequireFull skips the test unless the slow tests are enabled. Make sure that .ci/full selects the test.
 func RequireFull(t testing.TB) {
 	t.Helper()
 	RequireServers(t)
-	if !Full() {
-		t.Skip("this test is slow: set CQRSFLOW_FULL=1 to run it")
+	if !Full {
+		t.Skip("this test is slow: run it with -tags full")
 	}
 }
 

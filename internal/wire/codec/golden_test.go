@@ -196,7 +196,7 @@ func TestSamplesAreComplete(t *testing.T) {
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		goPackage := file.Options().ProtoReflect().Get(file.Options().ProtoReflect().Descriptor().Fields().
 			ByName("go_package")).String()
-		// see accounts/accounts_test.go
+		// see user/schemas_test.go
 		if !strings.HasPrefix(goPackage, "github.com/cqrsflow/cqrsflow/schemas/") ||
 			strings.HasPrefix(string(file.Package()), "cqrsflow.accounts.") {
 			return true

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package keybackup_test
 
 import (
@@ -21,7 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -82,7 +84,7 @@ func startWithContact(t *testing.T, stream event.StreamID) *system {
 	s.run("topology", "apply")
 	s.start()
 	s.book(stream, "Quirinal", "Xanthippe")
-	logtest.Until(t, "the other system has the contact", func() bool { return hasContact(stream) })
+	poll.Until(t, "the other system has the contact", func() bool { return hasContact(stream) })
 	return s
 }
 
@@ -98,7 +100,7 @@ func (s *system) pause(name string) {
 	s.t.Helper()
 	_, err := s.consumers().Pause(s.t.Context(), consumeradmin.PauseRequest{Consumer: name})
 	require.NoError(s.t, err)
-	logtest.Until(s.t, name+" is paused", func() bool {
+	poll.Until(s.t, name+" is paused", func() bool {
 		listed, err := s.consumers().List(s.t.Context(), name)
 		return err == nil && listed[0].State == "paused"
 	})
@@ -115,13 +117,13 @@ func (s *system) awaitIdle() {
 	s.t.Helper()
 	described := s.forBackup()
 	topics := described.Program.Topology(s.client, described.Settings)
-	logtest.Until(s.t, "no role runs", func() bool { return topics.CheckIdle(s.t.Context()) == nil })
+	poll.Until(s.t, "no role runs", func() bool { return topics.CheckIdle(s.t.Context()) == nil })
 }
 
 // awaitPending repeats the erasure of Quirinal until a step is pending, such as "subscriber crm". It returns all steps.
 func (s *system) awaitPending(want string) (steps []string) {
 	s.t.Helper()
-	logtest.Until(s.t, want+" is pending", func() bool {
+	poll.Until(s.t, want+" is pending", func() bool {
 		ctx, cancel := context.WithTimeout(s.t.Context(), 4*time.Second)
 		defer cancel()
 
@@ -263,7 +265,7 @@ func TestBackupWarnsOfErasedDataThatConsumersNeed(t *testing.T) {
 	require.NoError(t, err)
 	_, err = bookings.Do(t.Context(), "closed", &hotelv1.Anonymize{})
 	require.NoError(t, err)
-	logtest.Until(t, "the key is erased", func() bool {
+	poll.Until(t, "the key is erased", func() bool {
 		return slices.Contains(states(s.rows()), "booking/closed quirinal erased")
 	})
 
@@ -289,7 +291,7 @@ func TestBackupWarnsOfErasedDataThatConsumersNeed(t *testing.T) {
 		s.start()
 		s.resume("crm")
 		s.resume("contacts")
-		logtest.Until(t, "a backup has no warning", func() bool {
+		poll.Until(t, "a backup has no warning", func() bool {
 			return !strings.Contains(s.run("backup", dir, "--key-file", keyFile), "Warning")
 		})
 	})

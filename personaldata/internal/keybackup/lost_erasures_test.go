@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package keybackup_test
 
 import (
@@ -18,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -109,7 +111,7 @@ func TestLostErasureFreesAUniqueValueInABoundary(t *testing.T) {
 	s.start()
 	// A subscriber or a schedule gets such a context.
 	register(personal.WithSourceTime(t.Context(), s.events()[0].RecordedTime), s, "q")
-	logtest.Until(t, "the guest has only the data that is not personal", func() bool {
+	poll.Until(t, "the guest has only the data that is not personal", func() bool {
 		row, err := cqrsflow.Read(s.app, hotel.Guests).State(t.Context(), "q")
 		return err == nil && row.Version == 2 && row.State.Name == ""
 	})

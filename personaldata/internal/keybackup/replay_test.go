@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package keybackup_test
 
 import (
@@ -10,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
@@ -47,7 +49,7 @@ func (s *system) replayPortal() {
 func (s *system) awaitPortalDeadLetter() consumeradmin.DeadLetter {
 	s.t.Helper()
 	var letters []consumeradmin.DeadLetter
-	logtest.Until(s.t, "the inbound topic has a dead letter", func() bool {
+	poll.Until(s.t, "the inbound topic has a dead letter", func() bool {
 		var err error
 		letters, err = s.consumers().DeadLetters(s.t.Context(), "portal")
 		return err == nil && len(letters) > 0

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package keybackup_test
 
 import (
@@ -20,7 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -72,7 +74,7 @@ func bodiesOf(events []event.Envelope) (bodies []string) {
 // awaitBooking returns the row of a booking in a running system, once it has a version.
 func (s *system) awaitBooking(id event.StreamID, version event.Version) (booking *hotelv1.Booking) {
 	s.t.Helper()
-	logtest.Until(s.t, "the booking is in the list", func() bool {
+	poll.Until(s.t, "the booking is in the list", func() bool {
 		row, err := cqrsflow.Read(s.app, hotel.Bookings).State(s.t.Context(), id)
 		booking = row.State
 		return err == nil && row.Version == version

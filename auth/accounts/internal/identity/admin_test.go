@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package identity_test
 
 import (
@@ -12,6 +14,7 @@ import (
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const adminAddress = "boss@example.org"
@@ -161,7 +164,7 @@ func TestASVS_8_3_2_RevokedAdministrators(t *testing.T) {
 func TestForget(t *testing.T) {
 	f, c, id := newLoggedInFixture(t, options{})
 	admin := f.administrator()
-	f.waitFor("Kafka knows the user", func() bool { return f.kafka.eventTypes(id) == "UserRegistered" })
+	poll.Until(f.t, "Kafka knows the user", func() bool { return f.kafka.eventTypes(id) == "UserRegistered" })
 	f.kafka.setDown(true)
 	admin.post("/v1/users/"+id+"/forget", object{}).expect(503, "unavailable")
 	c.get("/v1/me").expect(401, "unauthenticated")

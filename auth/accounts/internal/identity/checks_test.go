@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package identity_test
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 const ada = "ada@example.org"
@@ -116,7 +119,9 @@ func TestASVS_11_4_2_RehashOnLogin(t *testing.T) {
 	}})
 	c.instance = 1
 	c.login(ada, goodPassword).expect(200, "")
-	f.waitFor("the hash is replaced", func() bool { return strings.Contains(f.user(id).GetCredential(), ",t=3,") })
+	poll.Until(f.t, "the hash is replaced", func() bool {
+		return strings.Contains(f.user(id).GetCredential(), ",t=3,")
+	})
 	c.login(ada, goodPassword).expect(200, "")
 	c.login(ada, otherPassword).expect(401, "invalid_credentials")
 }
@@ -386,7 +391,7 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 	elsewhere := f.client()
 	elsewhere.login(ada, goodPassword).expect(200, "")
 	var items []any
-	f.waitFor("both sessions are shown", func() bool {
+	poll.Until(f.t, "both sessions are shown", func() bool {
 		items = c.get("/v1/auth/sessions").expect(200, "").body["items"].([]any)
 		return len(items) == 2
 	})
@@ -411,7 +416,7 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 		o.login(ada, goodPassword).expect(200, "")
 	}
 
-	f.waitFor("three sessions are shown", func() bool {
+	poll.Until(f.t, "three sessions are shown", func() bool {
 		return len(c.get("/v1/auth/sessions").expect(200, "").body["items"].([]any)) == 3
 	})
 	c.send("DELETE", "/v1/auth/sessions", nil).expect(204, "")

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package identity_test
 
 import (
@@ -286,19 +288,6 @@ func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// waitFor polls until ok returns true. It fails the test after a minute.
-func (f *fixture) waitFor(what string, ok func() bool) {
-	f.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !ok() {
-		if time.Now().After(deadline) {
-			f.t.Fatalf("not within a minute: %s\n%s", what, f.log)
-		}
-
-		time.Sleep(2 * time.Millisecond) // only to poll less often
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package identity_test
 
 import (
@@ -14,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // faultyNetwork dials connections to PostgreSQL. A test can disconnect it.
@@ -185,7 +187,7 @@ func TestRotationIsNotReportedWithAnUnreadableSeed(t *testing.T) {
 		must(t, err)
 		cfg.Secrets, keys = parsed, keys[1:]
 	}})
-	logtest.Until(t, "the first cleanup has ended", func() bool { return strings.Contains(f.log.String(), message) })
+	poll.Until(t, "the first cleanup has ended", func() bool { return strings.Contains(f.log.String(), message) })
 
 	c.enrol()
 	must(t, f.services[1].CleanUp(t.Context()))

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/alecthomas/kong"
-
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -28,11 +26,11 @@ type benchCmd struct {
 	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
 	States   benchStatesCmd   `cmd:"" help:"Measure the CPU time of a command over HTTP, by the size of the state that it changes."`
 	Chart    benchChartCmd    `cmd:"" help:"Draw cqrsflow beside the table of events as SVG, from the output of shop --json."`
-	kong.Plugins
+	Search   benchSearchCmd   `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
 }
 
-// Grammar returns the kong grammar of cqrsflow-bench. Each plugin adds the benchmarks of another package.
-func Grammar(program *app.Program, plugins ...any) any {
+// Grammar returns the kong grammar of cqrsflow-bench.
+func Grammar(program *app.Program) any {
 	allServers := subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch")
 	return &benchCmd{
 		Pipeline: benchPipelineCmd{Settings: allServers},
@@ -44,7 +42,8 @@ func Grammar(program *app.Program, plugins ...any) any {
 		Inbound:  benchInboundCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Personal: benchPersonalCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		States:   benchStatesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		Plugins:  plugins,
+		Search: benchSearchCmd{Settings: subcommand.SettingsOf(program.Schema, "General", "elasticsearch",
+			"Postgres")},
 	}
 }
 

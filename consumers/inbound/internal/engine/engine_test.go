@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package engine
 
 import (
@@ -23,7 +25,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -477,7 +479,7 @@ func TestMissingTopic(t *testing.T) {
 // awaitReport waits until the report of the running engine, which is the source of its metrics, satisfies a condition.
 func (f *fixture) awaitReport(description string, condition func(consumeradmin.Report) bool) {
 	f.t.Helper()
-	logtest.Until(f.t, "a report with "+description, func() bool { return condition(f.started.Report()) })
+	poll.Until(f.t, "a report with "+description, func() bool { return condition(f.started.Report()) })
 }
 
 func TestStatusIsPublished(t *testing.T) {
@@ -498,7 +500,7 @@ func TestStatusIsPublished(t *testing.T) {
 	f.awaitReport("a lag of 1", func(r consumeradmin.Report) bool {
 		return len(r.Partitions) == 1 && r.Partitions[0].Lag == 1
 	})
-	logtest.Until(t, "the offset 3 in the consumer group", func() bool {
+	poll.Until(t, "the offset 3 in the consumer group", func() bool {
 		offsets, _ := kadm.NewClient(f.cfg.Client).FetchOffsets(t.Context(), "cqrsflow.inbound.scans.offsets")
 		offset, _ := offsets.Lookup(topictest.Name, 0)
 		return offset.At == 3

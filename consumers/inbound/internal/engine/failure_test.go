@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package engine
 
 import (
@@ -15,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestOversizedBatchBecomesADeadLetter(t *testing.T) {
@@ -59,7 +61,7 @@ func TestRecordOutlastsABrokenConnection(t *testing.T) {
 	f.write("terminated", "cut", "unresponsive")
 	f.start()
 
-	logtest.Until(t, "a result for each record", func() bool {
+	poll.Until(t, "a result for each record", func() bool {
 		return len(f.effectsOf(""))+f.status().DeadLettered == 3
 	})
 	require.ElementsMatch(t, []string{"terminated", "cut", "unresponsive"}, f.effectsOf(""))

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package engine
 
 import (
@@ -20,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -216,7 +218,7 @@ func forRecord(id int64) consumeradmin.DeadLetterRequest {
 func (f *fixture) awaitStored(waiting, dead int) []pipelineapi.InboundRecord {
 	f.t.Helper()
 	var status pipelineapi.Consumer
-	logtest.Until(f.t, fmt.Sprintf("no lag, %d waiting records and %d dead letters", waiting, dead), func() bool {
+	poll.Until(f.t, fmt.Sprintf("no lag, %d waiting records and %d dead letters", waiting, dead), func() bool {
 		status = f.status()
 		return status.Lag == 0 && status.Waiting == waiting && status.DeadLettered == dead
 	})
@@ -226,7 +228,7 @@ func (f *fixture) awaitStored(waiting, dead int) []pipelineapi.InboundRecord {
 // awaitProblem waits until the owner has published a problem that contains the text.
 func (f *fixture) awaitProblem(text string) {
 	f.t.Helper()
-	logtest.Until(f.t, "the problem "+text, func() bool {
+	poll.Until(f.t, "the problem "+text, func() bool {
 		state, err := f.cfg.Store.State(f.t.Context())
 		f.must(err)
 		return strings.Contains(state.Problem, text)
@@ -236,7 +238,7 @@ func (f *fixture) awaitProblem(text string) {
 // awaitEffects waits for as many effects with the prefix as are wanted, and compares them.
 func (f *fixture) awaitEffects(prefix string, want ...string) {
 	f.t.Helper()
-	logtest.Until(f.t, fmt.Sprint("the effects ", want), func() bool { return len(f.effectsOf(prefix)) >= len(want) })
+	poll.Until(f.t, fmt.Sprint("the effects ", want), func() bool { return len(f.effectsOf(prefix)) >= len(want) })
 	if got := f.effectsOf(prefix); !slices.Equal(got, want) {
 		f.t.Fatalf("got the effects %q, want %q", got, want)
 	}

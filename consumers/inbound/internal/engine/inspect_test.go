@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package engine
 
 import (
@@ -16,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -56,7 +58,7 @@ func (f *fixture) passDeduplicationWindow() {
 // awaitCopied waits until the consumer group has the stored progress.
 func (f *fixture) awaitCopied() {
 	f.t.Helper()
-	logtest.Until(f.t, "the copy of the progress", func() bool {
+	poll.Until(f.t, "the copy of the progress", func() bool {
 		state, err := f.cfg.Store.State(f.t.Context())
 		f.must(err)
 		g, err := readGroup(f.t.Context(), f.cfg.Client, groupName(f.cfg.Prefix, f.cfg.Name))
@@ -149,7 +151,7 @@ func TestDatabaseIsLostWhileRunning(t *testing.T) {
 
 	f.loseDatabase()
 	f.createTables()
-	logtest.Until(t, "the problem in new tables", func() bool {
+	poll.Until(t, "the problem in new tables", func() bool {
 		state, err := f.cfg.Store.State(t.Context())
 		f.must(err)
 		return strings.Contains(state.Problem, "PostgreSQL has lost the progress")

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package scheduler
 
 import (
@@ -14,8 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/calendar"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
@@ -175,7 +177,7 @@ func (s *system) begun() []string {
 // awaitRuns waits until count runs have begun.
 func (s *system) awaitRuns(count int) {
 	s.t.Helper()
-	logtest.Until(s.t, "the run begins", func() bool { return len(s.begun()) >= count })
+	poll.Until(s.t, "the run begins", func() bool { return len(s.begun()) >= count })
 }
 
 // expectRuns waits until nothing is due, and checks all runs so far.
@@ -191,7 +193,7 @@ func (s *system) expectRuns(p *process, want ...string) {
 func (p *process) await(done func(ScheduleStatus) bool) ScheduleStatus {
 	p.t.Helper()
 	var status ScheduleStatus
-	logtest.Until(p.t, "the expected status", func() bool {
+	poll.Until(p.t, "the expected status", func() bool {
 		all, err := p.List(p.t.Context())
 		if err != nil {
 			p.t.Fatal(err)
@@ -209,7 +211,7 @@ func isFailing(status ScheduleStatus) bool { return status.State == "failing" }
 func (p *process) awaitDatabaseTime(d time.Duration) {
 	p.t.Helper()
 	var first time.Time
-	logtest.Until(p.t, "the time has passed", func() bool {
+	poll.Until(p.t, "the time has passed", func() bool {
 		current, err := p.store.load(p.t.Context(), "job")
 		if err != nil {
 			p.t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package scheduler
 
 import (
@@ -10,8 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/calendar"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 func TestProcessesRunEachOccurrenceOnceAndInOrder(t *testing.T) {
@@ -252,7 +254,7 @@ func TestChangedExpressionAppliesFromItsDeployment(t *testing.T) {
 	s.cron = "@yearly"
 	old := s.start("old", succeed)
 	s.setTime("2026-08-01T10:10:00Z")
-	logtest.Until(t, "the idle schedule has followed the clock", func() bool {
+	poll.Until(t, "the idle schedule has followed the clock", func() bool {
 		current, err := old.store.load(t.Context(), "job")
 		return err == nil && current.doneUntil.Month() == time.August
 	})

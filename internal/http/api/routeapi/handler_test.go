@@ -23,7 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // newHandler returns the Handler of a public route that accepts the largest possible bodies.
@@ -131,7 +131,7 @@ func TestLargeBodiesShareAMemoryLimit(t *testing.T) {
 
 	close(release)
 	waiting.Wait()
-	logtest.Until(t, "a large body arrives completely", func() bool {
+	poll.Until(t, "a large body arrives completely", func() bool {
 		return post(1, "/", large).Body.Len() == large
 	})
 }

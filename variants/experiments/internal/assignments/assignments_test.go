@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
@@ -62,7 +63,7 @@ func follow(t *testing.T, l *logtest.Log, log *slog.Logger) (f *assignments.Foll
 		}
 	})
 	t.Cleanup(stop)
-	logtest.Until(t, "the follower is ready", func() bool { ok, _ := f.Ready(); return ok })
+	poll.Until(t, "the follower is ready", func() bool { ok, _ := f.Ready(); return ok })
 	return f, stop
 }
 
@@ -91,7 +92,7 @@ func TestStickyAcrossFollowers(t *testing.T) {
 
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentDefined{Plan: plan(nil)}))
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentStarted{StartedAt: logtest.At(1)}))
-	logtest.Until(t, "the start is known", func() bool { return first.Tries("order") })
+	poll.Until(t, "the start is known", func() bool { return first.Tries("order") })
 	before := strings.Join(assignSample(first), " ")
 	for _, v := range []string{"ship=v1@customer-", "ship=v2@customer-"} {
 		if !strings.Contains(before, v) {
@@ -109,7 +110,7 @@ func TestStickyAcrossFollowers(t *testing.T) {
 	}
 
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentStopped{}))
-	logtest.Until(t, "the end is known", func() bool { return !second.Tries("order") })
+	poll.Until(t, "the end is known", func() bool { return !second.Tries("order") })
 }
 
 // Widening an experiment adds units, and does not change the variants of those that already take part.
@@ -136,7 +137,7 @@ func TestWidenedWhileItRuns(t *testing.T) {
 	}
 
 	l.Append(t, "experiment", logtest.One("ship", &experimentv1.ExperimentWidened{Coverage: 10_000}))
-	logtest.Until(t, "everybody takes part", func() bool { return count(assignSample(f)) == len(before) })
+	poll.Until(t, "everybody takes part", func() bool { return count(assignSample(f)) == len(before) })
 	for i, a := range assignSample(f) {
 		if before[i] != "" && a != before[i] {
 			t.Errorf("%s became %s", before[i], a)
@@ -258,7 +259,7 @@ func TestFaultsAreLogged(t *testing.T) {
 		logtest.One("fine", &experimentv1.ExperimentDefined{Plan: plan(nil)}, &experimentv1.ExperimentStarted{
 			StartedAt: logtest.At(2),
 		}))
-	logtest.Until(t, "the other one is known", func() bool {
+	poll.Until(t, "the other one is known", func() bool {
 		return strings.HasPrefix(f.Assign("order", fixedUnit("ada")), "fine=")
 	})
 	if !strings.Contains(logged(), "counts as stopped") {

@@ -1,3 +1,5 @@
+//go:build integration || full
+
 package results_test
 
 import (
@@ -20,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -77,7 +80,7 @@ func (f *fixture) follow() {
 	ctx, cancel := context.WithCancel(context.Background())
 	end := make(chan error, 1)
 	go func() { end <- r.Run(ctx) }()
-	logtest.Until(f.t, "the projection is ready", func() bool { ok, _ := r.Ready(); return ok })
+	poll.Until(f.t, "the projection is ready", func() bool { ok, _ := r.Ready(); return ok })
 	cancel()
 	if err := <-end; err != nil {
 		f.t.Error(err)

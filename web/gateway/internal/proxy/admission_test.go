@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
 )
 
@@ -167,7 +168,7 @@ func TestHandlerThatIgnoresItsContext(t *testing.T) {
 
 	close(end)
 	waiting.Wait()
-	f.eventually("its places are free", func() error {
+	poll.Eventually(f.t, testTimeout, "its places are free", func() error {
 		if got := f.send("GET", "/deaf", ""); got.status != 200 {
 			return errStatus(got.status)
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
 )
 
@@ -246,7 +247,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 		f.log.mu.Unlock()
 	}
 
-	f.eventually("goroutines end", func() error {
+	poll.Eventually(f.t, testTimeout, "goroutines end", func() error {
 		if n, _ := measure(); n > goroutines+10 {
 			return fmt.Errorf("there are %d goroutines; there were %d", n, goroutines)
 		}

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -238,21 +237,4 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
 	return ctx, cancel
-}
-
-// eventually calls try until it returns nil. It is for conditions that nothing signals.
-func (f *fixture) eventually(what string, try func() error) {
-	f.t.Helper()
-	end := time.Now().Add(testTimeout)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			f.t.Fatalf("timed out waiting until %s: %v", what, err)
-		}
-
-		runtime.Gosched()
-	}
 }

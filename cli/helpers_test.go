@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"flag"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/inbound"
+	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	"github.com/cqrsflow/cqrsflow/consumers/schedule"
+	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/personaldata"
+)
+
+var update = flag.Bool("update", false, "rewrite the generated pages in docs")
+
+// output collects what a program in the background writes.
+type output struct {
+	mu   sync.Mutex
+	b    bytes.Buffer
+	news chan struct{}
+}
+
+func newOutput() *output { return &output{news: make(chan struct{}, 1)} }
+
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	select {
+	case o.news <- struct{}{}:
+	default:
+	}
+
+	return o.b.Write(p)
+}
+
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.b.String()
+}
+
+// cdnowFile writes the first n purchases of the real data.
+func cdnowFile(t *testing.T, n int) string {
+	t.Helper()
+	f, err := os.Open("../integration/testdata/cdnow.txt.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	all, err := io.ReadAll(z)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	lines := strings.SplitAfter(string(all), "\n")
+	path := filepath.Join(t.TempDir(), "cdnow.txt")
+	if err := os.WriteFile(path, []byte(strings.Join(lines[:n+1], "")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	return path
+}
+
+// documentedProgram is the shop, with the features that have subcommands only if a program uses them.
+var documentedProgram = sync.OnceValue(func() *app.Program {
+	handle := func(context.Context, *kgo.Record) (inbound.Command[*orderv1.PayOrder], error) {
+		return inbound.Command[*orderv1.PayOrder]{}, consumers.ErrSkip
+	}
+	run := func(context.Context, *cqrsflow.App, time.Time) error { return nil }
+	tombstone := outbound.Tombstone(func(*event.Recorded, *orderv1.OrderPaid) string { return "key" })
+	program, err := app.NewProgram(append(allParts(),
+		personaldata.Part(),
+		outbound.Part(outbound.Spec{
+			Name: "paid", Topic: "paid", BeginAt: consumers.End, On: []outbound.Handler{tombstone},
+		}),
+		inbound.Part(inbound.Spec{
+			Name: "payments", Topic: "payments", BeginAt: consumers.End,
+			On: inbound.Raw(handle),
+		}),
+		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
+	)...)
+	if err != nil {
+		panic(err) // the parts are compiled in
+	}
+
+	return program
+})
+
+// parses fails the test if a page has a command that the program would not accept. A parser remembers flags, so each
+// command gets its own.
+func parses(t *testing.T, page, args string) {
+	t.Helper()
+	parser, err := commandLine.Parser(&subcommand.Env{Program: documentedProgram()})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := parser.Parse(strings.Fields(args)); err != nil {
+		t.Errorf("%s: cqrsflow %s: %v", page, args, err)
+	}
+}

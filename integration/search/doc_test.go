@@ -1,2 +1,0 @@
-// Package search runs the searches of internal/testkit/searchtest on a real Elasticsearch.
-package search

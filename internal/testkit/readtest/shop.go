@@ -1,0 +1,33 @@
+package readtest
+
+import (
+	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
+	"github.com/cqrsflow/cqrsflow/examples/shop/order"
+	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+)
+
+// The lists of the shop's streams.
+var (
+	Orders    = listing.Options{List: order.Fields, Search: order.Texts}
+	Customers = listing.Options{List: customer.Fields}
+)
+
+// Sales is the custom projection of daily sales.
+var Sales = pgmodel.Projection{
+	Model:      pgmodel.FromSpec(sales.Daily),
+	Aggregates: []string{"order"},
+	Wants:      map[string][]string{"order": {"order.v1.OrderPaid"}},
+}
+
+// Comments returns the comments of the shop's schemas.
+func Comments() map[string]string {
+	s, err := program.New(program.Builtins{}, program.Part{Schema: order.Schema}, program.Part{Schema: customer.Schema})
+	if err != nil {
+		panic(err) // the schemas are compiled in, so this is a programming error
+	}
+
+	return s.Comments
+}
