@@ -220,6 +220,8 @@ func TestUnknownFieldsAreNotRecorded(t *testing.T) {
 }
 
 func TestUnknownFieldsAreNotDecoded(t *testing.T) {
+	// Without this, the messages would be refused.
+	require.NoError(t, codec.IgnoreFields([]string{"hotel.v1.Companion:99", "hotel.v1.Guest:99"}))
 	decoder := aggregates.MustTypeOf(guests(decider.Ignore[*hotelv1.Booked]())).Codec
 	t.Run("event", func(t *testing.T) {
 		data := encode(t, &hotelv1.Booked{Companions: []*hotelv1.Companion{withUnknown(&hotelv1.Companion{})}})

@@ -60,6 +60,8 @@ type Result[S any] struct {
 	// State is the zero value in these cases:
 	//   - The command was denied or invalid.
 	//   - The stream or the state cannot be decoded.
+	//   - The client uses a [Publisher], and its schema lacks a field or an enum value that the state has.
+	//     [Client.State] names it. The application's own clients get [event.ErrOutcomeUnknown] instead.
 	//   - The command is a retry, and an operator has named it in the setting processor.reject.
 	//   - The sender may not read the state.
 	//   - The state is too large for the outcome.
@@ -368,6 +370,14 @@ func (c *Client[S]) send(
 	if outcome.Kind != event.Accepted {
 		rejection = rejectionOf(outcome)
 	}
+
+	// Other errors of the state are ignored, because they would make an accepted command appear to have failed.
+	state, stateErr := c.State(outcome.Public())
+	_, isOtherService := c.publisher.(*publish.Publisher)
+	if errors.Is(stateErr, wire.ErrUnknownField) && !isOtherService {
+		return result, last, wrap(fmt.Errorf("%w: its state: %w", event.ErrOutcomeUnknown, stateErr))
+	}
+
 	if caused != nil && rejection != nil {
 		if err := withheldError(&cmd, &outcome, caused.CanWait); err != nil {
 			caused.Hold(&cmd, 0, wrap(err))
@@ -380,7 +390,7 @@ func (c *Client[S]) send(
 	}
 
 	result.Outcome = outcome.Public()
-	result.State, _ = c.State(result.Outcome) // this error would make an accepted command appear to have failed
+	result.State = state
 	switch {
 	case rejection != nil:
 		return result, last, wrap(rejection)

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -38,4 +41,24 @@ func TestErrorsOfAClientHaveOneCategory(t *testing.T) {
 	if !errors.Is(err, event.ErrOutcomeUnknown) || errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("got %v, want an error that matches only ErrOutcomeUnknown", err)
 	}
+}
+
+// newerRelease accepts every command, with a state that has the field 77.
+type newerRelease struct{ failing }
+
+func (newerRelease) Do(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
+	state := protowire.AppendVarint(protowire.AppendTag(nil, 77, protowire.VarintType), 90)
+	return wire.Outcome{Aggregate: "order", Kind: event.Accepted, Version: 1, State: state}, nil
+}
+
+// The caller would otherwise act on an empty state.
+func TestAnApplicationGetsNoStateThatItKnowsOnlyInPart(t *testing.T) {
+	var publisher producer.Publisher
+	hidden.Set[publish.Transport](&publisher, newerRelease{})
+	client, err := producer.NewClient(&publisher, order.Aggregate)
+	require.NoError(t, err)
+
+	_, err = client.Do(t.Context(), "o-1", &orderv1.PayOrder{})
+	require.ErrorIs(t, err, event.ErrOutcomeUnknown)
+	require.ErrorContains(t, err, "field 77")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -27,7 +28,7 @@ type Codec interface {
 	DecodeEvent(e *event.Envelope) (any, error)
 	// EncodeState appends the encoded state to buf.
 	EncodeState(buf []byte, state any) ([]byte, error)
-	// DecodeState reverses EncodeState. It fails with event.ErrUndecodable.
+	// DecodeState reverses EncodeState. It fails with event.ErrUndecodable or wire.ErrUnknownField.
 	DecodeState(data []byte) (any, error)
 	// JSON returns a body or a state as JSON.
 	JSON(body any) ([]byte, error)
@@ -72,6 +73,13 @@ func (c Protobuf) DecodeCommand(typ, contentType string, data []byte) (any, erro
 		return nil, err
 	}
 
+	// In JSON, an enum value with an unknown number is as wrong as one with an unknown name.
+	if isJSON, _ := codec.IsJSON(contentType); isJSON {
+		if value := codec.UnknownField(m); value != "" {
+			return nil, fmt.Errorf("%w: %s: there is no %s", event.ErrMalformed, typ, value)
+		}
+	}
+
 	return m, nil
 }
 
@@ -101,12 +109,30 @@ func (c Protobuf) EncodeEvent(buf []byte, body any) (typ, contentType string, da
 	}
 
 	data, err = codec.AppendMarshal(buf, message)
+	if err != nil {
+		return "", "", nil, err
+	}
+
 	// Readers would mistake such an event for an encrypted one, and wait for its key.
-	if err == nil && personal.IsEncrypted(data[len(buf):]) {
+	if personal.IsEncrypted(data[len(buf):]) {
 		return "", "", nil, fmt.Errorf("%w: %s has the field 536870911, which is reserved", event.ErrInvalid, typ)
 	}
 
-	return typ, codec.ContentTypeProtobuf, data, err
+	if err := checkDeclared(data[len(buf):], message); err != nil {
+		return "", "", nil, err
+	}
+
+	return typ, codec.ContentTypeProtobuf, data, nil
+}
+
+// checkDeclared returns an error that wraps event.ErrInvalid if the encoding of a new event or state has an undeclared
+// enum value or field. Its readers would wait for a release that does not exist.
+func checkDeclared(data []byte, m proto.Message) error {
+	if field := codec.UnknownFieldIn(data, m); field != "" && !IsDeleted(m) {
+		return fmt.Errorf("%w: %s: the schema does not declare %s", event.ErrInvalid, codec.Name(m), field)
+	}
+
+	return nil
 }
 
 // DecodeEvent returns an event as a proto.Message of its current type, or nil if it is retired. Errors wrap
@@ -120,12 +146,18 @@ func (c Protobuf) DecodeEvent(e *event.Envelope) (any, error) {
 	return m, nil
 }
 
-// EncodeState appends the encoded state to buf.
+// EncodeState appends the encoded state to buf. Errors wrap event.ErrInvalid.
 func (c Protobuf) EncodeState(buf []byte, state any) ([]byte, error) {
-	return codec.AppendMarshal(buf, state.(proto.Message))
+	message := state.(proto.Message)
+	data, err := codec.AppendMarshal(buf, message)
+	if err != nil {
+		return data, err
+	}
+
+	return data, checkDeclared(data[len(buf):], message)
 }
 
-// DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable.
+// DecodeState returns a state as a proto.Message. Errors wrap event.ErrUndecodable or wire.ErrUnknownField.
 func (c Protobuf) DecodeState(data []byte) (any, error) {
 	m := c.State.ProtoReflect().New().Interface()
 	if bytes.Equal(data, tombstone) { // unmarshal would discard its field
@@ -154,12 +186,26 @@ func (c Protobuf) JSON(body any) ([]byte, error) {
 // unmarshal decodes data that cqrsflow itself has written. A failure is not caused by a client, so the error wraps
 // event.ErrUndecodable instead of event.ErrMalformed.
 //
-// Unknown fields are discarded, because they may be personal in another release. They would otherwise reach states,
-// rows and new events, where they are neither encrypted nor cleared.
+// An unknown field can change the meaning of the known fields, so it causes wire.ErrUnknownField. Reserved and ignored
+// fields are discarded, because they may be personal in another release. They would otherwise reach states, rows and
+// new events, where they are neither encrypted nor cleared.
 func unmarshal(contentType string, data []byte, m proto.Message) error {
 	if err := codec.UnmarshalKnown(contentType, data, m); err != nil {
 		return fmt.Errorf("%w%s", event.ErrUndecodable, strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()))
 	}
 
+	if field := unknownField(contentType, data, m); field != "" {
+		return fmt.Errorf("%w %s; deploy that release, or see the setting ignore_fields", wire.ErrUnknownField, field)
+	}
+
 	return nil
+}
+
+// unknownField is codec.UnknownField for a message that was decoded from data without its unknown fields.
+func unknownField(contentType string, data []byte, m proto.Message) string {
+	if isJSON, _ := codec.IsJSON(contentType); isJSON {
+		return codec.UnknownField(m)
+	}
+
+	return codec.UnknownFieldIn(data, m)
 }

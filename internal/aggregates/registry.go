@@ -79,8 +79,8 @@ func (r *Registry) New(typ string) (proto.Message, error) {
 }
 
 // DecodeAt decodes a message and upcasts it to its current type. The argument "at" is when the event happened. The
-// result is nil for a retired event. Errors wrap event.ErrUnknownType if the type is not registered, and otherwise
-// event.ErrUndecodable.
+// result is nil for a retired event. Errors wrap event.ErrUnknownType if the type or a field is unknown, and
+// otherwise event.ErrUndecodable.
 func (r *Registry) DecodeAt(typ, contentType string, data []byte, at time.Time) (proto.Message, error) {
 	message, err := r.New(typ)
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // Options are the inputs of a process that do not come from the settings.
@@ -68,7 +69,20 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 		return nil, err
 	}
 
+	if err := IgnoreFields(settings); err != nil {
+		return nil, err
+	}
+
 	return newApp(program, settings, options), nil
+}
+
+// IgnoreFields applies the setting ignore_fields to the whole process.
+func IgnoreFields(settings *config.Settings) error {
+	if err := codec.IgnoreFields(settings.General.IgnoreFields); err != nil {
+		return settings.InvalidValue("ignore_fields", err)
+	}
+
+	return nil
 }
 
 // newApp is like New, but does not check the settings.

@@ -53,6 +53,8 @@ type General struct {
 	Data      string `key:"data" default:"./.cqrsflow" format:"path" help:"Directory for local data: the command processor's stores and, in dev, the embedded servers. Several processes can share it."`
 	LogLevel  string `key:"log.level" default:"info" dev:"warn" oneof:"debug,info,warn,error" help:"Lowest level of messages to log."`
 	LogFormat string `key:"log.format" default:"auto" oneof:"auto,text,json" help:"Format of log messages; auto is text on a terminal and JSON elsewhere."`
+
+	IgnoreFields []string `key:"ignore_fields" help:"Fields and enum values of a later release that this release may ignore, such as order.v1.Refunded:3 for field 3 of that message. Without an entry, consumers wait at an event with such a field, and its stream accepts no commands. Set it for all roles."`
 }
 
 // Roles configures the roles of a process and their listeners.

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -14,6 +15,9 @@ var (
 	ErrForeign = errors.New("foreign record")
 	// ErrFenced means that another process has taken over the work. Nothing was acknowledged.
 	ErrFenced = errors.New("fenced")
+	// ErrUnknownField means that an event or a state has a field or an enum value of another release. As for an unknown
+	// type, its reader waits for a release that understands the whole message.
+	ErrUnknownField = fmt.Errorf("%w: another release has written", event.ErrUnknownType)
 )
 
 var categories = []error{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Result is the meaning of the error of a consumer's handler. Package consumers describes the meanings for users.
@@ -40,7 +41,8 @@ func ResultOf(err error) Result {
 		return Later
 	case errors.Is(err, consumers.ErrSkip):
 		return Skipped
-	case errors.Is(err, event.ErrUnavailable), errors.Is(err, event.ErrOutcomeUnknown):
+	case errors.Is(err, event.ErrUnavailable), errors.Is(err, event.ErrOutcomeUnknown),
+		errors.Is(err, wire.ErrUnknownField):
 		return Unavailable
 	default:
 		return Failed

@@ -64,7 +64,7 @@ func (s *Settings) Load(env *Env, useDevDefaults bool) (*config.Settings, error)
 // load reads the settings. fallback contains values, by key, for the settings that are given nowhere else.
 func (s *Settings) load(env *Env, useDevDefaults bool, fallback map[string]string) (*config.Settings, error) {
 	flags, file := s.flags.Given()
-	return config.Load(config.Input{
+	settings, err := config.Load(config.Input{
 		Schema:   env.Program.Schema,
 		Flags:    flags,
 		Environ:  env.Environ,
@@ -72,6 +72,11 @@ func (s *Settings) load(env *Env, useDevDefaults bool, fallback map[string]strin
 		Dev:      useDevDefaults,
 		Fallback: fallback,
 	})
+	if err != nil {
+		return nil, err
+	}
+
+	return settings, app.IgnoreFields(settings)
 }
 
 // Find reads the settings of a client subcommand that requires the given keys. If a key is missing, Find falls back to

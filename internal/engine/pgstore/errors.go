@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // SQLSTATEs that are handled individually (PostgreSQL documentation, appendix A).
@@ -43,7 +44,7 @@ func classify(err error) errorClass {
 	switch {
 	case usercode.ResultOf(err) == usercode.DeadLetter:
 		return classData
-	case errors.Is(err, consumers.ErrLater):
+	case errors.Is(err, consumers.ErrLater), errors.Is(err, wire.ErrUnknownField):
 		return classUnavailable
 	case code != "":
 		return classOf(code)

@@ -96,7 +96,7 @@ func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
 		recorded := &batch.Events[len(batch.Events)-1]
 		verdict, err := w.reader.parseEnvelope(rec, &recorded.Envelope)
 		if verdict == verdictApply {
-			verdict = w.decodeOrDeadLetter(batch, recorded)
+			verdict, err = w.decodeOrDeadLetter(batch, recorded)
 		}
 
 		// inTransaction reports whether more events of the same transaction over several streams follow.
@@ -148,30 +148,36 @@ func (b *Batch) correctTime(e *event.Recorded, rec *kgo.Record) {
 }
 
 // decodeOrDeadLetter decodes a wanted event, or dead-letters it. It returns verdictApply if the event stays in the
-// batch.
-func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) verdict {
+// batch, and an error only with verdictHalt.
+func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (verdict, error) {
 	stream := recorded.Key()
 	if firstOffset, blocked := w.newlyBlocked[stream]; blocked {
 		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
-		return verdictDeadLetter
+		return verdictDeadLetter, nil
 	}
 
 	if w.deadLetters.isBlocked(stream) {
 		firstOffset := w.deadLetters.lettersOf(stream)[0].Offset
 		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
-		return verdictDeadLetter
+		return verdictDeadLetter, nil
 	}
 
-	if err := w.reader.decodeBody(recorded); err != nil {
+	err := w.reader.decodeBody(recorded)
+	if errors.Is(err, wire.ErrUnknownField) {
+		return verdictHalt, fmt.Errorf("%w (event %s of %s at offset %d)",
+			err, recorded.ID(), recorded.Aggregate, recorded.Offset)
+	}
+
+	if err != nil {
 		w.newlyBlocked[stream] = recorded.Offset
 		batch.addDeadLetter(rejectedLetter(stream, recorded.Offset, err, firstAttempt))
 		w.log.Error("event cannot be decoded; its stream is dead-lettered",
 			"stream", stream, "offset", recorded.Offset, "error", err)
-		return verdictDeadLetter
+		return verdictDeadLetter, nil
 	}
 
 	w.allowGapIfDropped(batch, stream)
-	return verdictApply
+	return verdictApply, nil
 }
 
 // allowGapIfDropped lets the stream's version jump in this batch if an operator has dropped events of the stream. The

@@ -312,6 +312,9 @@ func (d *dispatcher) decodeAndHandle(ctx context.Context, waiting pgstore.Call) 
 		recorded.Body, err = d.subscriber.Aggregates[d.partition.Aggregate].DecodeEvent(&recorded.Envelope)
 		return err
 	})
+	if errors.Is(err, wire.ErrUnknownField) {
+		return err
+	}
 	if err != nil {
 		return consumers.DeadLetter(err)
 	}

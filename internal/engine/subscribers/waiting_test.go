@@ -189,6 +189,23 @@ func TestAReleaseWithoutRetryForHandlesTheWaitingEvents(t *testing.T) {
 	poll.Until(t, "the stream is handled in order", w.handledInOrder("a/1", "a/2", "a/3"))
 }
 
+// A later release has stored the events, and has been rolled back.
+func TestAWaitingEventWithAnUnknownFieldKeepsWaiting(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), &recorder{retryFor: time.Second}
+	f.leaveWaiting()
+	const field77 = "6ARa" // in Base64
+	f.exec(`UPDATE cqrsflow_meta.waiting SET record = convert_to(
+		regexp_replace(convert_from(record, 'UTF8'), '"value":""', '"value":"` + field77 + `"', 'i'), 'UTF8')`)
+
+	f.start(w, consumers.Start)
+	poll.Until(t, "the stream waits for another release", func() bool {
+		streams, err := f.store.WaitingStreams(t.Context(), pgstore.Selection{}, 1)
+		return err == nil && len(streams) == 1 && strings.Contains(streams[0].Reason, "field 77")
+	})
+	require.True(t, w.handledInOrder()(), "no event is handled")
+}
+
 // A crash of PostgreSQL can undo that an event was handled, while the next event of its stream is being handled.
 func TestARepeatedEventIsFollowedByTheLaterOnesAgain(t *testing.T) {
 	t.Parallel()

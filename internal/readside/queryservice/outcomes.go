@@ -256,6 +256,9 @@ func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome w
 
 	if outcome.State != nil {
 		state, err := typ.Codec.DecodeState(outcome.State)
+		if errors.Is(err, wire.ErrUnknownField) {
+			return nil, nil // the outcome is valid without the state of another release
+		}
 		if err != nil {
 			return nil, fmt.Errorf("state in the outcome of %s/%s: %w", typ.Name, outcome.Stream, err)
 		}

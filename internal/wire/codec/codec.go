@@ -45,7 +45,7 @@ func describeMalformed(m proto.Message, err error) error {
 }
 
 func unmarshal(binary proto.UnmarshalOptions, contentType string, data []byte, m proto.Message) error {
-	json, err := isJSON(contentType)
+	json, err := IsJSON(contentType)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,8 @@ func unmarshalJSON(data []byte, m proto.Message) error {
 	return protojson.Unmarshal(replaced, m)
 }
 
-func isJSON(contentType string) (bool, error) {
+// IsJSON reports whether a content type means JSON. It fails unless the content type means JSON or protobuf.
+func IsJSON(contentType string) (bool, error) {
 	switch contentType {
 	case ContentTypeProtobuf:
 		return false, nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -15,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
 // batchSize is the number of decisions that a variant makes at a time.
@@ -261,7 +263,13 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 	}
 
 	body, err := usercode.CatchResult(func() (any, error) {
-		return r.cfg.Log.Member(command.Aggregate).Codec.DecodeCommand(command.Type, contentType, rec.command.Value)
+		typ := r.cfg.Log.Member(command.Aggregate)
+		body, err := typ.Codec.DecodeCommand(command.Type, contentType, rec.command.Value)
+		if message, ok := body.(proto.Message); ok && codec.UnknownField(message) != "" {
+			return nil, fmt.Errorf("%w %s", wire.ErrUnknownField, codec.UnknownField(message))
+		}
+
+		return body, err
 	})
 	if err != nil {
 		return built, "unreadable", nil //nolint:nilerr // as above
