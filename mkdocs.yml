@@ -123,6 +123,7 @@ nav:
           - guides/upgrades.md
           - guides/scaling.md
           - guides/backup.md
+          - guides/verify.md
           - guides/disaster-recovery.md
       - Runbooks:
           - runbook/README.md
@@ -136,6 +137,7 @@ nav:
           - runbook/gateway.md
           - runbook/inbound.md
           - runbook/log-lost.md
+          - runbook/torn-transaction.md
           - runbook/missing-keys.md
           - runbook/no-pods.md
           - runbook/not-ready.md

@@ -38,12 +38,13 @@ type cli struct {
 	Stream  streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 
 	Consumer    consumerCmd    `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
-	Projection  projectionCmd  `cmd:"" group:"Consumers" help:"List, verify, rebuild and roll back projections."`
+	Projection  projectionCmd  `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`
 	DeadLetters deadLettersCmd `cmd:"" group:"Consumers" help:"Show, retry or drop events and records that a consumer could not handle."`
 
 	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`
 	Doctor   doctorCmd   `cmd:"" group:"Operations" help:"Check that the servers meet the requirements of the roles: logins, permissions, topics, PostgreSQL and search. Takes the settings of serve, and changes nothing. Exits with 1 if a check fails."`
+	Verify   verifyCmd   `cmd:"" group:"Operations" help:"Check that the outcomes, the log, the history, the read models and a backup agree, while the system runs. Exits with 1 if they differ."`
 	Ready    readyCmd    `cmd:"" group:"Operations" help:"Show the readiness checks of a process. Exits with 1 if the process is not ready."`
 	Smoke    smokeCmd    `cmd:"" group:"Operations" help:"Run an end-to-end test over HTTP: send commands, and query lists and searches. Changes nothing."`
 	Version  versionCmd  `cmd:"" group:"Operations" help:"Print the version; --version does the same."`
@@ -64,8 +65,9 @@ func newCLI(program *app.Program) *cli {
 		Consumer:    newConsumerCmd(),
 		DeadLetters: newDeadLettersCmd(program),
 		Publish:     subcommand.NewPublish(program),
-		Projection:  newProjectionCmd(program),
-		Stream:      newStreamCmd(program),
+		Projection:  newProjectionCmd(),
+		Verify:      verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
+		Stream:      newStreamCmd(),
 		Policy:      newPolicyCmd(),
 		Topology:    newTopologyCmd(),
 		Backup:      newBackupCmd(program),

@@ -48,7 +48,7 @@ func TestAnApplicationUsesItsOwnName(t *testing.T) {
 		"--help":                    "Usage: helpdesk <command>",
 		"nothing":                   "See helpdesk --help",
 		"version":                   "helpdesk ",
-		"projection verify --help":  "'helpdesk",
+		"verify --help":             "'helpdesk",
 		"user forget ada@a.example": "`helpdesk ",
 		"consumer list":             "no `helpdesk dev` is running",
 	} {
@@ -114,7 +114,7 @@ func TestUsage(t *testing.T) {
 			code: 2,
 			err:  `the argument after "dead-letters retry orders" is empty`,
 		},
-		"verify a mirror": {args: []string{"projection", "verify", "orders_search"}, code: 2, err: "mirrors orders"},
+		"verify a mirror": {args: []string{"verify", "orders_search"}, code: 2, err: "mirrors orders"},
 		"bad value": {
 			args: []string{"topology", "plan", "--partitions", "0"},
 			code: 2,

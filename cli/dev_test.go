@@ -308,8 +308,8 @@ func TestDev(t *testing.T) {
 	}
 
 	belongsTogether(t, d)
-	d.client(0, "stream", "verify", "order/o-1")
-	d.client(0, "projection", "verify")
+	d.client(0, "verify", "order/o-1")
+	d.client(0, "verify")
 	if out := d.client(0, "projection", "list"); !strings.Contains(out, "cqrsflow.experiments.v1  Stable") {
 		t.Errorf("projection list: %s", out)
 	}
@@ -576,7 +576,7 @@ func TestDevRecovers(t *testing.T) {
 		t.Errorf("the row is still the old one: %+v", order)
 	}
 
-	d.client(0, "projection", "verify", "orders")
+	d.client(0, "verify", "orders")
 }
 
 // All ports that are in use are reported together, each with its flag.

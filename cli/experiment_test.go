@@ -127,7 +127,7 @@ func TestExperiment(t *testing.T) {
 		t.Errorf("compare: %s", out)
 	}
 
-	d.client(0, "projection", "verify")
+	d.client(0, "verify")
 }
 
 // experimentResults contains the fields of GET /v1/experiments/{id}/results that the test checks.

@@ -30,17 +30,17 @@ func rebuildAndHeal(t *testing.T, d *running) {
 		t.Fatal(err)
 	}
 
-	if out := d.client(1, "projection", "verify", "orders"); !strings.Contains(out, `orders: states o-1: state is`) {
+	if out := d.client(1, "verify", "orders"); !strings.Contains(out, `orders: states o-1: state is`) {
 		t.Errorf("verify: %s", out)
 	}
 
-	if out := d.client(0, "projection", "verify", "--heal"); strings.Count(out, "readers now see version") != 3 ||
+	if out := d.client(0, "verify", "--heal"); strings.Count(out, "readers now see version") != 3 ||
 		!strings.Contains(out, "partition_sales has 1 rows; version 1 had 2 (-1)") ||
 		!strings.Contains(out, "FEWER rows") {
 		t.Errorf("verify --heal: %s", out)
 	}
 
-	d.client(0, "projection", "verify")
+	d.client(0, "verify")
 	d.client(1, "projection", "cancel", "orders")
 	d.client(1, "projection", "drop", "daily_sales", "--version", "3") // 2 was only compared
 	d.client(0, "projection", "drop", "daily_sales", "--version", "1")
@@ -53,7 +53,7 @@ func rebuildAndHeal(t *testing.T, d *running) {
 		t.Errorf("projection list: %s", out)
 	}
 
-	d.client(0, "projection", "verify")
+	d.client(0, "verify")
 }
 
 // projections is the number of projections in dev.
@@ -92,7 +92,7 @@ func TestDevKilledWhileRebuilding(t *testing.T) {
 		}
 	}
 
-	d.client(0, "projection", "verify")
+	d.client(0, "verify")
 	var sales struct{ Items []struct{ Orders int } }
 	d.get("/v1/sales/daily", &sales)
 	sold := 0

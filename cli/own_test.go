@@ -116,8 +116,8 @@ func TestOwnAggregate(t *testing.T) {
 		{"policy explain --principal user:bob --roles clerk close ticket/t-2", "by clerk-tickets"},
 		{"policy explain --principal service:react close ticket/t-2", "allow"},
 		{"projection rebuild tickets open_tickets", "open_tickets: readers now see version 2"},
-		{"projection verify tickets", "tickets"},
-		{"projection verify", "open_tickets"},
+		{"verify tickets", "tickets"},
+		{"verify", "open_tickets"},
 		{"projection list", "cqrsflow.open_tickets.v2"},
 	} {
 		args := strings.Fields(tc.args)

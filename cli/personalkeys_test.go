@@ -302,9 +302,9 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 	}
 
 	t.Run("verify after an erasure", func(t *testing.T) {
-		d.expect(t, 0, "stream verify guest/ada", "0 differences")
-		d.expect(t, 0, "stream verify booking/ada", "0 differences")
-		d.expect(t, 0, "projection verify guests bookings", "bookings")
+		d.expect(t, 0, "verify guest/ada", "0 differences")
+		d.expect(t, 0, "verify booking/ada", "0 differences")
+		d.expect(t, 0, "verify guests bookings", "bookings")
 	})
 
 	t.Run("an altered event is an error", func(t *testing.T) {
@@ -313,7 +313,7 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 		status, body := d.request(t, "/v1/bookings/ada/state?version=1")
 		require.Equal(t, http.StatusInternalServerError, status, body)
 		require.Contains(t, body, "cannot read event 1")
-		out := d.expect(t, 1, "stream verify booking/ada", "the body differs")
+		out := d.expect(t, 1, "verify booking/ada", "the body differs")
 		require.NotContains(t, out, "Name-ada")
 	})
 }
@@ -349,14 +349,14 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 
 		d.sql(t, `ALTER TABLE away RENAME TO keys`)
 		d.awaitConsumers(t, "bea")
-		d.expect(t, 0, "stream verify booking/bea", "1 events")
+		d.expect(t, 0, "verify booking/bea", "1 events")
 	})
 
 	t.Run("a key is missing, and then has the wrong wrapping key", func(t *testing.T) {
 		d.sql(t, withheldKeys)
 		d.expect(t, 0, book("cid"), "")
 		requireUnavailable(t, "cid")
-		d.expect(t, 1, "stream verify booking/cid", "missing-keys.md")
+		d.expect(t, 1, "verify booking/cid", "missing-keys.md")
 		d.requireNoConsumerHas(t, "cid")
 
 		// The key is withheld a second time if the process has tried to recover it from its copy in Kafka.

@@ -88,7 +88,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 		{`publish parcel/p book - --metadata reason`, `{"zone": "a"}`, 2, "is not KEY=VALUE"},
 		{`publish parcel/p book - --metadata a=1 --metadata b=2`, `{"zone": "a"}`, 0, `"priceCents":200`},
 		{`import booking -`, `{"zone": "a"}`, 0, "everything had been imported before"},
-		{`stream verify parcel/p`, "", 0, ""},
+		{`verify parcel/p`, "", 0, ""},
 		{`compare parcel --max-diff 0 --json`, "", 0, `"agree":2`},
 	} {
 		var out bytes.Buffer

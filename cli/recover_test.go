@@ -215,7 +215,7 @@ func TestRecover(t *testing.T) {
 	verified := func(environ []string, stream string) {
 		t.Helper()
 		poll.Until(t, "the history of "+stream+" agrees with the log", func() bool {
-			code, _, _ := runCLI(t, "", environ, "stream", "verify", stream)
+			code, _, _ := runCLI(t, "", environ, "verify", stream)
 			return code == 0
 		})
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/url"
 	"slices"
 	"strconv"
@@ -13,32 +12,23 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
-	"github.com/cqrsflow/cqrsflow/internal/cli/streamcheck"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 type streamCmd struct {
-	Show   streamShowCmd   `cmd:"" help:"Print the events of a stream, oldest first."`
-	State  streamStateCmd  `cmd:"" help:"Print the current state, or the state at a version or a time."`
-	Diff   streamDiffCmd   `cmd:"" help:"Print the differences between the states at two versions."`
-	Verify streamVerifyCmd `cmd:"" help:"Compare the history of a stream with the log, event by event. Exits with 1 if they differ."`
+	Show  streamShowCmd  `cmd:"" help:"Print the events of a stream, oldest first."`
+	State streamStateCmd `cmd:"" help:"Print the current state, or the state at a version or a time."`
+	Diff  streamDiffCmd  `cmd:"" help:"Print the differences between the states at two versions."`
 }
 
-func newStreamCmd(program *app.Program) streamCmd {
+func newStreamCmd() streamCmd {
 	newFlags := func() streamFlags { return streamFlags{Settings: subcommand.NewSettings("General", "Client")} }
 	return streamCmd{
 		Show:  streamShowCmd{streamFlags: newFlags()},
 		State: streamStateCmd{streamFlags: newFlags()},
 		Diff:  streamDiffCmd{streamFlags: newFlags()},
-		Verify: streamVerifyCmd{streamFlags{
-			Settings: subcommand.DecryptingSettings(program, "General", "Kafka", "Postgres"),
-		}},
 	}
 }
 
@@ -251,59 +241,4 @@ func fetchState(env *subcommand.Env, api subcommand.Client, path string, version
 	var state any
 	err := json.Unmarshal(response.State, &state)
 	return state, err
-}
-
-type streamVerifyCmd struct{ streamFlags }
-
-func (c *streamVerifyCmd) Run(env *subcommand.Env) error {
-	aggregate, id, err := env.Target(c.Stream)
-	if err != nil {
-		return err
-	}
-
-	settings, err := c.Settings.Find(env, "stream verify", "kafka.brokers", "postgres.url")
-	if err != nil {
-		return err
-	}
-
-	store, err := pgstore.Open(env.Ctx, deployment.StoreConfig(settings, slog.New(slog.DiscardHandler)))
-	if err != nil {
-		return err
-	}
-	defer store.Close()
-	kafka, err := settings.Kafka.Options()
-	if err != nil {
-		return err
-	}
-
-	cipher, release := env.Program.OpenCipherIfConfigured(settings)
-	defer release()
-
-	bar := progress.New(env.Stderr).Bar("reading the log", 0)
-	defer bar.Abandon()
-
-	log := streamcheck.Log{Kafka: kafka, Prefix: settings.General.Prefix, Cipher: cipher, Progress: bar.Set}
-	report, err := streamcheck.Stream(env.Ctx, log, store.Pool(), aggregate, id)
-	if err != nil {
-		return err
-	}
-
-	bar.Done()
-	err = c.Print(env, report, func(w io.Writer) {
-		fmt.Fprintf(w, "%d events\t%d newer\t%d differences\n", report.Events, report.Newer, len(report.Differences))
-	})
-	if !c.JSON {
-		for _, difference := range report.Differences {
-			fmt.Fprintln(env.Stdout, difference)
-		}
-	}
-
-	if err != nil {
-		return err
-	}
-	if len(report.Differences) > 0 {
-		return subcommand.Failed{}
-	}
-
-	return nil
 }

@@ -149,9 +149,9 @@ func TestErrorsNameCauseAndFix(t *testing.T) {
 		"topology: no Kafka": {func(t *testing.T) []string {
 			return []string{"topology", "verify", "--kafka-brokers", unreachable}
 		}, 1, []string{unreachable, "CQRSFLOW_KAFKA_BROKERS"}},
-		"stream verify: no PostgreSQL": {func(t *testing.T) []string {
+		"verify: no PostgreSQL": {func(t *testing.T) []string {
 			return []string{
-				"stream", "verify", "order/o-1", "--kafka-brokers", running.Brokers, "--postgres-url",
+				"verify", "order/o-1", "--kafka-brokers", running.Brokers, "--postgres-url",
 				"postgres://" + unreachable + "/none",
 			}
 		}, 1, []string{unreachable, "CQRSFLOW_POSTGRES_URL"}},

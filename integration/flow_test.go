@@ -435,14 +435,14 @@ func (f *flow) checkWithCommandLine() {
 		`"status": "paid"`)
 	has(f.Must(f.t, "stream", "diff", "order/old-1", "1", "2"), "status", "placed", "paid", "paidAt")
 	for _, stream := range []string{"order/http-1", "order/kafka-1", "order/old-1", "customer/ada"} {
-		f.Must(f.t, "stream", "verify", stream)
+		f.Must(f.t, "verify", stream)
 	}
 
-	has(f.Must(f.t, "projection", "verify"), "orders", "customers", "daily_sales", "history")
+	has(f.Must(f.t, "verify"), "orders", "customers", "daily_sales", "IN HISTORY")
 	has(f.Must(f.t, "projection", "list"), "orders", "customers", "daily_sales", "history")
 	f.Must(f.t, "topology", "verify")
 	has(f.Must(f.t, "dead-letters", "list"), "no dead letters")
-	if r := f.CLI(f.t, "stream", "verify", "order/nowhere"); r.Code != 1 {
+	if r := f.CLI(f.t, "verify", "order/nowhere"); r.Code != 1 {
 		f.t.Errorf("a stream that does not exist: %s", r)
 	}
 }

@@ -49,8 +49,8 @@ func (l Loss) String() string {
 	return fmt.Sprintf("all partitions of %s have lost records, as declared", l.Topic)
 }
 
-// affects reports whether the loss affects partition n.
-func (l Loss) affects(n int32) bool { return l.Partition == nil || *l.Partition == n }
+// Affects reports whether the loss affects partition n.
+func (l Loss) Affects(n int32) bool { return l.Partition == nil || *l.Partition == n }
 
 // logs returns the topics that decisions depend on and that cannot be rebuilt from others. Snapshots are not among
 // them, because they are a cache.

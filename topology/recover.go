@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // Recover lets roles continue with the remaining data after the log has lost data. It finds the topics that were
@@ -53,7 +54,7 @@ func (l Loss) isPartOf(other Loss) bool {
 		return other.Partition == nil
 	}
 
-	return other.affects(*l.Partition)
+	return other.Affects(*l.Partition)
 }
 
 // RecoverCopy is Recover for topics that a mirror has copied. Copied records get new offsets, which do not match the
@@ -116,6 +117,12 @@ func (t *Topology) recover(
 			return fail(fmt.Errorf("%w: %s", event.ErrConfig, problem))
 		}
 
+		if t.CheckLosses != nil {
+			if err := t.CheckLosses(ctx, losses); err != nil {
+				return fail(err)
+			}
+		}
+
 		// The dead-letter topic records the replays of reactors. Its loss needs only a new record of the topics, unless
 		// a reactor has unread events, which may belong to a replay.
 		logLosses := slices.Clone(losses)
@@ -129,6 +136,10 @@ func (t *Topology) recover(
 		}
 
 		if err := t.correctGroupOffsets(ctx, topics, losses, recoveries, committed); err != nil {
+			return fail(err)
+		}
+
+		if err := t.correctReceipts(ctx, topics, losses); err != nil {
 			return fail(err)
 		}
 
@@ -161,7 +172,7 @@ func (o *observed) recoveries(
 
 	recoveries := Recoveries{}
 	for partition := range o.topics[topics.Events].partitions {
-		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.affects(partition) }) {
+		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Affects(partition) }) {
 			continue
 		}
 
@@ -179,7 +190,7 @@ func (o *observed) recoveries(
 
 		commandsRecreated := false
 		for _, loss := range losses {
-			if !loss.affects(partition) {
+			if !loss.Affects(partition) {
 				continue
 			}
 
@@ -197,6 +208,7 @@ func (o *observed) recoveries(
 
 		eventsEnd := committed.currentEnd(topics.Events, partition)
 		outcomesEnd := committed.currentEnd(topics.Outcomes, partition)
+		recovery.Begin = Beginning{Events: eventsEnd, Outcomes: outcomesEnd}
 		switch {
 		case recovery.Lost[topics.Commands] == generation:
 			// In a truncated topic, the commands that were published after the truncation still have to be decided. If
@@ -238,7 +250,7 @@ func (t *Topology) correctGroupOffsets(
 		toCommit := kadm.Offsets{}
 		toDelete := kadm.TopicsSet{}
 		offsets.Each(func(offset kadm.Offset) {
-			affectsOffset := func(l Loss) bool { return l.Topic == offset.Topic && l.affects(offset.Partition) }
+			affectsOffset := func(l Loss) bool { return l.Topic == offset.Topic && l.Affects(offset.Partition) }
 			lossIndex := slices.IndexFunc(losses, affectsOffset)
 			if lossIndex < 0 {
 				if hasLostDeadLetters && offset.Topic == topics.Events && committed.mayBeInReplay(offset) {
@@ -277,6 +289,47 @@ func (t *Topology) correctGroupOffsets(
 
 		if _, err := kafkaclient.Complete(admin.DeleteOffsets(ctx, group, toDelete)); err != nil {
 			return t.wrapError("delete offsets of group "+group, err)
+		}
+	}
+
+	return nil
+}
+
+// correctReceipts removes the recovered partitions from the receipts of all groups. The owners of these offsets would
+// otherwise report the loss again.
+func (t *Topology) correctReceipts(ctx context.Context, topics Topics, losses []Loss) error {
+	isRecovered := func(span partitionlog.Span) bool {
+		return slices.ContainsFunc(losses, func(loss Loss) bool {
+			isDecided := span.Topic == topics.Events || span.Topic == topics.Outcomes
+			return loss.Affects(span.Partition) && (span.Topic == loss.Topic || isDecided)
+		})
+	}
+
+	groups, err := t.listGroups(ctx)
+	if err != nil {
+		return err
+	}
+
+	admin := kadm.NewClient(t.client)
+	for group, response := range admin.FetchManyOffsets(ctx, groups...) {
+		if response.Err != nil {
+			return t.wrapError("committed offsets of group "+group, response.Err)
+		}
+
+		corrected := kadm.Offsets{}
+		response.Fetched.Offsets().Each(func(offset kadm.Offset) {
+			receipt := partitionlog.ParseReceipt(offset.Metadata)
+			if rest := receipt.Without(isRecovered); len(rest.Spans()) < len(receipt.Spans()) {
+				offset.Metadata = rest.Metadata()
+				corrected.Add(offset)
+			}
+		})
+		if len(corrected) == 0 {
+			continue
+		}
+
+		if err := admin.CommitAllOffsets(ctx, group, corrected); err != nil {
+			return t.wrapError("correct the offsets of group "+group, err)
 		}
 	}
 

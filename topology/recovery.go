@@ -48,6 +48,24 @@ type Recovery struct {
 	First int64 `json:"first,omitempty"`
 	// Commands determines where deciding continues; nil if no commands were ever lost.
 	Commands *CommandsLoss `json:"commands,omitempty"`
+	// Begin contains the offsets at which the generation begins.
+	Begin Beginning `json:"begin,omitzero"`
+}
+
+// Beginning contains the end offsets of a partition's events and outcomes at the end of a recovery or a restore. The
+// events and the outcomes before these offsets need not match each other.
+type Beginning struct {
+	Events   int64 `json:"events"`
+	Outcomes int64 `json:"outcomes"`
+}
+
+// Beginning returns r.Begin, or the zero value if r is nil.
+func (r *Recovery) Beginning() Beginning {
+	if r == nil {
+		return Beginning{}
+	}
+
+	return r.Begin
 }
 
 // CommandsLoss describes a loss in the commands topic. After such a loss, Kafka assigns the offsets of the lost
@@ -140,6 +158,7 @@ func ClearRecoveredOffsets(ctx context.Context, client *kgo.Client, prefix, aggr
 	maps.DeleteFunc(recoveries, func(key string, _ *Recovery) bool { return !strings.HasPrefix(key, aggregate+"/") })
 	for _, recovery := range recoveries {
 		recovery.First = 0
+		recovery.Begin = Beginning{}
 		recovery.Commands = nil
 	}
 

@@ -143,3 +143,23 @@ func (t *Topology) BeginRestore(ctx context.Context, progress []byte) error {
 
 	return t.writeRecoveries(ctx, int(t.cfg.Replication), all, RestoreRecord(t.cfg.Prefix, progress))
 }
+
+// RecordRestoredEnds records where the restored events and outcomes end (see Recovery.Begin), because only some
+// restored commands get an outcome. Call it after the last event has been written.
+func (t *Topology) RecordRestoredEnds(ctx context.Context, ends kadm.ListedOffsets) error {
+	all, err := ReadRecoveries(ctx, t.client, t.cfg.Prefix)
+	if err != nil {
+		return err
+	}
+
+	for _, aggregate := range t.aggregates {
+		topics := TopicsOf(t.cfg.Prefix, aggregate)
+		for partition, events := range ends[topics.Events] {
+			if recovery := all.Of(aggregate, partition); recovery != nil {
+				recovery.Begin = Beginning{Events: events.Offset, Outcomes: ends[topics.Outcomes][partition].Offset}
+			}
+		}
+	}
+
+	return t.writeRecoveries(ctx, int(t.cfg.Replication), all)
+}

@@ -18,6 +18,10 @@ var ErrNotApplied = fmt.Errorf("%w: the topology has not been applied", event.Er
 
 // Topology inspects and changes the topics of some aggregate types. It is safe for concurrent use.
 type Topology struct {
+	// CheckLosses, if set, is called by a recovery with the losses of an aggregate type, before it changes anything of
+	// that type. An error ends the recovery.
+	CheckLosses func(context.Context, []Loss) error
+
 	client     *kgo.Client
 	cfg        Config
 	aggregates []string

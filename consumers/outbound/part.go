@@ -134,8 +134,14 @@ func doctor(ctx context.Context, p *app.Process) (subject string, problem error)
 			continue
 		}
 
-		if _, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Write); err != nil {
+		topic, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Write)
+		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", spec.Name, err))
+		}
+
+		if topic.Unreadable {
+			p.Notes = append(p.Notes, fmt.Sprintf("%s: this Kafka user may not read %s, so a torn transaction can "+
+				"lose its records unnoticed; ask for the permission Read", spec.Name, spec.Topic))
 		}
 	}
 

@@ -99,8 +99,8 @@ func (r *release) finish(t *testing.T, l *load) {
 	}
 
 	for _, args := range [][]string{
-		{"projection", "verify"},
-		{"stream", "verify", "order/web-0"},
+		{"verify"},
+		{"verify", "order/web-0"},
 		{"topology", "verify"},
 	} {
 		result := harness.RunProgram(t, cmp.Or(r.upgraded, harness.Binary(t)), r.Settings, "", args...)

@@ -99,7 +99,7 @@ func TestCorrectingEvents(t *testing.T) {
 
 	harness.Exec(t, s.servers.Postgres, "DELETE FROM depot_views.ledgers")
 	require.Contains(t, s.run(t, rebuild), "readers now see")
-	s.run(t, "cqrsflow projection verify ledgers")
+	s.run(t, "cqrsflow verify ledgers")
 
 	roles.Stop(t)
 	s.run(t, rewrite)

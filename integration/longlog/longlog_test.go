@@ -334,14 +334,14 @@ func (l *longLogSystem) verify(t *testing.T) {
 	poll.Eventually(t, l.within, "everything is applied", func() error {
 		return l.applied(t.Context(), readModels...)
 	})
-	l.client(t, "stream", "verify", "order/o-0")
+	l.client(t, "verify", "order/o-0")
 	if l.events > maxVerifiedEvents {
-		t.Logf("with more than %d events, `projection verify` takes as long as filling the read models did, and is "+
+		t.Logf("with more than %d events, `verify` takes as long as filling the read models did, and is "+
 			"left out", maxVerifiedEvents)
 		return
 	}
 
-	l.client(t, "projection", "verify")
+	l.client(t, "verify")
 }
 
 // client runs a command that reads whole topics.

@@ -128,7 +128,7 @@ func TestServers(t *testing.T) {
 
 		return nil
 	})
-	s.Must(t, "projection", "verify", "tickets")
+	s.Must(t, "verify", "tickets")
 	seen := map[string]bool{}
 	for cursor := ""; ; {
 		var page struct {

@@ -146,7 +146,7 @@ func TestGuest(t *testing.T) {
 	shop(t, s, 20)
 	s.Must(t, "smoke")
 	s.Must(t, "projection", "rebuild", "orders")
-	s.Must(t, "projection", "verify")
+	s.Must(t, "verify")
 	s.Must(t, "doctor", "--roles", "api", "--postgres-direct-url-file", harness.File(t, direct))
 	backup := t.TempDir()
 	s.Must(t, "backup", backup)

@@ -203,7 +203,7 @@ func (h *hangingTest) flush(session *txn.Session) (*txn.Transaction, kadm.Descri
 	h.must(session.Poll(ctx, 1).Err())
 	tx, err := session.Begin(ctx)
 	h.must(err)
-	tx.Produce(&kgo.Record{Topic: h.out})
+	tx.Produce(txn.Input{}, &kgo.Record{Topic: h.out})
 	h.must(tx.Flush(ctx))
 	return tx, h.describe()
 }

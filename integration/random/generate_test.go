@@ -75,6 +75,9 @@ var defects = []action{
 	{name: "endpoint", perform: (*run).failEndpoint, weight: 4, longest: 10 * time.Second},
 }
 
+// tears is added to the plans after their scenes, so that it can coincide with any other step.
+var tears = action{name: "tear", perform: (*run).tearTransactions, weight: 1, longest: 3 * time.Second}
+
 // shortWindowAction marks a plan that runs with a short deduplication window, from its beginning to its end.
 const shortWindowAction = "short-window"
 
@@ -89,7 +92,7 @@ func allActions() []action {
 		{name: keyedAction, perform: nothing},
 		{name: followersAction, perform: nothing},
 	}
-	return slices.Concat(traffic, operations, interruptions, defects, markers)
+	return slices.Concat(traffic, operations, interruptions, defects, markers, []action{tears})
 }
 
 func (a action) disturbs() bool { return !slices.Contains(namesOf(traffic), a.name) }
@@ -158,6 +161,14 @@ func plans(on platform) *rapid.Generator[plan] {
 
 		if uniform(4).Draw(t, "followers") > 0 {
 			p = slices.Insert(p, 0, step{action: followersAction})
+		}
+
+		// A tear delays commands, which a short window would turn into legitimate repetitions.
+		if !chosen.shortWindow && uniform(4).Draw(t, "tears") > 0 {
+			i := uniform(len(p)).Draw(t, "place of the tears")
+			torn := steps([]action{tears}).Draw(t, "step with tears")
+			torn.at = p[i].at
+			p = slices.Insert(p, i+1, torn)
 		}
 
 		return p.withLongerTraffic()

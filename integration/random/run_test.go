@@ -112,6 +112,10 @@ func (r *run) performAll(p plan) error {
 		return err
 	}
 
+	if err := r.verify(); err != nil {
+		return err
+	}
+
 	return r.failOneEvent(p)
 }
 

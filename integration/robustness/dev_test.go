@@ -108,9 +108,9 @@ func TestDevKilledWhileImporting(t *testing.T) {
 // verify runs cqrsflow's own checks of all read models, some streams and the topics.
 func verify(t *testing.T, g harness.Target, streams ...string) {
 	t.Helper()
-	g.Must(t, "projection", "verify")
+	g.Must(t, "verify")
 	for _, s := range streams {
-		g.Must(t, "stream", "verify", s)
+		g.Must(t, "verify", s)
 	}
 
 	g.Must(t, "topology", "verify")

@@ -204,6 +204,8 @@ func (p *Process) start(ctx context.Context) error {
 		when(p.Has(config.RoleProject, config.RoleReact, config.RoleAPI), p.superviseConsumers),
 		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore),
 		when(p.watchesServers(), p.watchServers),
+		when(p.Has(config.RoleProject), p.watchCheckpoints),
+		when(p.Local && p.Has(config.RoleCommand), p.refuseLosses),
 		when(p.Has(config.RoleCommand), p.startProcessor),
 		when(p.Has(config.RoleProject), p.startProjections),
 		when(p.Has(config.RoleReact, config.RoleAPI), p.openReactors),

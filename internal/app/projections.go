@@ -180,6 +180,7 @@ func (p *Process) openReactors(context.Context) error {
 		cfg := definition.Configure(shared)
 		cfg.CheckPause = p.PauseCheck(cfg.Name)
 		cfg.OnCommit = p.metrics.ReactorHook(cfg.Name, cfg.Topic())
+		cfg.OnRepair = p.metrics.RepairHook(cfg.Name)
 		created, err := reactors.New(cfg)
 		if err != nil {
 			return err

@@ -37,6 +37,7 @@ func (p *Process) startProcessor(ctx context.Context) error {
 		Prefix:          p.Settings.General.Prefix,
 		Types:           p.Program.Logs,
 		TopicIDs:        p.topicIDs,
+		Truncations:     p.Program.Topology(p.Client, p.Settings).Truncations,
 		Dir:             filepath.Join(p.Settings.General.Data, datadir.Stores, p.Settings.General.Prefix),
 		Instance:        settings.Instance,
 		SessionTimeout:  settings.SessionTimeout,

@@ -45,7 +45,7 @@ var metricSections = []struct {
 }{
 	{
 		"Processes", "These metrics describe the health and the configuration of a process, whatever its roles are.",
-		[]string{"ready", "topic_", "policy_"},
+		[]string{"ready", "topic_", "policy_", "torn_"},
 	},
 	{
 		"Senders of commands", "A process that sends commands and waits for their outcomes exports these metrics.",
@@ -98,6 +98,7 @@ var labelMeanings = map[string]string{
 	"status":    "The HTTP status code.",
 	"stream":    "A stream, with its aggregate type.",
 	"topic":     "The name of the topic in Kafka.",
+	"writer":    "The log or the consumer whose transaction was torn.",
 	"used":      "`true` if the new policies are used, and `false` if the process keeps the previous policies.",
 	"version":   "The version of the consumer, or empty if it has none. During a rebuild, a projection has two.",
 	"worker":    "The name of the `cqrsflow.Worker`.",

@@ -350,8 +350,8 @@ func TestRequire(t *testing.T) {
 		}
 	}
 
-	if err := s.RequireKeys("stream verify", "kafka.brokers", "postgres.url"); err == nil ||
-		!strings.Contains(err.Error(), "stream verify needs postgres.url") {
+	if err := s.RequireKeys("verify", "kafka.brokers", "postgres.url"); err == nil ||
+		!strings.Contains(err.Error(), "verify needs postgres.url") {
 		t.Errorf("RequireKeys: %v", err)
 	}
 }

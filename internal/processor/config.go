@@ -81,7 +81,9 @@ type Config struct {
 	// different ID, it was deleted and created again, so its records are lost. For a topic without an entry, the first
 	// ID that the Processor reads counts as the recorded ID.
 	TopicIDs map[string][16]byte
-	// CheckInterval is how often a worker checks whether the topics were recreated, 10 ms to 1 min. Default 5 s.
+	// Truncations is topology.Topology.Truncations. A partition is stopped while it has such a loss. Optional.
+	Truncations func(context.Context) ([]topology.Loss, error)
+	// CheckInterval is how often the topics are checked for being recreated or truncated, 10 ms to 1 min. Default 5 s.
 	CheckInterval time.Duration
 	// SessionTimeout is how long the group waits for a member that has disappeared, 1 s to 30 min. Default 10 s.
 	SessionTimeout time.Duration
@@ -146,6 +148,8 @@ type Hooks struct {
 	// Variant is called when a command that names a variant is decided. The result is "used" if that variant decided.
 	// If the default variant decided instead, the result is the reason: "unsigned", "unknown" or "failed".
 	Variant func(aggregate, result string)
+	// Repaired is called when the missing records of a torn transaction have been appended to a partition again.
+	Repaired func(aggregate string)
 	// Panicked is called when an aggregate's Decide or Evolve has panicked.
 	Panicked func(aggregate string)
 }

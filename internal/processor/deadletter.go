@@ -74,7 +74,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	}
 	if isDone {
 		if mayHaveDeadLetter(cmd) && !letter.Unverified {
-			s.emit(letter.Tombstone(part.topics.DeadLetters))
+			s.emit(record.WithCommand(letter.Tombstone(part.topics.DeadLetters), cmd.ID, rec.Offset))
 		}
 
 		return nil
@@ -111,7 +111,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	}
 
 	outcome.DeadLettered = true
-	s.emit(letter.Record(part.topics.DeadLetters))
+	s.emit(record.WithCommand(letter.Record(part.topics.DeadLetters), cmd.ID, rec.Offset))
 	return nil
 }
 

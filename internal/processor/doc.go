@@ -17,7 +17,7 @@
 //     several streams, boundary.go), check unique values (unique.go), and produce the events and the outcome. The new
 //     states go into the partition's overlay, which holds uncommitted changes in memory. The next command of the same
 //     stream finds its state there.
-//  4. Write the records, and commit them with the commands' offsets.
+//  4. Write the records, and commit them with the commands' offsets. Then read them back (readback.go).
 //  5. Move the overlay into the store and the cache. After an abort, drop the overlay: the commands are polled again.
 //
 // Some transactions also write a few snapshots of a snapshot round (round.go). A round is an incremental snapshot of
@@ -30,6 +30,9 @@
 //
 //   - Events, outcome and offset of a command are committed together, or not at all. Every transaction commits an
 //     offset, so Kafka rejects the commit of a worker that has lost the partition. This is called fencing (KIP-447).
+//   - Kafka can tear a transaction nevertheless. So a transaction is committed only after the previous one has been
+//     read back, and each restore first finishes a torn transaction (repair.go). An answered command is never decided
+//     again.
 //   - A partition decides nothing until its store has every event that a former owner could commit. So versions have
 //     neither gaps nor duplicates, although Kafka has no conditional append.
 //   - The store contains only committed data, and its checkpoint records exactly how much. The store is a cache:

@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/tear"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -238,7 +239,6 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 	p := l.publisher()
 	l.do(p, command("torn", "deposit"), amount(1))
 	stop()
-	// Write the next command's event as the processor would have, but in a transaction without its outcome and offset.
 	ctx := l.context(20 * time.Second)
 	c := command("torn", "deposit")
 	c.ID = "torn-1"
@@ -247,20 +247,11 @@ func TestTornCommitIsNotRunAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	env := event.Envelope{
-		Aggregate:     "account",
-		Stream:        "torn",
-		Version:       2,
-		Type:          "account.v1.Changed",
-		Time:          time.Now(),
-		RecordedTime:  time.Now(),
-		CausationID:   c.ID,
-		CommandOffset: receipt.Offset,
-		LastOfCommand: true,
-		ContentType:   record.JSON,
-		Data:          []byte(`{"delta":5}`),
-	}
-	l.writeEvents(ctx, env)
+	newTearEnv(t, l).runUntilTorn(tear.Plan{
+		Matches:     tear.Writing(accountTopics.Events),
+		Aborts:      tear.In(accountTopics.Outcomes, tear.Offsets),
+		CommitFails: true,
+	})
 	l.startProcessor()
 	o := l.do(p, c, amount(5))
 	if o.Kind != event.Accepted || o.Version != 2 || state(t, o).Balance != 6 || !o.Replayed {

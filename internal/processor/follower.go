@@ -251,7 +251,7 @@ func (f *follower) load(ctx context.Context, next *cut) error {
 	err := rs.update(ctx, f.part, next.bounds)
 	switch {
 	case err == nil:
-		return f.part.noteInDoubt()
+		return nil
 	case errors.Is(err, errLost):
 		return errContradiction
 	case f.part.damaged && !wasDamaged:
@@ -362,11 +362,7 @@ func (f *follower) takeBack() error {
 	f.mu.lent = false
 	f.mu.returnedAt = time.Now()
 	f.mu.observationErr = nil
-	if !f.hasStore() {
-		return nil
-	}
-
-	return f.part.noteInDoubt()
+	return nil
 }
 
 // replaceCache gives the partition an empty cache with another budget. A follower caches nothing, so its partition gets

@@ -17,9 +17,6 @@ type loader struct {
 	eventTypes []string
 	// steps contains the events of the current command if it is a transaction. In that case, eventTypes is empty.
 	steps []event.Ref
-	// last is the last event, except for its stream, which is in the reused buffer lastStream.
-	last       committedEvent
-	lastStream []byte
 }
 
 // Values for the "fresh" parameter of newLoader.
@@ -40,8 +37,6 @@ func (l *loader) event(env *event.Envelope, outcome *wire.Outcome) error {
 		return err
 	}
 
-	l.last = committedEvent{offset: env.Offset, version: env.Version}
-	l.lastStream = append(l.lastStream[:0], env.Key()...)
 	l.Checkpoint.Events++
 	l.Checkpoint.Recorded = env.RecordedTime.UnixNano()
 	// A command with events was accepted, even if its outcome is missing, so the checkpoint moves past the command. The
@@ -84,9 +79,8 @@ func (l *loader) event(env *event.Envelope, outcome *wire.Outcome) error {
 	return l.Remember(entryKeyOf(key, &accepted), &accepted)
 }
 
-// outcome adds the outcome of a command that has no events in the log. An outcome that lists events is ignored. There
-// are two reasons why its events can be missing. They may be older than the part of the log that is read. Or the Kafka
-// transaction may be incomplete: kfake, the in-memory broker, commits partition by partition, and can stop in between.
+// outcome adds the outcome of a command that has no events in the log. An outcome that lists events is ignored,
+// because its events are older than the part of the log that is read.
 func (l *loader) outcome(o *wire.Outcome) error {
 	l.Checkpoint.NextOutcome = max(l.Checkpoint.NextOutcome, o.Offset+1)
 	commandLost := o.Offset < l.part.commandsLoss().Outcomes
@@ -125,10 +119,5 @@ func (l *loader) load(ctx context.Context) error {
 	}
 
 	l.part.cp = l.Checkpoint
-	if len(l.lastStream) > 0 {
-		l.last.stream = event.StreamKey(l.lastStream)
-		l.part.lastEvent = l.last
-	}
-
 	return nil
 }

@@ -1,12 +1,11 @@
 package processor
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -130,74 +128,51 @@ func (p *partition) findOffsetRegression() (dataLoss, bool) {
 	return dataLoss{}, false
 }
 
-// inDoubtHeaderBytes is the size of the offset and the version, which precede the stream in the store.InDoubt note.
-const inDoubtHeaderBytes = 8 + 8
-
-// noteInDoubt records the last committed event in the store, so that the next update can verify that the log still
-// contains the event. It is called whenever the log may have been truncated and have grown again unnoticed: after a
-// transaction that could not be written completely, and while another process owns the partition.
-func (p *partition) noteInDoubt() error {
-	if p.lastEvent.stream == "" {
-		return nil
-	}
-
-	b := binary.BigEndian.AppendUint64(nil, uint64(p.lastEvent.offset))
-	b = binary.BigEndian.AppendUint64(b, uint64(p.lastEvent.version))
-	return p.store.SetNote(store.InDoubt, append(b, p.lastEvent.stream...))
+// recordID returns the ID of a record that has been written or read.
+func recordID(rec *kgo.Record) store.RecordID {
+	return store.RecordID{Next: rec.Offset + 1, ProducerID: rec.ProducerID, ProducerEpoch: int64(rec.ProducerEpoch)}
 }
 
-// resolveInDoubt checks whether the log still contains the event that noteInDoubt recorded. firstOffset is the offset
-// at which the events topic begins.
-func (rs *restorer) resolveInDoubt(ctx context.Context, part *partition, firstOffset int64) error {
-	note, inDoubt, err := part.store.Note(store.InDoubt)
-	if err != nil || !inDoubt {
-		return err
+func producerOf(id store.RecordID) partitionlog.Producer {
+	return partitionlog.Producer{ID: id.ProducerID, Epoch: int16(id.ProducerEpoch)}
+}
+
+// lastRecords returns the records that a checkpoint names.
+func (p *partition) lastRecords(cp *store.Checkpoint) (refs []partitionlog.Ref) {
+	add := func(topic string, id store.RecordID) {
+		if id != (store.RecordID{}) {
+			ref := partitionlog.Ref{Topic: topic, Partition: p.number, Offset: id.Next - 1, Producer: producerOf(id)}
+			refs = append(refs, ref)
+		}
 	}
-	if len(note) <= inDoubtHeaderBytes {
-		return fmt.Errorf("%w: an event in doubt, of %d bytes", event.ErrUndecodable, len(note))
+	add(p.topics.Events, cp.LastEvent)
+	add(p.topics.Outcomes, cp.LastOutcome)
+	add(p.topics.Snapshots, cp.LastSnapshot)
+	return refs
+}
+
+// checkRecords checks records of the partition that were once committed. It reports whether one of them is aborted. It
+// returns an error if an event or an outcome is gone, even if the log has grown beyond its offset again.
+func (rs *restorer) checkRecords(ctx context.Context, part *partition, refs []partitionlog.Ref) (bool, error) {
+	// The limit lets the next attempt report why the partition waits.
+	const timeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	statuses, err := rs.checker.Check(ctx, refs, func(ctx context.Context, stuck kadm.TopicsSet) error {
+		return rs.unblocker(part, stuck.Topics()...)(ctx)
+	})
+	if err != nil {
+		return false, fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	last := committedEvent{
-		offset:  int64(binary.BigEndian.Uint64(note)),
-		version: event.Version(binary.BigEndian.Uint64(note[8:])),
-		stream:  event.StreamKey(note[inDoubtHeaderBytes:]),
-	}
-	intact := last.offset < firstOffset // deleted by retention, which is not a loss
-	if !intact {
-		intact, err = rs.logContains(ctx, part, &last)
-		if err != nil {
-			return err
+	for i, ref := range refs {
+		isLog := ref.Topic == part.topics.Events || ref.Topic == part.topics.Outcomes
+		if isLog && statuses[i] == partitionlog.Lost {
+			return false, newLossError(part, ref.Topic, "the record %v was committed, but is no longer there", ref)
 		}
 	}
 
-	if intact && rs.following {
-		return nil // the next update must check again
-	}
-	if intact {
-		part.lastEvent = cmp.Or(part.lastEvent, last)
-		return part.store.DeleteNote(store.InDoubt)
-	}
-
-	return newLossError(part, part.topics.Events,
-		"version %d of stream %s was written at offset %d, but is no longer there",
-		last.version, last.stream, last.offset)
-}
-
-// logContains reports whether the log still contains the event at its offset.
-func (rs *restorer) logContains(ctx context.Context, part *partition, want *committedEvent) (bool, error) {
-	span := partitionlog.Span{Topic: part.topics.Events, Partition: part.number, From: want.offset, To: want.offset + 1}
-	found := false
-	err := partitionlog.Read(ctx, rs.admin, span, rs.unblocker(part, span.Topic), func(rec *kgo.Record) error {
-		var env event.Envelope
-		parsed := record.ParseEvent(rec, part.typ.Name, nil, &env) == nil
-		found = parsed && env.Key() == want.stream && env.Version == want.version
-		return errEndOfRead // the rest of the response need not be decoded
-	})
-	if err != nil && !errors.Is(err, errEndOfRead) {
-		return false, fmt.Errorf("restore %s: read its last event again: %w", part, err)
-	}
-
-	return found, nil
+	return slices.Contains(statuses, partitionlog.Aborted), nil
 }
 
 // dataLoss describes a loss that was found while the partition was serving. The description is saved in the store,

@@ -262,6 +262,7 @@ func TestSnapshotsNewerThanTheEvents(t *testing.T) {
 	l.fill(l.publisher())
 	stop()
 	cutBack()
+	l.expireOutcomes()
 	l.dir = t.TempDir()
 	proc, stop := l.startProcessor(l.detectLosses)
 	if why := l.awaitStopped(proc); !strings.Contains(why, "snapshot") {
@@ -359,6 +360,7 @@ func TestGapInTheLog(t *testing.T) {
 	_, stop := l.startProcessor(l.detectLosses)
 	l.do(l.publisher(), command("a", "deposit"), amount(1))
 	stop()
+	l.expireOutcomes()
 	cl, err := kgo.NewClient(
 		append(l.kafka, kgo.TransactionalID("intruder"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -136,6 +137,17 @@ func (l *lossEnv) delete(topics ...string) {
 	if _, err := l.adm.DeleteTopics(l.context(20*time.Second), topics...); err != nil {
 		l.t.Fatal(err)
 	}
+}
+
+// expireOutcomes deletes the outcomes and the receipt of their offset, which would otherwise reveal a loss first.
+func (l *lossEnv) expireOutcomes() {
+	l.t.Helper()
+	require.NoError(l.t, l.cluster.DeleteRecords(accountTopics.Outcomes, 0, l.end(accountTopics.Outcomes)))
+
+	var decided kadm.Offsets
+	decided.AddOffset(accountTopics.Commands, 0, l.end(accountTopics.Commands), -1)
+	require.NoError(l.t, l.adm.CommitAllOffsets(l.t.Context(), topology.ProcessorGroup(topology.DefaultPrefix),
+		decided))
 }
 
 // detectLosses configures a processor with frequent snapshot rounds, frequent checks and the recorded topic IDs.

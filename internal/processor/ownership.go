@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 )
 
@@ -20,6 +21,8 @@ type topicPartition struct {
 	topic  string
 	number int32
 }
+
+func (tp topicPartition) input() txn.Input { return txn.Input{Topic: tp.topic, Partition: tp.number} }
 
 // ownedPartition is a partition that the group has assigned to the worker.
 type ownedPartition struct {
@@ -232,6 +235,11 @@ func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPa
 			// Read the checkpoint now, because from here on the partition belongs to the worker's goroutine.
 			events = owned.part.cp.NextEvent
 			owned.state = serving
+			if owned.next < owned.reached {
+				w.renewLocked() // the consumer has passed commands whose decisions are nowhere in the log
+			}
+
+			owned.reached = 0
 		case errors.Is(err, event.ErrCorrupt):
 			owned.state = stopped
 		default:
@@ -239,10 +247,15 @@ func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPa
 		}
 
 		state := owned.state
-		if state == serving && w.mu.wake != nil {
-			w.mu.wake() // a snapshot round may be due
+		_, isTorn := errors.AsType[*tornError](err)
+		if state == serving || isTorn {
+			w.wakeLocked() // for a snapshot round, or the repair
 		}
 		w.mu.Unlock()
+		if isTorn {
+			return
+		}
+
 		switch state {
 		case serving:
 			client.ResumeFetchPartitions(map[string][]int32{owned.tp.topic: {owned.tp.number}})
@@ -256,11 +269,14 @@ func (w *worker) restore(ctx context.Context, client *kgo.Client, owned *ownedPa
 				w.log.Error("partition stopped", "topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
 			}
 
-			return
+			if !errors.As(err, new(evidenceError)) {
+				return
+			}
+		default:
+			w.log.Warn("cannot restore a partition; trying again",
+				"topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
 		}
 
-		w.log.Warn("cannot restore a partition; trying again",
-			"topic", owned.tp.topic, "partition", owned.tp.number, "error", err)
 		if backoff.Wait(ctx, minPause, maxPause, attempt) != nil {
 			return
 		}
@@ -287,11 +303,13 @@ func (w *worker) tryRestore(ctx context.Context, owned *ownedPartition, lookup *
 
 		owned.part.count = info.count
 		owned.part.recovery = recoveries.Of(typ.Name, owned.tp.number)
-		owned.reached = 0
 		freed, err := w.p.restoreUntilFirstIsFree(ctx, owned.part, func(ctx context.Context) (err error) {
 			owned.next, err = rs.restore(ctx, owned.part)
 			return err
 		})
+		if !freed && err == nil {
+			return w.p.evidence.await(ctx, typ.Name, owned.tp.number)
+		}
 		if !freed {
 			return err
 		}

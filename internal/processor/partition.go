@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -54,8 +53,6 @@ type partition struct {
 	// cp is the store's checkpoint, and round is the current snapshot round.
 	cp    store.Checkpoint
 	round round
-	// lastEvent is the last event that this process has committed or loaded.
-	lastEvent committedEvent
 	// damaged means that the store contradicts itself and must be rebuilt by the next restore.
 	damaged bool
 	// prepared means that the last update of the open store has succeeded. The next update can then omit the work that
@@ -98,13 +95,6 @@ type overlay struct {
 	recorded time.Time
 	// round is the transaction's part of a snapshot round.
 	round roundStep
-}
-
-// committedEvent is a committed event and its offset.
-type committedEvent struct {
-	offset  int64
-	stream  event.StreamKey
-	version event.Version
 }
 
 // appendedEvent is an event in the transaction, with its record. The record's offset is set once it has been written.
@@ -375,6 +365,7 @@ func (p *partition) commit() (err error) {
 		}
 
 		cp.NextEvent = max(cp.NextEvent, appended.record.Offset+1)
+		cp.LastEvent = recordID(appended.record)
 		head.Offset = appended.record.Offset
 	}
 
@@ -416,6 +407,7 @@ func (p *partition) commit() (err error) {
 	cp.Recorded = p.overlay.recorded.UnixNano()
 	if n := len(p.overlay.outcomes); n > 0 {
 		cp.NextOutcome = p.overlay.outcomes[n-1].Offset + 1
+		cp.LastOutcome = recordID(p.overlay.outcomes[n-1])
 	}
 
 	if err := batch.Commit(); err != nil {
@@ -427,15 +419,6 @@ func (p *partition) commit() (err error) {
 	}
 
 	p.cp = *cp
-	if n := len(p.overlay.events); n > 0 {
-		appended := &p.overlay.events[n-1]
-		p.lastEvent = committedEvent{
-			offset:  appended.record.Offset,
-			stream:  event.StreamKey(strings.Clone(string(appended.stream))),
-			version: appended.env.Version,
-		}
-	}
-
 	for _, changed := range p.overlay.streams {
 		p.cache.put(changed)
 	}

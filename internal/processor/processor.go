@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/suspend"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -30,12 +31,14 @@ import (
 // Processor owns partitions of the commands topics, together with the other members of its group, and decides the
 // commands. Create it with NewProcessor, and call Run once.
 type Processor struct {
-	cfg     Config
-	types   map[string]*aggregates.Type // by commands topic
-	admin   *kgo.Client
-	stores  *store.Pool
-	budget  budget
-	workers []*worker
+	cfg      Config
+	types    map[string]*aggregates.Type // by commands topic
+	admin    *kgo.Client
+	checker  *partitionlog.Checker
+	evidence readerEvidence
+	stores   *store.Pool
+	budget   budget
+	workers  []*worker
 	// standby follows the partitions of other processes. It is nil without Config.Follow, and while work is suspended.
 	standby atomic.Pointer[standby]
 	// rebuilding limits how many stores are rebuilt at the same time.
@@ -75,6 +78,8 @@ func NewProcessor(cfg Config) (*Processor, error) {
 		cfg:        cfg,
 		types:      map[string]*aggregates.Type{},
 		admin:      admin,
+		checker:    &partitionlog.Checker{Client: admin},
+		evidence:   readerEvidence{searched: make(chan struct{})},
 		stores:     store.NewPool(cfg.StoreCacheBytes, cfg.limits().window, cfg.Logger),
 		rebuilding: make(chan struct{}, maxConcurrentRebuilds),
 		diskFilled: make(chan struct{}, 1),
@@ -104,6 +109,7 @@ func (p *Processor) Run(ctx context.Context) error {
 	defer p.admin.Close()
 	var wg sync.WaitGroup
 	wg.Go(func() { p.workUnlessSuspended(ctx) })
+	wg.Go(func() { p.watchReaders(ctx) })
 	wg.Go(func() { p.watchDisk(ctx) })
 	if slices.ContainsFunc(p.cfg.Types, func(t *aggregates.Type) bool { return t.Personal }) {
 		wg.Go(func() { p.sweepStores(ctx) })

@@ -21,9 +21,11 @@ import (
 
 // restorer brings the stores of newly assigned partitions, and of followed partitions, up to date with the log.
 type restorer struct {
-	admin *kgo.Client
-	group string
-	log   *slog.Logger
+	admin   *kgo.Client
+	checker *partitionlog.Checker
+	prefix  string
+	group   string
+	log     *slog.Logger
 	// cipher decrypts the personal fields of events. It is nil in a program without personal data.
 	cipher personal.Cipher
 	// topicInfo describes the partition's topics. replaceStore replaces a store that was built before the log was
@@ -43,6 +45,8 @@ func (p *Processor) newRestorer(log *slog.Logger, info topicInfo) *restorer {
 	return &restorer{
 		cipher:       p.cfg.Cipher,
 		admin:        p.admin,
+		checker:      p.checker,
+		prefix:       p.cfg.Prefix,
 		group:        p.cfg.group,
 		log:          log,
 		topicInfo:    info,
@@ -56,7 +60,8 @@ func (p *Processor) newRestorer(log *slog.Logger, info topicInfo) *restorer {
 // former owners of the partition could commit. Package partitionlog explains the order of the steps.
 //
 // restore returns the offset of the next command. If the error wraps event.ErrUnavailable, the caller should retry. If
-// it wraps event.ErrCorrupt, the log and the store contradict each other, and an operator has to investigate.
+// it wraps event.ErrCorrupt, the log and the store contradict each other, and an operator has to investigate. After
+// a *tornError, the caller must append the missing records, and call restore again.
 func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, err error) {
 	if topic, ok := rs.findRecreatedTopic(part.topics); ok {
 		return 0, newLossError(part, topic, "topic %s was deleted and recreated", topic)
@@ -81,6 +86,11 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 	}
 
 	log := bounds{start: start, end: end, eventsID: rs.ids[part.topics.Events], committed: committed}
+	answered, err := rs.checkTail(ctx, part, log, decided)
+	if err != nil {
+		return 0, err
+	}
+
 	if err := rs.update(ctx, part, log); err != nil {
 		return 0, err
 	}
@@ -90,10 +100,8 @@ func (rs *restorer) restore(ctx context.Context, part *partition) (next int64, e
 		return 0, fmt.Errorf("restore %s: %w", part, err)
 	}
 
-	next = part.cp.NextCommand
-	if committed >= 0 {
-		next = committed
-	}
+	// An answered command is never decided again, even if the group's offset is missing from its transaction.
+	next = max(committed, part.cp.NextCommand, answered)
 
 	// This check comes last, because the topic may have been truncated while the events were read.
 	if committed >= 0 {
@@ -183,14 +191,19 @@ func (rs *restorer) catchUpOrRebuild(ctx context.Context, part *partition, log b
 		}
 
 		reusable = false
-		part.lastEvent = committedEvent{}
 	case hasCheckpoint:
 		if err := part.checkAgainstLog(&cp, log); err != nil {
 			return err
 		}
 
-		if err := rs.resolveInDoubt(ctx, part, log.start[part.topics.Events]); err != nil {
+		isAborted, err := rs.checkRecords(ctx, part, part.lastRecords(&cp))
+		if err != nil {
 			return err
+		}
+
+		if isAborted {
+			rs.log.Warn("discarding the local store: it contains a torn transaction", "partition", part.String())
+			reusable = false
 		}
 	}
 

@@ -70,6 +70,8 @@ type roundStep struct {
 	// pages is the marker's list of pages, including the page that the transaction writes. It is nil if the transaction
 	// writes no page.
 	pages *cqrsflowv1.KnownWindow
+	// last is the last record that the transaction writes, or nil.
+	last *kgo.Record
 	// done means that the transaction completes the round.
 	done bool
 }
@@ -132,7 +134,7 @@ func (p *partition) eventsSinceRound() int64 { return p.cp.NextEvent - p.round.f
 
 // advanceRound adds the next step of a snapshot round to the transaction, and writes at most maxSnapshots snapshots. It
 // begins a round if one is due. The transaction must still be empty, so that the states match the log.
-func (p *partition) advanceRound(now time.Time, maxSnapshots int, emit emit) (err error) {
+func (p *partition) advanceRound(now time.Time, maxSnapshots int, produce emit) (err error) {
 	if !p.isRoundDue(now) {
 		return nil
 	}
@@ -143,6 +145,11 @@ func (p *partition) advanceRound(now time.Time, maxSnapshots int, emit emit) (er
 	}()
 	current := &p.round
 	step := &p.overlay.round
+	emit := func(rec *kgo.Record) {
+		step.last = rec
+		produce(rec)
+	}
+
 	current.advancedAt = now
 	if current.marker == nil {
 		p.beginRound(now)
@@ -295,6 +302,10 @@ func (p *partition) recordRound(batch *store.Batch) error {
 	step := &p.overlay.round
 	if current.marker == nil {
 		return nil
+	}
+
+	if step.last != nil {
+		batch.Checkpoint.LastSnapshot = recordID(step.last)
 	}
 
 	batch.Checkpoint.Round = current.marker.EventOffset

@@ -54,6 +54,7 @@ func (w *worker) session(ctx context.Context) error {
 	w.mu.leaving = nil
 	w.mu.joined = false
 	w.mu.renew = false
+	w.mu.unconfirmed = false
 	w.mu.Unlock()
 	offsets, err := txn.OffsetsOf(ctx, kadm.NewClient(w.p.admin), cfg.group)
 	if err != nil {
@@ -75,6 +76,7 @@ func (w *worker) session(ctx context.Context) error {
 	watching.Go(func() { w.watch(sessionCtx, offsets) })
 	defer func() {
 		stop()
+		w.cancelReadBack()
 		w.formerMemberID, _ = sess.Consumer().GroupMetadata()
 		if err := sess.Close(); err != nil {
 			w.log.Warn("the other members wait for this worker until its session times out",
@@ -149,6 +151,12 @@ func (h groupErrorHook) OnGroupManageError(err error) {
 func (w *worker) serve(ctx, sessionCtx context.Context, sess *txn.Session) error {
 	aborts := 0
 	for {
+		if w.hasUnconfirmed() {
+			if err := w.endReadBack(ctx, sessionCtx, sess.Consumer()); err != nil {
+				return err
+			}
+		}
+
 		untilFlush := w.flushStores(time.Now())
 		roundPartition, untilRound := w.nextRound(time.Now())
 		fetches := w.poll(ctx, sess, min(untilRound, untilFlush))
@@ -156,7 +164,7 @@ func (w *worker) serve(ctx, sessionCtx context.Context, sess *txn.Session) error
 			return ctx.Err()
 		}
 		if w.needsNewSession() {
-			return errRecreated
+			return errRenewed
 		}
 		if fetches.IsClientClosed() {
 			return errors.New("the client was closed")
@@ -183,6 +191,10 @@ func (w *worker) serve(ctx, sessionCtx context.Context, sess *txn.Session) error
 		}
 
 		w.stopAtOversizedBatches(fetches)
+		if err := w.repairTorn(ctx, sessionCtx, sess); err != nil {
+			return err
+		}
+
 		if roundPartition != nil {
 			if err := w.runSnapshotTransaction(ctx, sessionCtx, sess, roundPartition, idle); err != nil {
 				return err
@@ -264,6 +276,9 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 	w.mu.Lock()
 	w.mu.wake = cancel
 	renew := w.mu.renew
+	if torn, _ := w.findTornLocked(); torn != nil || w.mu.unconfirmed {
+		cancel() // the worker was woken before this poll
+	}
 	w.mu.Unlock()
 	if renew {
 		return nil
@@ -283,8 +298,7 @@ func (w *worker) poll(ctx context.Context, sess *txn.Session, timeout time.Durat
 	return append(fetches, sess.PollMore(refetchCtx, w.batchLimit-polled)...)
 }
 
-// needsNewSession reports whether watch has requested a new session, because topics were recreated. A Kafka
-// client never treats a recreated topic as the old topic.
+// needsNewSession reports whether renewLocked has been called.
 func (w *worker) needsNewSession() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

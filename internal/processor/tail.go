@@ -1,17 +1,20 @@
 package processor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -55,6 +58,11 @@ type tailReader struct {
 	// received, but not loaded yet.
 	outcomes chan []wire.Outcome
 	received []wire.Outcome
+	// lastEvent and lastOutcome are the last records that have been read. Each belongs to its reading goroutine.
+	lastEvent, lastOutcome store.RecordID
+	// lacksEvents is true if the last outcome with events was loaded without them. lacksOutcome is true if the last
+	// event was loaded without the outcome that the deduplication window needs.
+	lacksEvents, lacksOutcome bool
 }
 
 // readTail reads the events from the given offset and the outcomes from the checkpoint's offset, up to the end of the
@@ -86,12 +94,17 @@ func (rs *restorer) readTail(ctx context.Context, storeLoader *loader, log bound
 	if err == nil {
 		err = outcomesErr
 	}
+	if err == nil && rs.following && (reader.lacksEvents || reader.lacksOutcome) {
+		err = errAwaitsRepair
+	}
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", reader.part, err)
 	}
 
 	cp.NextEvent = max(cp.NextEvent, nextEvent)
 	cp.NextOutcome = max(cp.NextOutcome, nextOutcome)
+	cp.LastEvent = cmp.Or(reader.lastEvent, cp.LastEvent)
+	cp.LastOutcome = cmp.Or(reader.lastOutcome, cp.LastOutcome)
 	return storeLoader.load(ctx)
 }
 
@@ -139,6 +152,7 @@ func (t *tailReader) readOutcomes(ctx context.Context, from int64) (next int64, 
 			return errEndOfRead
 		}
 
+		t.lastOutcome = recordID(r)
 		batch = append(batch, outcome)
 		if len(batch) < outcomeBatchSize {
 			return nil
@@ -173,6 +187,7 @@ func (t *tailReader) loadEvents(ctx context.Context, from int64) (next int64, er
 			t.progress.Store(r.Offset)
 		}
 
+		t.lastEvent = recordID(r)
 		return events.Add(ctx, &env)
 	})
 	if err != nil {
@@ -185,6 +200,7 @@ func (t *tailReader) loadEvents(ctx context.Context, from int64) (next int64, er
 // loadEvent loads a decrypted event. The last event of a command is loaded together with the command's outcome.
 func (t *tailReader) loadEvent(env *event.Envelope) error {
 	if !env.LastOfCommand {
+		t.lacksOutcome = true
 		return t.loader.event(env, nil)
 	}
 
@@ -193,7 +209,15 @@ func (t *tailReader) loadEvent(env *event.Envelope) error {
 		return err
 	}
 
+	t.lacksOutcome = outcome == nil && t.expectsOutcome(env)
 	return t.loader.event(env, outcome)
+}
+
+// expectsOutcome reports whether the log must have the outcome of an event. Older outcomes expire, and a rebuild does
+// not read those before the deduplication window.
+func (t *tailReader) expectsOutcome(env *event.Envelope) bool {
+	isRecent := time.Since(env.RecordedTime) < t.part.limits.window.Age/2
+	return isRecent && env.Offset >= t.part.recovery.Beginning().Events
 }
 
 // loadOutcomesBefore loads the outcomes of all commands before the command with the given order. It returns the outcome
@@ -217,6 +241,10 @@ func (t *tailReader) loadOutcomesBefore(order int64) (*wire.Outcome, error) {
 		}
 		if outcomeOrder > order {
 			return nil, nil
+		}
+
+		if outcome.HasAppended() && outcome.Offset >= t.part.recovery.Beginning().Outcomes {
+			t.lacksEvents = outcomeOrder > t.loader.Checkpoint.LastAppend
 		}
 
 		if err := t.loader.outcome(outcome); err != nil {

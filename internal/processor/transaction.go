@@ -33,6 +33,8 @@ type transaction struct {
 	// consumer is the session's consumer, which is paused for a partition that has to be restored.
 	consumer *kgo.Client
 	now      time.Time
+	// input is the partition whose commands are being decided.
+	input txn.Input
 	// touched are the partitions whose commands the transaction has begun to decide.
 	touched []*ownedPartition
 	// The following fields are reported after the commit.
@@ -96,16 +98,17 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 		return nil, fmt.Errorf("begin a transaction: %w", err)
 	}
 
+	t := &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock.Now()}
 	w.output.commands = 0
 	w.output.bytes = 0
 	w.output.keys = 0
 	w.step.emit = func(r *kgo.Record) {
 		w.output.bytes += len(r.Value)
-		kafka.Produce(r)
+		kafka.Produce(t.input, r)
 	}
 	w.step.findErasures = func(keys []personal.Key) (personal.Erasures, error) { return w.findErasures(ctx, keys) }
 	w.step.hasLiveKeys = func(key *personal.Key) (bool, error) { return w.hasLiveKeys(ctx, key) }
-	return &transaction{w: w, kafka: kafka, consumer: sess.Consumer(), now: w.p.cfg.Clock.Now()}, nil
+	return t, nil
 }
 
 // decideAll decides the polled commands, and stops at the first error.
@@ -129,15 +132,11 @@ func (t *transaction) writeAndCommit(ctx context.Context) error {
 		}
 	}
 
-	if err == nil {
-		return t.kafka.Commit(ctx)
+	if err != nil {
+		return err
 	}
 
-	for _, owned := range t.touched {
-		err = errors.Join(err, owned.part.noteInDoubt())
-	}
-
-	return err
+	return t.commit(ctx)
 }
 
 // decide decides the commands of one partition, in order.
@@ -149,6 +148,7 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 			wire.ErrFenced, fetched.Topic, fetched.Partition)
 	}
 
+	t.input = owned.tp.input()
 	if !slices.Contains(t.touched, owned) { // a poll can return a partition twice
 		t.touched = append(t.touched, owned)
 		owned.part.begin()
@@ -215,9 +215,8 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 func (t *transaction) afterCommit(sessionCtx context.Context) {
 	w := t.w
 	for _, owned := range t.touched {
-		if t.updateStore(sessionCtx, owned) {
-			owned.reached = owned.part.cp.NextCommand
-		}
+		owned.reached = owned.part.overlay.nextCommand
+		t.updateStore(sessionCtx, owned)
 	}
 
 	if hook := w.p.cfg.Hooks.Outcome; hook != nil {
@@ -230,17 +229,14 @@ func (t *transaction) afterCommit(sessionCtx context.Context) {
 	w.reportDenials(t.denials)
 }
 
-// updateStore moves the partition's committed changes into its store, and reports whether that has succeeded. If it has
-// not, the partition is being restored.
-func (t *transaction) updateStore(sessionCtx context.Context, owned *ownedPartition) bool {
+// updateStore moves the partition's committed changes into its store. If that fails, it restores the partition.
+func (t *transaction) updateStore(sessionCtx context.Context, owned *ownedPartition) {
 	err := owned.part.commit()
 	if err != nil {
 		t.w.log.Error("the local store failed and is restored from the log",
 			"partition", owned.part.String(), "error", err)
 		t.w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
-
-	return err == nil
 }
 
 // abort undoes the partitions' decisions and aborts the Kafka transaction. It then restores the partitions, because the
@@ -258,7 +254,8 @@ func (t *transaction) abort(ctx, sessionCtx context.Context) error {
 		t.w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
 
-	return nil
+	// The next transaction has the producer of the last committed one.
+	return t.w.endReadBack(ctx, sessionCtx, t.consumer)
 }
 
 // measure calls Hooks.Transaction and Hooks.Loaded, and resets the partitions' counters.
@@ -321,7 +318,7 @@ func (w *worker) runSnapshotTransaction(
 		w.restoreAgain(sessionCtx, t.consumer, owned)
 	}
 
-	return nil
+	return w.endReadBack(ctx, sessionCtx, t.consumer)
 }
 
 // writeSnapshots writes and commits the next snapshots of the partition's round.
@@ -330,7 +327,7 @@ func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition)
 	hasRecords := false
 	err := owned.part.advanceRound(time.Now(), idleStepSnapshots, func(r *kgo.Record) {
 		hasRecords = true
-		t.kafka.Produce(r)
+		t.kafka.Produce(owned.tp.input(), r)
 	})
 	if err != nil || !hasRecords {
 		return err
@@ -345,7 +342,8 @@ func (t *transaction) writeSnapshots(ctx context.Context, owned *ownedPartition)
 		return err
 	}
 
-	return t.kafka.Commit(ctx)
+	t.kafka.KeepReceipts()
+	return t.commit(ctx)
 }
 
 // resizeBatch halves the batch size after a transaction that was not committed, and doubles it after a commit. Outcomes

@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// errRecreated ends a session, because its client identifies topics by name and would keep writing to the recreated
-// topics.
-var errRecreated = errors.New("topics were recreated since the session began")
+// errRenewed ends a session whose clients no longer match the log. For example, they identify topics by name, and would
+// keep writing to recreated topics.
+var errRenewed = errors.New("topics were recreated or have lost records since the session began")
 
 // watch runs its checks once per CheckInterval, until the session ends. It checks whether the topics of serving
 // partitions were recreated, because a Kafka client is slow to notice that. It also reports a command that takes too
@@ -59,7 +59,8 @@ func (w *worker) watch(sessionCtx context.Context, offsets kadm.TopicsSet) {
 		for tp, o := range w.mu.owned {
 			topics := topology.TopicsOf(w.p.cfg.Prefix, w.p.types[tp.topic].Name)
 			_, replaced := current[tp.topic].findRecreatedTopic(topics)
-			if replaced && o.state == serving {
+			isTruncated := w.p.evidence.check(w.p.types[tp.topic].Name, tp.number) != nil
+			if (replaced || isTruncated) && o.state == serving {
 				w.renewLocked()
 			}
 		}
@@ -93,6 +94,11 @@ func (s *slowCommandDetector) observe(r *kgo.Record, now time.Time, timeout time
 // renewLocked makes the session end after the current transaction. The caller must hold w.mu.
 func (w *worker) renewLocked() {
 	w.mu.renew = true
+	w.wakeLocked()
+}
+
+// wakeLocked ends the current poll. The caller must hold w.mu.
+func (w *worker) wakeLocked() {
 	if w.mu.wake != nil {
 		w.mu.wake()
 	}

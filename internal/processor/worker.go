@@ -33,6 +33,8 @@ type worker struct {
 	batchLimit int
 	// output is how many commands the last transaction had, and the bytes and keys they wrote (see resizeBatch).
 	output struct{ commands, bytes, keys int }
+	// readBack is the check of the last committed transaction, or nil.
+	readBack *readBack
 	// formerMemberID is the worker's member ID in its last session.
 	formerMemberID string
 	// deciding is the command that is being decided, for watch.
@@ -57,6 +59,8 @@ type worker struct {
 		wake context.CancelFunc
 		// renew is set to end the session and begin a new one.
 		renew bool
+		// unconfirmed is set if readBack has failed.
+		unconfirmed bool
 	}
 }
 
@@ -138,7 +142,7 @@ func (w *worker) run(ctx context.Context) {
 			return
 		}
 
-		if errors.Is(err, errRecreated) {
+		if errors.Is(err, errRenewed) {
 			w.log.Info("starting a new session", "why", err)
 			continue
 		}

@@ -228,3 +228,6 @@ func (o *Outcome) Explanation() string {
 
 	return b.String()
 }
+
+// HasAppended reports whether this decision has appended the listed events. A repetition only lists them again.
+func (o *Outcome) HasAppended() bool { return len(o.Events) > 0 && !o.Replayed }

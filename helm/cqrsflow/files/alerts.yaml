@@ -107,6 +107,11 @@ CqrsflowDeciderPanics:
   severity: critical
   summary: '{{ "functions of the aggregate {{ $labels.aggregate }} panic" }}'
   runbook: decider-panics
+CqrsflowTornTransaction:
+  expr: sum by (namespace, writer) (increase(cqrsflow_torn_transactions_total[15m]) > 0 or (cqrsflow_torn_transactions_total unless cqrsflow_torn_transactions_total offset 15m)) > 0
+  severity: warning
+  summary: '{{ "a torn transaction of {{ $labels.writer }} was repaired; the log names its commands; run cqrsflow verify" }}'
+  runbook: torn-transaction
 CqrsflowTopicExpires:
   expr: max by (namespace, topic, setting) (cqrsflow_topic_expiring) > 0
   severity: critical

@@ -11,6 +11,14 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="CqrsflowDeciderPanics"}', value: 1}, {labels: '{alertname="CqrsflowCausedCommandsRejected"}', value: 1}]}
       - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 40m}
+  - name: a torn transaction is repaired before the first scrape of its pod
+    interval: 30s
+    input_series:
+      - {series: 'cqrsflow_torn_transactions_total{namespace="n",pod="c-0",writer="order"}', values: '_x20 1x100'}
+      - {series: 'cqrsflow_torn_transactions_total{namespace="n",pod="c-0",writer="customer"}', values: '_x20 0x100'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 11m, exp_samples: [{labels: '{alertname="CqrsflowTornTransaction"}', value: 1}]}
+      - {expr: 'ALERTS{alertname!="CqrsflowNoPods"}', eval_time: 40m}
   - name: an events topic gets a retention, which is then removed
     interval: 30s
     input_series:

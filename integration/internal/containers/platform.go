@@ -181,3 +181,17 @@ func ThreeBrokers() Option {
 		}
 	}
 }
+
+// ThreeBrokersBehind is like ThreeBrokers, but clients and brokers reach each broker through a proxy. proxyOf gets the
+// node ID and the address of a broker, and returns an address that containers can reach, too.
+func ThreeBrokersBehind(proxyOf func(node int32, hostPort string) string) Option {
+	return func(s *spec) {
+		ThreeBrokers()(s)
+		for i, broker := range append([]*spec{s}, s.peers...) {
+			broker.advertise = func(env map[string]string, hostPort string) {
+				proxy := proxyOf(int32(i+1), hostPort)
+				env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + proxy + ",BROKER://" + proxy
+			}
+		}
+	}
+}

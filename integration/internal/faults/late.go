@@ -75,6 +75,8 @@ func (m Moment) matches(key kmsg.Key, id, lateID string) bool {
 // Proxy sits in front of a broker and injects faults. The broker must advertise the proxy's address.
 type Proxy struct {
 	listener net.Listener
+	// filter gets each request with its length. If it returns an error, the connection is closed.
+	filter func(frame []byte) error
 
 	mu     sync.Mutex
 	broker string
@@ -93,12 +95,19 @@ type Proxy struct {
 // NewProxy starts a proxy that listens until the test ends.
 func NewProxy(t testing.TB) *Proxy {
 	t.Helper()
-	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	return NewFilter(t, "127.0.0.1", func([]byte) error { return nil })
+}
+
+// NewFilter is like NewProxy, but listens on a host, and passes each request to a function that can delay or change it.
+// An error closes the connection.
+func NewFilter(t testing.TB, host string, filter func(frame []byte) error) *Proxy {
+	t.Helper()
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(host, "0"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	proxy := &Proxy{listener: ln}
+	proxy := &Proxy{listener: ln, filter: filter}
 	var serving sync.WaitGroup
 	t.Cleanup(func() { _ = ln.Close(); serving.Wait() })
 	ctx, stop := context.WithCancel(context.Background())
@@ -158,7 +167,7 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	responses.Go(func() { _, _ = io.Copy(client, broker); _ = client.Close() })
 	for {
 		frame, err := readFrame(client)
-		if err != nil {
+		if err != nil || p.filter(frame) != nil {
 			return
 		}
 
@@ -270,12 +279,14 @@ type Request struct {
 	kmsg.Request
 	// TransactionalID is empty if the request is not transactional.
 	TransactionalID string
+	// Frame is the request as it is sent, with its length.
+	Frame []byte
 }
 
 // ParseRequest decodes a request, including its length prefix.
 func ParseRequest(frame []byte) Request {
 	_, req, id := parse(frame)
-	return Request{Request: req, TransactionalID: id}
+	return Request{Request: req, TransactionalID: id, Frame: frame}
 }
 
 // parse returns a copy of the bytes before the request's body, the decoded request, and its transactional ID. The ID is

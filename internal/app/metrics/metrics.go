@@ -30,6 +30,7 @@ type Metrics struct {
 	restoredEvents      *prometheus.CounterVec
 	causedRejections    *prometheus.CounterVec
 	panics              *prometheus.CounterVec
+	repairs             *prometheus.CounterVec
 	variants            *prometheus.CounterVec
 	denials             *prometheus.CounterVec
 	policyReloads       *prometheus.CounterVec
@@ -70,6 +71,9 @@ func New() *Metrics {
 			"aggregate", "code"),
 		panics: newCounter("cqrsflow_decider_panics_total",
 			"Panics in an aggregate's functions.", "aggregate"),
+		repairs: newCounter("cqrsflow_torn_transactions_total",
+			"Transactions that Kafka has committed only in part, and that were finished. The process logs their "+
+				"commands. The writer is an aggregate type, a boundary, a reactor or an outbound topic.", "writer"),
 		variants: newCounter("cqrsflow_command_variants_total",
 			"Commands that name a variant, by result: used, unsigned, unknown or failed. "+
 				"In the last three cases, the default variant has decided.", "aggregate", "result"),
@@ -114,7 +118,7 @@ func (m *Metrics) Collectors() []prometheus.Collector {
 		m.expiringTopics, m.commandSeconds, m.timedOutCommands, m.outcomes, m.transactionSeconds,
 		m.transactionCommands, m.loadedStreams, m.restoreSeconds, m.restoredEvents, m.causedRejections, m.panics,
 		m.denials, m.policyReloads, m.variants, m.appliedRecords, m.deadLetters, m.batchSeconds, m.consumers,
-		m.reactorEvents, m.reactorCommands, m.outboundRecords,
+		m.reactorEvents, m.reactorCommands, m.outboundRecords, m.repairs,
 	}
 }
 
@@ -123,6 +127,7 @@ func (m *Metrics) ProcessorHooks(aggregateNames []string) processor.Hooks {
 	// Create each series now, with the value 0. Otherwise Prometheus would not see the first restore as an increase.
 	for _, aggregate := range aggregateNames {
 		m.restoreSeconds.WithLabelValues(aggregate)
+		m.repairs.WithLabelValues(aggregate)
 	}
 
 	return processor.Hooks{
@@ -144,6 +149,7 @@ func (m *Metrics) ProcessorHooks(aggregateNames []string) processor.Hooks {
 		CausedRejected: func(aggregate, code string) { m.causedRejections.WithLabelValues(aggregate, code).Inc() },
 		Variant:        func(aggregate, result string) { m.variants.WithLabelValues(aggregate, result).Inc() },
 		Denied:         func(d processor.Denial) { m.denials.WithLabelValues(d.Aggregate, d.Code).Inc() },
+		Repaired:       func(aggregate string) { m.repairs.WithLabelValues(aggregate).Inc() },
 		Panicked:       func(aggregate string) { m.panics.WithLabelValues(aggregate).Inc() },
 	}
 }
@@ -203,6 +209,9 @@ func (m *Metrics) ReactorHook(name, outboundTopic string) func(events, records, 
 		m.reactorCommands.WithLabelValues(name).Add(float64(records))
 	}
 }
+
+// RepairHook returns reactors.Config.OnRepair for a reactor.
+func (m *Metrics) RepairHook(name string) func() { return m.repairs.WithLabelValues(name).Inc }
 
 // WatchConsumer adds a consumer, whose state is read at each scrape.
 func (m *Metrics) WatchConsumer(consumer Consumer) {

@@ -192,6 +192,7 @@ func (c *checker) checkKafka(ctx context.Context, diagnosis *Diagnosis) (err err
 		return err
 	}
 
+	checkFlushing(ctx, admin, c.settings.General.Prefix, c.program.Names(), diagnosis)
 	if err := checkTopics(ctx, topics, user, diagnosis); err != nil {
 		return err
 	}

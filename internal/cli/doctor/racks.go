@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -14,8 +13,6 @@ const (
 	// rackRisk explains why one rack is not enough.
 	rackRisk = "Kafka acknowledges records before it writes them to disk, so a loss of power in one rack or zone can " +
 		"lose acknowledged commands (docs/concepts/durability.md)"
-	// maxNamedPartitions limits the length of a warning.
-	maxNamedPartitions = 5
 )
 
 // checkRacks warns if all replicas of a partition of the logs are in one rack. It also works before the topics exist,
@@ -66,12 +63,7 @@ func describeOneRack(metadata kadm.Metadata) string {
 		return ""
 	}
 
-	names := strings.Join(partitions[:min(len(partitions), maxNamedPartitions)], ", ")
-	if len(partitions) > maxNamedPartitions {
-		names += fmt.Sprintf(" and %d more", len(partitions)-maxNamedPartitions)
-	}
-
-	return "these partitions do not have replicas in two racks: " + names +
+	return "these partitions do not have replicas in two racks: " + listSome(partitions) +
 		" (move or add replicas with kafka-reassign-partitions.sh)"
 }
 

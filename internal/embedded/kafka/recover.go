@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"math"
 	"os"
@@ -39,6 +40,7 @@ const (
 	batchFlagsOffset    = 22 // the low byte of the attributes
 	batchProducerOffset = 43
 	batchEpochOffset    = 51
+	transactionalFlag   = 0x10
 	controlBatchFlag    = 0x20
 )
 
@@ -161,11 +163,24 @@ func truncatePartition(dir string, interrupted *commit) error {
 	}
 	defer file.Close()
 
-	end := int64(0)
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+
+	var end, settledEnd int64 // settledEnd is the end of the last batch that needs no later marker
 	for n := range batches {
 		var header [batchHeaderSize]byte
-		if _, err := file.ReadAt(header[:], end); err != nil {
+		if _, err := file.ReadAt(header[:], end); err != nil && !errors.Is(err, io.EOF) {
 			return err
+		}
+
+		// After a power cut, the index can list batches that are missing, incomplete or filled with zeros.
+		size := batchBodyOffset + int64(binary.BigEndian.Uint32(header[batchLengthOffset:]))
+		if size < batchHeaderSize || end+size > info.Size() {
+			// Records whose marker is lost are removed too, because a consumer cannot see that it has passed them.
+			end = settledEnd
+			break
 		}
 
 		isLast := n == batches-1
@@ -173,7 +188,10 @@ func truncatePartition(dir string, interrupted *commit) error {
 			break
 		}
 
-		end += batchBodyOffset + int64(binary.BigEndian.Uint32(header[batchLengthOffset:]))
+		end += size
+		if header[batchFlagsOffset]&(transactionalFlag|controlBatchFlag) != transactionalFlag {
+			settledEnd = end
+		}
 	}
 
 	return file.Truncate(end) // kfake itself removes index entries without a batch

@@ -54,14 +54,16 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	var state string
 	var topic *[16]byte
 	var next, command *int64
+	var epochs int32
 	var seek []int64
 	var last topology.Seek
 	err := s.store.pool.QueryRow(ctx, `SELECT v.state, c.topic_id, c.next_offset, c.command_offset, c.seek,
-			coalesce(c.replay_first, 0), coalesce(c.sends_missing, false), coalesce(c.skips_waiting, false)
+			coalesce(c.replay_first, 0), coalesce(c.sends_missing, false), coalesce(c.skips_waiting, false),
+			coalesce(c.leader_epoch + 1, 0)
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.consumer = v.consumer AND c.version = v.version
 			AND c.aggregate = $3 AND c.source = $4 AND c.partition = $5
 		WHERE v.consumer = $1 AND v.version = $2`, session.key()...).
-		Scan(&state, &topic, &next, &command, &seek, &last.First, &last.SendsMissing, &last.SkipsWaiting)
+		Scan(&state, &topic, &next, &command, &seek, &last.First, &last.SendsMissing, &last.SkipsWaiting, &epochs)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, fmt.Errorf("%w: there is no version %d of %s", event.ErrUnavailable, s.version, s.model.Name())
@@ -73,7 +75,7 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 
 	session.found = topic != nil
 	if session.found {
-		session.checkpoint = runner.Checkpoint{TopicID: *topic, Next: *next, CommandOffset: *command}
+		session.checkpoint = runner.Checkpoint{TopicID: *topic, Next: *next, CommandOffset: *command, Epochs: epochs}
 		last.Number = seek[0]
 		last.From = seek[1]
 		last.To = seek[2]
@@ -282,6 +284,7 @@ func (s *Sink) queueAdvance(statements *pgx.Batch, steps []runner.Step) {
 	sources := make([]string, stepCount)
 	numbers := make([]int32, stepCount)
 	topics := make([]pgtype.UUID, stepCount)
+	epochs := make([]int32, stepCount)
 	const offsetsPerStep = 8
 	offsets := make([]int64, 0, offsetsPerStep*stepCount)
 	for i, step := range steps {
@@ -296,13 +299,13 @@ func (s *Sink) queueAdvance(statements *pgx.Batch, steps []runner.Step) {
 		sources[i] = string(owner.partition.Source)
 		numbers[i] = owner.partition.Number
 		topics[i] = pgtype.UUID{Bytes: to.TopicID, Valid: true}
+		epochs[i] = to.LeaderEpoch()
 		offsets = append(offsets, from.Next, from.CommandOffset, from.Seek.Number,
 			to.Next, to.CommandOffset, to.Seek.Number, to.Seek.From, to.Seek.To)
 	}
 
-	statements.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8)`), s.store.Of(s.model.Name()),
-		s.model.Name(), s.version,
-		aggregates, sources, numbers, topics, offsets)
+	statements.Queue(s.store.SQL(`SELECT {meta}.advance($1, $2, $3, $4, $5, $6, $7, $8, $9)`),
+		s.store.Of(s.model.Name()), s.model.Name(), s.version, aggregates, sources, numbers, topics, offsets, epochs)
 }
 
 // advance updates the checkpoints and the dead letters, and sets the search path for the read model. It returns

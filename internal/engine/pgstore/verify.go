@@ -18,7 +18,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // Comparison is the result of Verify.
@@ -75,38 +74,12 @@ func (s *Store) Verify(
 		return result, err
 	}
 
-	// This transaction keeps a snapshot of the rows until the comparison has ended.
-	conn, err := pgschema.Connect(ctx, s.cfg)
+	snapshot, err := s.OpenSnapshot(ctx, projection.Model)
 	if err != nil {
-		return result, pgschema.Unreachable(s.cfg, err)
+		return result, err
 	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-	snapshot, err := conn.BeginTx(ctx, pgx.TxOptions{
-		BeginQuery: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL " +
-			"idle_in_transaction_session_timeout = 0",
-	})
-	if err != nil {
-		return result, s.wrapError("verify "+result.Projection, err)
-	}
+	defer snapshot.Close(ctx)
 
-	versions, err := s.versionsOf(ctx, snapshot, projection.Model)
-	if err != nil {
-		return result, s.wrapError("list the versions of "+result.Projection, err)
-	}
-
-	active, _ := rebuild.Of(versions, rebuild.Active)
-	if active.SchemaVersion != projection.Model.SchemaVersion() {
-		return result, fmt.Errorf(
-			"%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it",
-			event.ErrInvalid, active.Number, result.Projection)
-	}
-
-	ends, err := s.checkpointsOf(ctx, snapshot, result.Projection, active.Number)
-	if err != nil {
-		return result, s.wrapError("read the checkpoints of "+result.Projection, err)
-	}
-
-	ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != runner.Events })
 	version, err := manager.beginVerifying(ctx)
 	if err != nil {
 		return result, err
@@ -117,11 +90,11 @@ func (s *Store) Verify(
 		// If this fails, the next verification drops the version.
 		_ = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return s.drop(ctx, tx, result.Projection, version) })
 	}()
-	if err := manager.fill(ctx, projection, base, version, ends, progress); err != nil {
+	if err := manager.fill(ctx, projection, base, version, snapshot.Ends, progress); err != nil {
 		return result, err
 	}
 
-	err = result.compare(ctx, snapshot, s, projection.Model, active.Number, version)
+	err = result.compare(ctx, snapshot.Tx, s, projection.Model, snapshot.Version, version)
 	return result, err
 }
 

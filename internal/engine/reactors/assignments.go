@@ -3,6 +3,8 @@ package reactors
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
@@ -18,9 +20,13 @@ type assignment struct {
 	// rejected contains the events whose records the target has rejected and that are not dead-lettered yet, with the
 	// reasons, by offset.
 	rejected map[int64]error
+	// isTorn is true if a former owner has left a torn transaction. The partition must not be processed then.
+	isTorn bool
 	// streamCount is the number of dead-lettered streams, for Status.
 	streamCount atomic.Int64
 }
+
+func (s *assignment) input() txn.Input { return txn.Input{Topic: s.topic, Partition: s.partition} }
 
 // updateStreamCount updates the number of streams for Status.
 func (s *assignment) updateStreamCount() { s.streamCount.Store(int64(len(s.deadLetters.queues))) }

@@ -246,7 +246,7 @@ func (tx *transaction) send(assigned *assignment, offset int64, records []*kgo.R
 	}
 
 	for _, rec := range records {
-		tx.kafka.Produce(rec)
+		tx.kafka.Produce(assigned.input(), rec)
 	}
 }
 
@@ -260,19 +260,20 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 				return err
 			}
 
-			tx.kafka.Produce(rec)
+			tx.kafka.Produce(assigned.input(), rec)
 		}
 
+		remove := func(key []byte) { tx.kafka.Produce(assigned.input(), assigned.deadLetterPartition.record(key, nil)) }
 		for _, offset := range changes.remove {
-			tx.kafka.Produce(assigned.deadLetterPartition.record(pointerKey(name, offset), nil))
+			remove(pointerKey(name, offset))
 		}
 
 		for _, offset := range changes.undropped {
-			tx.kafka.Produce(assigned.deadLetterPartition.record(droppedEventKey(name, offset), nil))
+			remove(droppedEventKey(name, offset))
 		}
 
 		for _, stream := range changes.unmark {
-			tx.kafka.Produce(assigned.deadLetterPartition.record(markKey(name, stream), nil))
+			remove(markKey(name, stream))
 		}
 	}
 
@@ -280,7 +281,7 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 		return err
 	}
 
-	return tx.kafka.Commit(ctx)
+	return tx.kafka.CommitAndFinish(ctx)
 }
 
 // end commits the transaction, or aborts it if failure is not nil or the commit fails. After a commit, it updates the

@@ -63,6 +63,8 @@ func (c *commandTarget) partitions() kadm.TopicsSet {
 	return all
 }
 
+func (c *commandTarget) unreadable() []string { return nil }
+
 // await returns at once, because cqrsflow's own topics do not change.
 func (c *commandTarget) await(context.Context) error { return nil }
 

@@ -116,6 +116,8 @@ type Config struct {
 	// OnCommit, if set, is called after each transaction, with the numbers of the events that have caused records, of
 	// these records, and of the dead-lettered events.
 	OnCommit func(events, records, deadLetters int)
+	// OnRepair, if set, is called when a torn transaction has been finished.
+	OnRepair func()
 	// Logger defaults to slog.Default().
 	Logger *slog.Logger
 }

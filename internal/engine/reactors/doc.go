@@ -6,10 +6,10 @@
 // cqrsflow does not own (outbound.go).
 //
 // A transaction commits the offsets of all polled records (see package txn). So a reactor polls one batch, produces the
-// records, ends the transaction, and only then polls again. If ending a transaction fails, its outcome is unknown. The
-// session is then closed. The next session waits until the transaction has ended, and starts from the committed
-// offsets. So the records for an event are committed exactly once, which outbound topics rely on. A batch that causes
-// no records needs no transaction (skip.go).
+// records, ends the transaction, and only then polls again. It also reads each transaction back, and finishes it if
+// Kafka has torn it (torn.go). If the result stays unknown, the session is closed. The next session waits until the
+// transaction has ended, and starts from the committed offsets. So the records for an event are committed exactly once,
+// which outbound topics rely on. A batch that causes no records needs no transaction (skip.go).
 //
 // # Dead-lettered events
 //

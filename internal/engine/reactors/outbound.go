@@ -92,6 +92,14 @@ func (o *outboundTarget) partitions() kadm.TopicsSet {
 	return all
 }
 
+func (o *outboundTarget) unreadable() []string {
+	if o.described.Unreadable || o.described.problem != "" {
+		return []string{o.reactor.Topic()}
+	}
+
+	return nil
+}
+
 func (o *outboundTarget) await(ctx context.Context) error {
 	cfg := &o.reactor.cfg
 	problem := o.findProblem(ctx)

@@ -294,10 +294,8 @@ func TestOutboundRepeatsNothingAfterAnUnknownOutcome(t *testing.T) {
 		resp.ErrorCode = kerr.UnknownServerError.Code
 		return resp, nil, true
 	})
-	start(t, f.cfg)
-	poll.Until(t, "the outcome is unknown", func() bool {
-		return strings.Contains(f.logs.String(), "restarting from the committed offsets")
-	})
+	r, _ := start(t, f.cfg)
+	poll.Until(t, "the member has read the result from the log", func() bool { return r.Status().Published > 0 })
 	if !committed.Load() {
 		t.Fatal("the transaction was not committed, so the test proves nothing")
 	}

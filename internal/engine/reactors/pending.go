@@ -52,6 +52,10 @@ func (r *Reactor) readPending(
 		}
 	}
 
+	if err := r.awaitRepair(ctx); err != nil {
+		return pending, err
+	}
+
 	work := pendingWork{events: map[event.Position]*contract.PendingEvent{}, drops: map[event.Position]droppedSet{}}
 	addEvents := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
 		at := func(offset int64) event.Position {

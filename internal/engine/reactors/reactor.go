@@ -152,7 +152,7 @@ func (r *Reactor) Run(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			break
 		}
-		if errors.Is(err, errTargetChanged) {
+		if errors.Is(err, errTargetChanged) || errors.Is(err, errRepaired) {
 			continue
 		}
 

@@ -2,11 +2,14 @@ package reactors
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
@@ -25,6 +28,16 @@ const (
 // the next attempt gets further: it notes the responsible events in their assignments or, if it finds none, reduces the
 // size of transactions. The caller must abort the transaction.
 func (t *transactor) isolateRejected(ctx context.Context, tx *transaction, failure error) bool {
+	if errors.Is(failure, txn.ErrReceiptTooLarge) {
+		if len(tx.sent) == 1 {
+			tx.sent[0].assigned.rejected[tx.sent[0].offset] = fmt.Errorf("%w: %w", event.ErrInvalid, failure)
+		} else {
+			t.limit.set(len(tx.sent) / 2)
+		}
+
+		return true
+	}
+
 	reason := t.target.rejection(failure)
 	if reason == nil {
 		return false

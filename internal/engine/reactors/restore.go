@@ -44,6 +44,7 @@ func (t *transactor) restoreAssigned(ctx context.Context, offsets map[string]map
 		}
 	}
 
+	reading.Go(func() error { return t.markTorn(ctx, all) })
 	if err := reading.Wait(); err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func (t *transactor) unblock(p topicPartition) func(context.Context) error {
 func (t *transactor) readRequests(ctx context.Context) (upToDate []*assignment, _ error) {
 	t.requestsReadAt = time.Now()
 	for _, assigned := range t.assignments.all() {
-		if len(assigned.deadLetters.queues) == 0 {
+		if len(assigned.deadLetters.queues) == 0 || assigned.isTorn {
 			continue
 		}
 

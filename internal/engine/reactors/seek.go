@@ -3,6 +3,7 @@ package reactors
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -84,6 +85,10 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 
 	plan, err := log.Plan(ctx, request, positions)
 	if err != nil {
+		return plan, err
+	}
+
+	if err := r.checkRepairedBeforeSeek(ctx, request, &plan); err != nil {
 		return plan, err
 	}
 
@@ -304,8 +309,36 @@ func (r *Reactor) writeInTransaction(ctx context.Context, records []*kgo.Record)
 	if err == nil {
 		err = client.EndTransaction(ctx, kgo.TryCommit)
 	}
+	if err == nil {
+		err = confirm(ctx, client, records)
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %s: write to its dead-letter topics: %w", event.ErrUnavailable, r, err)
+	}
+
+	return nil
+}
+
+// confirm returns an error unless the log has all records of a transaction as committed.
+func confirm(ctx context.Context, client *kgo.Client, records []*kgo.Record) error {
+	last := map[topicPartition]partitionlog.Ref{}
+	for _, rec := range records {
+		last[topicPartition{rec.Topic, rec.Partition}] = partitionlog.Ref{
+			Topic:     rec.Topic,
+			Partition: rec.Partition,
+			Offset:    rec.Offset,
+			Producer:  partitionlog.ProducerOf(rec),
+		}
+	}
+
+	checker := partitionlog.Checker{Client: client}
+	statuses, err := checker.Check(ctx, slices.Collect(maps.Values(last)), nil)
+	if err != nil {
+		return err
+	}
+
+	if slices.ContainsFunc(statuses, func(s partitionlog.Status) bool { return s != partitionlog.Committed }) {
+		return errors.New("the transaction was torn; repeat the command")
 	}
 
 	return nil

@@ -56,6 +56,9 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		Topics:   slices.Concat(r.deadLetterTopics(), targetPartitions.Topics()),
 		Assigned: transactions.onAssigned,
 		Revoked:  transactions.assignments.remove,
+
+		Unreadable: target.unreadable(),
+		Repaired:   r.reportRepair,
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", r, err)
@@ -241,6 +244,10 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 			return fmt.Errorf("%w: read %s/%d: %w", event.ErrUnavailable, fetchErr.Topic, fetchErr.Partition,
 				fetchErr.Err)
 		}
+	}
+
+	if err := t.finishTorn(ctx); err != nil {
+		return err
 	}
 
 	if t.wantsNone(fetches) {

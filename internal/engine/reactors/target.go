@@ -20,6 +20,8 @@ import (
 type target interface {
 	// partitions returns the partitions to which the records can go.
 	partitions() kadm.TopicsSet
+	// unreadable returns the topics that the Kafka user may write but not read.
+	unreadable() []string
 	// await is called before each poll, and blocks while the topics cannot be written. An error ends the session. It is
 	// errTargetChanged if the topics are no longer as the target describes them.
 	await(ctx context.Context) error

@@ -87,8 +87,8 @@ func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
 	complete := *batch
 	for _, rec := range records {
 		if rec.Attrs.IsControl() {
-			batch.To.Next = rec.Offset + 1
-			complete.To.Next = rec.Offset + 1
+			batch.To.advancePast(rec)
+			complete.To.advancePast(rec)
 			continue
 		}
 
@@ -122,7 +122,7 @@ func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
 			batch.Events = batch.Events[:len(batch.Events)-1]
 		}
 
-		batch.To.Next = rec.Offset + 1
+		batch.To.advancePast(rec)
 		if !inTransaction {
 			complete.Events = batch.Events
 			complete.AddDeadLetters = batch.AddDeadLetters
@@ -199,7 +199,7 @@ func (w *worker) allowGapIfDropped(b *Batch, stream event.StreamKey) {
 // addOutcomes adds records to the batch, as outcomes or dead letters.
 func (w *worker) addOutcomes(batch *Batch, records []*kgo.Record) {
 	for _, rec := range records {
-		batch.To.Next = rec.Offset + 1
+		batch.To.advancePast(rec)
 		if rec.Attrs.IsControl() {
 			continue
 		}

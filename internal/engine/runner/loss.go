@@ -1,13 +1,16 @@
 package runner
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // errLost reports that the log no longer contains records that the projection has processed. The projection's rows then
@@ -20,6 +23,20 @@ func (r *Runner) dataLossError(p Partition, reason string) error {
 		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`; "+
 		"until then, queries return the old rows",
 		errLost, p, reason, p.Topic, p.Number)
+}
+
+// checkTruncation returns an error that wraps errLost if the log was cut off before a checkpoint, even if the log has
+// grown beyond the checkpoint again.
+func (r *Runner) checkTruncation(ctx context.Context, p Partition, checkpoint Checkpoint) error {
+	var read kadm.Offsets
+	read.Add(checkpoint.In(p.Topic, p.Number))
+	truncated, err := topology.TruncatedOffsets(ctx, r.kafka.adm, read)
+	if cut, ok := truncated.Lookup(p.Topic, p.Number); ok {
+		return r.dataLossError(p, fmt.Sprintf("it was cut off at %d, before the checkpoint, %d", cut.At,
+			checkpoint.Next))
+	}
+
+	return err
 }
 
 // outdatedRowsError returns the error for a partition whose rows were written before the log was recovered from a loss.

@@ -91,6 +91,27 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 	requireAppliedOnce(t, sink, 0, 40)
 }
 
+// After a power cut, the broker has a new leader epoch, and the log can grow beyond the checkpoint again.
+func TestALogThatHasGrownAgainIsNotResumed(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order")
+	sink := newMemorySink()
+	log.Append(t, "order", orders(0, 2)...)
+	r, stop := start(t, config(t, log, sink))
+	awaitReady(t, r)
+	stop()
+
+	const lostRecords = 3
+	sink.edit("order.events/0", func(s *partitionState) { s.checkpoint.Next += lostRecords })
+	log.Cluster.ShufflePartitionLeaders()
+	log.Append(t, "order", orders(2, 10)...)
+
+	r, _ = start(t, config(t, log, sink))
+	awaitStates(t, r, runner.Stopped)
+	require.Contains(t, r.Status().Partitions[0].Reason, "it was cut off at")
+	require.Equal(t, 4, sink.count(), "no event after the loss is applied")
+}
+
 // A new version of a read model is not built from a log whose first events were deleted, unless an operator has
 // accepted their loss.
 func TestDeletedEventsStopARebuild(t *testing.T) {

@@ -94,6 +94,10 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 		return 0, err
 	}
 
+	if err := owner.checkTruncation(ctx, partition, checkpoint); err != nil {
+		return 0, err
+	}
+
 	readFrom := checkpoint.Next
 	if readFrom < bounds.start {
 		w.log.Warn("outcomes expired before they were read", "from", readFrom, "to", bounds.start)

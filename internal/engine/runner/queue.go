@@ -21,6 +21,10 @@ func (w *worker) subscribe(offset int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.next = kgo.EpochOffset{Epoch: unknownEpoch, Offset: offset}
+	if offset == w.checkpoint.Next {
+		w.mu.next.Epoch = w.checkpoint.LeaderEpoch() // so that the client notices a loss before the next record
+	}
+
 	w.mu.interrupt = nil
 	w.mu.partial = nil
 	w.mu.midCommand = false

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -52,4 +53,19 @@ func TestNewLogIsReadFromItsStart(t *testing.T) {
 	r, _ := start(t, cfg)
 	awaitReady(t, r)
 	require.Equal(t, 4, sink.count(), "the events from before the start")
+}
+
+func TestUnknownFieldStopsAConsumer(t *testing.T) {
+	t.Parallel()
+	newField := protowire.AppendVarint(protowire.AppendTag(nil, 77, protowire.VarintType), 90)
+	log := logtest.New(t, 1, "order")
+	log.Append(t, "order", append(orders(0, 1), logtest.Raw("o-1", "order.v1.OrderPaid", newField))...)
+	sink := newMemorySink()
+	r, _ := start(t, config(t, log, sink))
+	awaitStates(t, r, runner.Stopped)
+
+	status := r.Status().Partitions[0]
+	require.Contains(t, status.Reason, "field 77 of order.v1.OrderPaid")
+	require.Zero(t, status.DeadLetteredStreams)
+	require.Equal(t, 2, sink.count(), "only the earlier events are applied")
 }

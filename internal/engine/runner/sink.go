@@ -8,6 +8,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -57,6 +58,22 @@ type Checkpoint struct {
 	CommandOffset int64
 	// Seek is an operator's last seek. Only a sink with Config.Once has seeks.
 	Seek topology.Seek
+	// Epochs is one more than the leader epoch of the last record that was read, or 0 if that is not known. It reveals
+	// a loss of that record even after the log has grown beyond Next again (KIP-320).
+	Epochs int32
+}
+
+func (c *Checkpoint) advancePast(rec *kgo.Record) {
+	c.Next = rec.Offset + 1
+	c.Epochs = rec.LeaderEpoch + 1
+}
+
+// LeaderEpoch returns the leader epoch of the last record that was read, or -1 if that is not known.
+func (c Checkpoint) LeaderEpoch() int32 { return c.Epochs - 1 }
+
+// In returns the checkpoint as an offset of a partition.
+func (c Checkpoint) In(topic string, partition int32) kadm.Offset {
+	return kadm.Offset{Topic: topic, Partition: partition, At: c.Next, LeaderEpoch: c.LeaderEpoch()}
 }
 
 // noCommand is the Checkpoint.CommandOffset of a partition in which no command has been applied.

@@ -81,6 +81,9 @@ type decoder struct {
 	batch  kmsg.RecordBatch
 	// aborting contains the IDs of the producers whose current transaction is aborted.
 	aborting map[int64]bool
+	// includesAborted is true if the records of aborted transactions are decoded, too. isAborted then describes the
+	// current record.
+	includesAborted, isAborted bool
 }
 
 func newDecoder(s Span) *decoder {
@@ -98,8 +101,7 @@ func (d *decoder) PutDecompressBytes([]byte) {}
 // castagnoli is the table for CRC-32C, the checksum of batches.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// decodeResponse calls visit with the committed records of a response, in order. The record is valid only during the
-// call.
+// decodeResponse calls visit with the records of a response, in order. The record is valid only during the call.
 func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error) error {
 	clear(d.aborting)
 	for batches := fetched.batches; ; {
@@ -133,10 +135,13 @@ func (d *decoder) decodeResponse(fetched response, visit func(*kgo.Record) error
 		}
 
 		transactional := attrs&transactionalBit != 0
-		if transactional && d.aborting[batch.ProducerID] {
+		d.isAborted = transactional && d.aborting[batch.ProducerID]
+		if d.isAborted && !d.includesAborted {
 			continue
 		}
 
+		d.record.ProducerID = batch.ProducerID
+		d.record.ProducerEpoch = batch.ProducerEpoch
 		d.record.Attrs = kgo.NewRecordAttrs(kgo.RecordAttrsOpts{
 			Transactional: transactional,
 			TimestampType: int8(attrs >> timestampTypeShift & 1),

@@ -55,6 +55,33 @@ func Read(
 	onStuck func(context.Context) error,
 	visit func(*kgo.Record) error,
 ) error {
+	return read(ctx, client, span, newDecoder(span), onStuck, visit)
+}
+
+// ReadWithAborted is like Read, but also visits the records of aborted transactions.
+func ReadWithAborted(
+	ctx context.Context,
+	client *kgo.Client,
+	span Span,
+	onStuck func(context.Context) error,
+	visit func(rec *kgo.Record, isAborted bool) error,
+) error {
+	records := newDecoder(span)
+	records.includesAborted = true
+	return read(ctx, client, span, records, onStuck, func(rec *kgo.Record) error {
+		return visit(rec, records.isAborted)
+	})
+}
+
+// read visits those records of the span that the decoder selects.
+func read(
+	ctx context.Context,
+	client *kgo.Client,
+	span Span,
+	records *decoder,
+	onStuck func(context.Context) error,
+	visit func(*kgo.Record) error,
+) error {
 	if span.From >= span.To {
 		return nil
 	}
@@ -66,7 +93,6 @@ func Read(
 	responses := make(chan response)
 	source := &fetcher{client: client, topic: span.Topic, partition: span.Partition, leader: unknownLeader}
 	fetching.Go(func() { source.run(ctx, span.From, span.To, responses) })
-	records := newDecoder(span)
 	next := span.From
 	emptyFetches := 0
 	waitingSince := time.Now()

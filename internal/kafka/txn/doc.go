@@ -18,6 +18,13 @@
 // A transactional ID cannot be used again until its markers are written. So the producers take turns. A transaction
 // begins only after the previous one has been committed, but their markers can reach the partitions in any order.
 //
+// # Torn transactions
+//
+// Kafka can commit a transaction in some partitions and abort it in others (KAFKA-21349), whatever EndTxn has returned.
+// So a transaction is committed only after the previous one has been read back (readback.go), and each offset has a
+// receipt as its metadata, with which the partition's next owner can do the same. Reactors let the session write the
+// aborted records again (finish.go). The processor uses package logtail instead, which needs no receipt (ADR 94).
+//
 // # Fencing
 //
 // A member that has lost a partition must not commit anything for it. Three checks ensure that:

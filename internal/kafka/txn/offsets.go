@@ -9,10 +9,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topicPartition identifies a partition.
-type topicPartition struct {
-	topic     string
-	partition int32
+// Input identifies a partition that a session reads.
+type Input struct {
+	Topic     string
+	Partition int32
+}
+
+// inputsOf converts partition numbers by topic.
+func inputsOf(partitions map[string][]int32) (inputs []Input) {
+	for topic, numbers := range partitions {
+		for _, number := range numbers {
+			inputs = append(inputs, Input{topic, number})
+		}
+	}
+
+	return inputs
 }
 
 // polledRange contains the offsets of the records of a partition that have been polled, but not committed. Each offset
@@ -24,7 +35,7 @@ type polledRange struct {
 }
 
 // polledRanges contains a polledRange for each partition that has uncommitted records.
-type polledRanges map[topicPartition]polledRange
+type polledRanges map[Input]polledRange
 
 // add extends the ranges by the records of a poll.
 func (ranges polledRanges) add(fetches kgo.Fetches) {
@@ -44,7 +55,7 @@ func (ranges polledRanges) extend(topicID [16]byte, records []*kgo.Record) {
 	}
 
 	first := records[0]
-	key := topicPartition{first.Topic, first.Partition}
+	key := Input{first.Topic, first.Partition}
 	polled, known := ranges[key]
 	if !known {
 		polled = polledRange{topicID: topicID, start: kgo.EpochOffset{Epoch: first.LeaderEpoch, Offset: first.Offset}}
@@ -57,10 +68,8 @@ func (ranges polledRanges) extend(topicID [16]byte, records []*kgo.Record) {
 
 // remove removes the ranges of the partitions.
 func (ranges polledRanges) remove(partitions map[string][]int32) {
-	for topic, numbers := range partitions {
-		for _, number := range numbers {
-			delete(ranges, topicPartition{topic, number})
-		}
+	for _, input := range inputsOf(partitions) {
+		delete(ranges, input)
 	}
 }
 
@@ -68,11 +77,11 @@ func (ranges polledRanges) remove(partitions map[string][]int32) {
 func (ranges polledRanges) starts() map[string]map[int32]kgo.EpochOffset {
 	starts := map[string]map[int32]kgo.EpochOffset{}
 	for key, polled := range ranges {
-		if starts[key.topic] == nil {
-			starts[key.topic] = map[int32]kgo.EpochOffset{}
+		if starts[key.Topic] == nil {
+			starts[key.Topic] = map[int32]kgo.EpochOffset{}
 		}
 
-		starts[key.topic][key.partition] = polled.start
+		starts[key.Topic][key.Partition] = polled.start
 	}
 
 	return starts
@@ -97,24 +106,33 @@ type topicOffsets struct {
 	partitions map[int32]kgo.EpochOffset
 }
 
+// metadata contains the metadata of offsets.
+type metadata map[Input]string
+
 // set sets the offset of a partition.
-func (o offsets) set(key topicPartition, topicID [16]byte, offset kgo.EpochOffset) {
-	if _, known := o[key.topic]; !known {
-		o[key.topic] = topicOffsets{id: topicID, partitions: map[int32]kgo.EpochOffset{}}
+func (o offsets) set(key Input, topicID [16]byte, offset kgo.EpochOffset) {
+	if _, known := o[key.Topic]; !known {
+		o[key.Topic] = topicOffsets{id: topicID, partitions: map[int32]kgo.EpochOffset{}}
 	}
 
-	o[key.topic].partitions[key.partition] = offset
+	o[key.Topic].partitions[key.Partition] = offset
+}
+
+// has reports whether a partition has an offset.
+func (o offsets) has(key Input) bool {
+	_, ok := o[key.Topic].partitions[key.Partition]
+	return ok
 }
 
 // raise sets the offset of a partition, unless the partition already has the same or a higher offset.
-func (o offsets) raise(key topicPartition, offset kgo.EpochOffset) {
-	if current, ok := o[key.topic].partitions[key.partition]; !ok || current.Offset < offset.Offset {
+func (o offsets) raise(key Input, offset kgo.EpochOffset) {
+	if current, ok := o[key.Topic].partitions[key.Partition]; !ok || current.Offset < offset.Offset {
 		o.set(key, [16]byte{}, offset)
 	}
 }
 
 // transactionalRequest returns a request that commits the offsets in a transaction. The caller must set the producer.
-func (o offsets) transactionalRequest(group string, member membership) *kmsg.TxnOffsetCommitRequest {
+func (o offsets) transactionalRequest(group string, member membership, texts metadata) *kmsg.TxnOffsetCommitRequest {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.Group = group
 	req.MemberID = member.id
@@ -128,6 +146,7 @@ func (o offsets) transactionalRequest(group string, member membership) *kmsg.Txn
 			reqPartition.Partition = number
 			reqPartition.Offset = offset.Offset
 			reqPartition.LeaderEpoch = offset.Epoch
+			reqPartition.Metadata = new(texts[Input{name, number}])
 			reqTopic.Partitions = append(reqTopic.Partitions, reqPartition)
 		}
 
@@ -138,7 +157,7 @@ func (o offsets) transactionalRequest(group string, member membership) *kmsg.Txn
 }
 
 // plainRequest returns a request that commits the offsets outside a transaction.
-func (o offsets) plainRequest(group string, member membership) *kmsg.OffsetCommitRequest {
+func (o offsets) plainRequest(group string, member membership, texts metadata) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = group
 	req.MemberID = member.id
@@ -152,6 +171,7 @@ func (o offsets) plainRequest(group string, member membership) *kmsg.OffsetCommi
 			reqPartition.Partition = number
 			reqPartition.Offset = offset.Offset
 			reqPartition.LeaderEpoch = offset.Epoch
+			reqPartition.Metadata = new(texts[Input{name, number}])
 			reqTopic.Partitions = append(reqTopic.Partitions, reqPartition)
 		}
 

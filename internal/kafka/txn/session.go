@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -23,6 +24,8 @@ const (
 	producersPerSession = 2
 	// closeTimeout is how long a session may take to leave its group in the normal way.
 	closeTimeout = 2 * time.Second
+	// markerWait is how long a broker waits for the marker of a transaction that is read back, before it responds.
+	markerWait = 100 * time.Millisecond
 )
 
 // Config configures a [Session]. All fields are required unless their comment says otherwise.
@@ -48,6 +51,12 @@ type Config struct {
 	// Topics lists all topics to which a session with this ID can write. A Kafka user without rights on the cluster
 	// looks for hanging transactions there. If it is empty, such a user does not end hanging transactions.
 	Topics []string
+	// Unreadable lists the topics that the Kafka user may write but not read. Their records are not read back.
+	// Optional.
+	Unreadable []string
+	// Repaired is called after the session has finished a torn transaction, with the records that it has written again.
+	// There are none if only the offsets were missing. Only Transaction.CommitAndFinish and Session.Finish need it.
+	Repaired func(records []*kgo.Record)
 	// Assigned is called after each rebalance with the new partitions, before they are fetched. There may be none.
 	// Revoked is called with the partitions that the member no longer owns. A transaction may be running at that time,
 	// but it can no longer be committed unless its offsets have already been accepted. Poll waits for both functions.
@@ -56,7 +65,7 @@ type Config struct {
 }
 
 // Session is a member of a consumer group that writes in transactions. Create it with [Open], and call Poll and Begin
-// in a loop. Only one goroutine may use a Session and its transactions.
+// in a loop. Only one goroutine may use a Session and its transactions, except for Transaction.ReadBack.
 type Session struct {
 	cfg      Config
 	consumer *kgo.Client
@@ -73,8 +82,11 @@ type Session struct {
 	// epochPerTransaction reports whether the last commit raised the producer's epoch, which is the case with version 2
 	// of the transaction protocol. It is false before the first commit.
 	epochPerTransaction bool
-	// records is the memory for the records of the current transaction.
+	// records is the memory for the records of the current transaction, and causes has the input of each record.
 	records []*kgo.Record
+	causes  []Input
+	// checker reads transactions back. It has its own client, because its fetches wait for markers.
+	checker *partitionlog.Checker
 	// polledAs is the membership at the time of the last poll.
 	polledAs membership
 
@@ -84,9 +96,9 @@ type Session struct {
 		// assignedAs is the membership in which the current partitions were assigned. The consumer's own generation is
 		// not used, because it changes before the partitions of the previous generation are revoked.
 		assignedAs membership
-		// revoked is true if a partition was revoked since the last poll.
-		revoked     bool
-		uncommitted polledRanges
+		// owned contains the current partitions, and revoked those that were revoked since the last poll.
+		owned, revoked map[Input]bool
+		uncommitted    polledRanges
 	}
 }
 
@@ -105,6 +117,8 @@ type membership struct {
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	s := &Session{cfg: cfg}
 	s.mu.uncommitted = polledRanges{}
+	s.mu.owned = map[Input]bool{}
+	s.mu.revoked = map[Input]bool{}
 	var err error
 	if s.restricted, err = isRestricted(ctx, &s.cfg); err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrUnavailable, err)
@@ -128,6 +142,14 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 
 	// The consumer outlives ctx, so that it can still leave the group during a shutdown.
 	consumerCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
+	reader, err := kafkaclient.New(append(slices.Clip(cfg.Kafka), kgo.WithContext(consumerCtx))...)
+	if err != nil {
+		kill()
+		s.stopProducers()
+		return nil, fmt.Errorf("%w: create a client for the group %s: %w", event.ErrConfig, cfg.Group, err)
+	}
+
+	s.checker = &partitionlog.Checker{Client: reader, MaxWait: markerWait}
 	consumer, err := kafkaclient.New(slices.Concat(cfg.Kafka, cfg.Consumer, []kgo.Opt{
 		kgo.WithContext(consumerCtx),
 		kgo.ConsumerGroup(cfg.Group),
@@ -144,6 +166,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 	})...)
 	if err != nil {
 		kill()
+		reader.Close()
 		s.stopProducers()
 		return nil, fmt.Errorf("%w: create the consumer of the group %s: %w", event.ErrConfig, cfg.Group, err)
 	}
@@ -159,6 +182,7 @@ func (s *Session) Consumer() *kgo.Client { return s.consumer }
 
 // Close revokes all partitions, leaves the group and closes the clients. Its error is that of [Member.Leave].
 func (s *Session) Close() error {
+	defer s.checker.Client.Close()
 	defer s.killConsumer()
 	s.stopProducers()
 	member := Member{
@@ -190,7 +214,7 @@ func (s *Session) Poll(ctx context.Context, maxRecords int) kgo.Fetches {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.polledAs = s.mu.assignedAs
-	s.mu.revoked = false
+	clear(s.mu.revoked)
 	s.mu.uncommitted.add(fetches)
 	return fetches
 }
@@ -212,6 +236,9 @@ func (s *Session) onAssigned(_ context.Context, consumer *kgo.Client, partitions
 	id, generation := consumer.GroupMetadata()
 	s.mu.Lock()
 	s.mu.assignedAs = membership{id: id, generation: generation}
+	for _, input := range inputsOf(partitions) {
+		s.mu.owned[input] = true
+	}
 	s.mu.Unlock()
 	s.cfg.Assigned(consumer, partitions)
 }
@@ -224,7 +251,11 @@ func (s *Session) onRevoked(_ context.Context, _ *kgo.Client, partitions map[str
 	}
 
 	s.mu.Lock()
-	s.mu.revoked = true
+	for _, input := range inputsOf(partitions) {
+		s.mu.revoked[input] = true
+		delete(s.mu.owned, input)
+	}
+
 	s.mu.uncommitted.remove(partitions)
 	s.mu.Unlock()
 	s.cfg.Revoked(partitions)
@@ -243,7 +274,7 @@ func (s *Session) onLost(ctx context.Context, consumer *kgo.Client, partitions m
 func (s *Session) offsetsToCommit() (offsets, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.revoked {
+	if len(s.mu.revoked) > 0 {
 		return nil, fmt.Errorf("%w: a partition was revoked", wire.ErrFenced)
 	}
 

@@ -171,8 +171,8 @@ func (f *fixture) copyNext(s *Session) *Transaction {
 	tx, err := s.Begin(f.ctx)
 	f.must(err)
 	value := fetches.Records()[0].Value
-	tx.Produce(&kgo.Record{Topic: "out", Value: value})
-	tx.Produce(&kgo.Record{Topic: "copy", Value: value})
+	tx.Produce(Input{Topic: "in"}, &kgo.Record{Topic: "out", Value: value})
+	tx.Produce(Input{Topic: "in"}, &kgo.Record{Topic: "copy", Value: value})
 	f.must(tx.Flush(f.ctx))
 	return tx
 }
@@ -274,7 +274,7 @@ func TestTransactionWithoutPolledRecords(t *testing.T) {
 	write := func(value string, recommit bool) *Transaction {
 		tx, err := s.Begin(f.ctx)
 		f.must(err)
-		tx.Produce(&kgo.Record{Topic: "out", Value: []byte(value)})
+		tx.Produce(Input{Topic: "in"}, &kgo.Record{Topic: "out", Value: []byte(value)})
 		if recommit {
 			f.must(tx.Recommit(f.ctx, "in", 0, 99))
 		}
@@ -408,7 +408,7 @@ func TestFlushWithoutResponse(t *testing.T) {
 	tx, err := s.Begin(f.ctx)
 	f.must(err)
 	record := &kgo.Record{Topic: "out", Value: []byte("lost")}
-	tx.Produce(record)
+	tx.Produce(Input{Topic: "in"}, record)
 	if err := tx.Flush(flushCtx); !errors.Is(err, event.ErrUnavailable) || record.Offset != Unwritten {
 		t.Fatalf("got %v and offset %d, want ErrUnavailable and Unwritten", err, record.Offset)
 	}

@@ -29,6 +29,13 @@ type Transaction struct {
 	open bool
 	// minimums contains the offsets from CommitAtLeast and Recommit.
 	minimums []kadm.Offset
+	// member is the membership with which the offsets are committed.
+	member membership
+	// receipts lists the written records by their input. metadata is committed with the offsets.
+	receipts map[Input]partitionlog.Receipt
+	metadata metadata
+	// sent contains the offsets that Commit has sent.
+	sent offsets
 	// unknownResult is the error of a commit that may have succeeded.
 	unknownResult error
 }
@@ -66,14 +73,15 @@ func (s *Session) Begin(ctx context.Context) (*Transaction, error) {
 		}
 	}
 
-	return &Transaction{session: s, producer: next}, nil
+	return &Transaction{session: s, producer: next, member: s.polledAs, metadata: metadata{}}, nil
 }
 
-// Produce adds a record to the transaction. The record's partition must be set. Nothing is sent before Flush, because
-// all partitions are registered with one request.
-func (t *Transaction) Produce(record *kgo.Record) {
+// Produce adds a record to the transaction, on behalf of an input partition. The record's partition must be set.
+// Nothing is sent before Flush, because all partitions are registered with one request.
+func (t *Transaction) Produce(cause Input, record *kgo.Record) {
 	record.Offset = Unwritten
 	t.session.records = append(t.session.records, record)
+	t.session.causes = append(t.session.causes, cause)
 }
 
 // Flush writes the records and sets their offsets. It must be called once. When it returns, even with an error, the
@@ -98,6 +106,10 @@ func (t *Transaction) Flush(ctx context.Context) error {
 
 	if err := t.producer.write(ctx, s.records); err != nil {
 		return categorize("write the records of a transaction", err)
+	}
+
+	if err := t.createReceipts(ctx); err != nil {
+		return categorize("list the records of a transaction", err)
 	}
 
 	return nil
@@ -127,6 +139,7 @@ func (t *Transaction) Probe(ctx context.Context, records []*kgo.Record) error {
 func (s *Session) dropRecords() {
 	clear(s.records)
 	s.records = s.records[:0]
+	s.causes = s.causes[:0]
 }
 
 // CommitAtLeast makes the transaction commit the given offset of a partition, unless later records were polled. Use it
@@ -144,12 +157,7 @@ func (t *Transaction) CommitAtLeast(topic string, partition int32, offset int64)
 // and makes the partition's next owner wait, only if a transaction commits an offset of the partition (KIP-447). Errors
 // wrap event.ErrUnavailable.
 func (t *Transaction) Recommit(ctx context.Context, topic string, partition int32, fallback int64) error {
-	cfg := &t.session.cfg
-	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout)
-	defer cancel()
-	keepWaiting := func(context.Context) error { return nil } // for the markers of the previous transaction
-	admin := kadm.NewClient(t.session.consumer)
-	committed, err := partitionlog.StableOffset(ctx, admin, cfg.Group, topic, partition, keepWaiting)
+	committed, err := t.session.stableOffset(ctx, Input{topic, partition})
 	if err != nil {
 		return err
 	}
@@ -162,31 +170,43 @@ func (t *Transaction) Recommit(ctx context.Context, topic string, partition int3
 	return nil
 }
 
-// Commit commits the records and the offsets. Without records, it commits the offsets outside a transaction.
+// KeepReceipts makes the offsets of Recommit keep their receipts. Call it after Flush, if the transaction's records are
+// only a cache, which the next owner need not check.
+func (t *Transaction) KeepReceipts() {
+	for _, offset := range t.minimums {
+		t.metadata[Input{offset.Topic, offset.Partition}] = offset.Metadata
+	}
+}
+
+// Commit commits the records and the offsets. Without records, it commits the offsets outside a transaction. The caller
+// must confirm the commit with ReadBack before it commits the next transaction.
 //
 // If the error wraps event.ErrOutcomeUnknown, the transaction may have been committed. After any other error, it was
 // not. Such an error wraps wire.ErrFenced if the group has rebalanced, and otherwise event.ErrUnavailable.
 func (t *Transaction) Commit(ctx context.Context) error {
-	s := t.session
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
-	defer cancel()
 	toCommit, err := t.offsets()
 	if err != nil {
 		return err
 	}
 
-	if t.open {
-		err = t.commitWithRecords(ctx, toCommit)
-	} else {
-		err = t.commitWithoutRecords(ctx, toCommit)
-	}
-
-	if err != nil {
+	if err := t.commitOffsets(ctx, toCommit); err != nil {
 		return err
 	}
 
-	s.markCommitted()
+	t.session.markCommitted()
 	return nil
+}
+
+// commitOffsets commits the transaction with the given offsets.
+func (t *Transaction) commitOffsets(ctx context.Context, toCommit offsets) error {
+	ctx, cancel := context.WithTimeout(ctx, t.session.cfg.Timeout)
+	defer cancel()
+	t.sent = toCommit
+	if t.open {
+		return t.commitWithRecords(ctx, toCommit)
+	}
+
+	return t.commitWithoutRecords(ctx, toCommit)
 }
 
 // offsets returns the offsets of the polled records, raised to the minimums.
@@ -201,7 +221,7 @@ func (t *Transaction) offsets() (offsets, error) {
 	}
 
 	for _, minimum := range t.minimums {
-		key := topicPartition{minimum.Topic, minimum.Partition}
+		key := Input{minimum.Topic, minimum.Partition}
 		all.raise(key, kgo.EpochOffset{Epoch: minimum.LeaderEpoch, Offset: minimum.At})
 	}
 
@@ -222,7 +242,8 @@ func (t *Transaction) commitWithRecords(ctx context.Context, toCommit offsets) e
 		}
 	}
 
-	if err := t.producer.writeOffsets(ctx, toCommit.transactionalRequest(s.cfg.Group, s.polledAs)); err != nil {
+	if err := t.producer.writeOffsets(ctx,
+		toCommit.transactionalRequest(s.cfg.Group, t.member, t.metadata)); err != nil {
 		return categorize("write the offsets of a transaction", err)
 	}
 
@@ -244,7 +265,7 @@ func (t *Transaction) commitWithoutRecords(ctx context.Context, toCommit offsets
 	}
 
 	s := t.session
-	if err := SendOffsetCommit(ctx, s.consumer, toCommit.plainRequest(s.cfg.Group, s.polledAs)); err != nil {
+	if err := SendOffsetCommit(ctx, s.consumer, toCommit.plainRequest(s.cfg.Group, t.member, t.metadata)); err != nil {
 		return categorize("commit offsets", err)
 	}
 

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/logtail"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -65,7 +66,8 @@ func (t *incrementWriter) copyCut(ctx context.Context) error {
 		if isFirst {
 			t.Progress("copying", total, total)
 		} else if !copiedAny.Load() {
-			return nil
+			// The next step needs the dead letters of all copied commands.
+			return t.eachCopier(ctx, func(c *copier, ctx context.Context) error { return c.awaitRepair(ctx) })
 		}
 
 		for _, c := range t.copiers {
@@ -93,6 +95,8 @@ type copier struct {
 	// partitionState is the copier's current progress. saved is the progress up to the last closed file.
 	partitionState
 	saved *partitionState
+	// recovery is nil if the partition has never been recovered or restored.
+	recovery *topology.Recovery
 	// loss contains the offsets at which the partition resumed after its commands topic had lost data.
 	// It is zero if there was no such loss.
 	loss topology.CommandsLoss
@@ -143,6 +147,10 @@ func (c *copier) findStart(ctx context.Context) error {
 		return err
 	}
 
+	if err := c.awaitRepair(ctx, logtail.WitnessesOf(decided)...); err != nil {
+		return err
+	}
+
 	c.nextCommand = max(decided.At, c.loss.Next)
 	if decided.At < 0 {
 		// The group's offsets have expired. Use the last outcome instead, as a processor does.
@@ -156,6 +164,19 @@ func (c *copier) findStart(ctx context.Context) error {
 	}
 
 	return nil
+}
+
+// awaitRepair waits while the partition's last transaction is torn. The backup would otherwise count commands as
+// decided, and lack their events.
+func (c *copier) awaitRepair(ctx context.Context, witnesses ...logtail.Witness) error {
+	source := logtail.Partition{
+		Client:   c.client,
+		Log:      c.Log,
+		Topics:   c.topics(c.Log),
+		Number:   c.Partition,
+		Recovery: c.recovery,
+	}
+	return source.AwaitRepair(ctx, witnesses...)
 }
 
 // errStopReading ends a read early.

@@ -29,6 +29,10 @@ func (w *writer) finish(ctx context.Context) error {
 		return err
 	}
 
+	if err := w.topology.RecordRestoredEnds(ctx, ends.ListedOffsets); err != nil {
+		return err
+	}
+
 	if err := w.finishConsumers(ctx, ends); err != nil {
 		return err
 	}

@@ -248,18 +248,9 @@ func Verify(ctx context.Context, s System, dir string) (all []Increment, err err
 		return nil, err
 	}
 
-	manifests, err := readManifests(dir, 0)
+	manifests, err := readCompleteManifests(dir)
 	if err != nil {
 		return nil, err
-	}
-
-	if len(manifests) == 0 {
-		// foreignFiles returns a more helpful error if dir is the folder of a single increment.
-		if _, err := foreignFiles(dir); err != nil {
-			return nil, err
-		}
-
-		return nil, fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir)
 	}
 
 	for i, m := range manifests {
@@ -294,4 +285,23 @@ func (f file) check(dir string) error {
 	}
 
 	return nil
+}
+
+// readCompleteManifests returns the manifests of all increments, and fails if there is none.
+func readCompleteManifests(dir string) ([]*manifest, error) {
+	manifests, err := readManifests(dir, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	if len(manifests) == 0 {
+		// foreignFiles returns a more helpful error if dir is the folder of a single increment.
+		if _, err := foreignFiles(dir); err != nil {
+			return nil, err
+		}
+
+		return nil, fmt.Errorf("%w: %s has no complete backup", event.ErrNotFound, dir)
+	}
+
+	return manifests, nil
 }

@@ -248,6 +248,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 			c := &copier{
 				incrementWriter: t,
 				saved:           partition,
+				recovery:        recovery,
 				partitionState:  *partition,
 				eventTypes:      map[string]bool{},
 			}

@@ -42,7 +42,9 @@ func Recover(
 	}
 
 	result := &Result{Emptied: []string{}}
-	result.Lost, err = program.Topology(client, settings).Recover(ctx, knownLosses...)
+	topics := program.Topology(client, settings)
+	topics.CheckLosses = survey.refuseTorn
+	result.Lost, err = topics.Recover(ctx, knownLosses...)
 	if err != nil || len(result.Lost) == 0 {
 		return result, err
 	}

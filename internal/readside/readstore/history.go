@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -84,6 +85,26 @@ func (h *History) StoredEvents(
 	limit int,
 ) (events []Event, more bool, err error) {
 	return h.storedEvents(ctx, recordedEvents, aggregate, stream, after, limit)
+}
+
+// EventsOfLog iterates over the events of all tenants in an aggregate type or a boundary, as they are stored, in the
+// order of their partitions and offsets. schema is that of a version of the history. An error ends the iteration.
+func EventsOfLog(ctx context.Context, tx pgx.Tx, schema, log string) iter.Seq2[*event.Envelope, error] {
+	return func(yield func(*event.Envelope, error) bool) {
+		rows, _ := tx.Query(ctx, eventSelect+pgx.Identifier{schema, "complete_events"}.Sanitize()+`
+			WHERE boundary = $1 OR (boundary = '' AND aggregate = $1) ORDER BY partition, event_offset`, log)
+		defer rows.Close()
+		for rows.Next() {
+			stored := &event.Envelope{}
+			if scanEnvelope(rows, stored) == nil && !yield(stored, nil) { // rows.Err returns the error of a scan
+				return
+			}
+		}
+
+		if err := rows.Err(); err != nil {
+			yield(nil, StoreError(ctx, "read the history of "+log, err))
+		}
+	}
 }
 
 // storedEvents reads a page of a stream's events from a view.

@@ -139,11 +139,12 @@ func (p *pipeline) decideCommands(ctx context.Context, session *txn.Session) err
 				return err
 			}
 
+			input := txn.Input{Topic: rec.Topic, Partition: rec.Partition}
 			for i := range events {
-				tx.Produce(enc.Event(&events[i], p.env.topics.Events))
+				tx.Produce(input, enc.Event(&events[i], p.env.topics.Events))
 			}
 
-			tx.Produce(enc.Outcome(&outcome, p.env.topics.Outcomes))
+			tx.Produce(input, enc.Outcome(&outcome, p.env.topics.Outcomes))
 		}
 
 		if err := tx.Flush(ctx); err != nil {

@@ -33,17 +33,27 @@ type Checkpoint struct {
 	// Round is the offset of the first event after the last snapshot round began. When a stream first changes after the
 	// round began, the stream gets a Mark with this offset, so that the next round writes the stream's snapshot.
 	Round int64
+	// LastEvent and LastOutcome are the last records that the store reflects, and LastSnapshot is the last record that
+	// a snapshot round of this store has written. The store is valid only while the log has them as committed.
+	LastEvent, LastOutcome, LastSnapshot RecordID
+}
+
+// RecordID identifies a record within its partition. The zero value means that there is no such record.
+type RecordID struct {
+	// Next is the offset after the record.
+	Next                      int64
+	ProducerID, ProducerEpoch int64
 }
 
 const (
 	// storeFormat is the version of the store's format. A store with another version is rebuilt.
-	storeFormat = 8
+	storeFormat = 9
 
 	// An encoded checkpoint consists of storeFormat (1 byte), StateVersion, EventsID, and the int64 fields.
 	stateVersionLen = 4
 	eventsIDLen     = 16
 	numberLen       = 8
-	numberCount     = 11
+	numberCount     = 20
 	checkpointLen   = 1 + stateVersionLen + eventsIDLen + numberCount*numberLen
 )
 
@@ -52,6 +62,9 @@ func (c *Checkpoint) numbers() [numberCount]*int64 {
 	return [numberCount]*int64{
 		&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount,
 		&c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded,
+		&c.LastEvent.Next, &c.LastEvent.ProducerID, &c.LastEvent.ProducerEpoch,
+		&c.LastOutcome.Next, &c.LastOutcome.ProducerID, &c.LastOutcome.ProducerEpoch,
+		&c.LastSnapshot.Next, &c.LastSnapshot.ProducerID, &c.LastSnapshot.ProducerEpoch,
 	}
 }
 

@@ -46,8 +46,6 @@ const (
 	Unverified Note = 'b'
 	// DataLoss describes a loss of data in the log that was found while this store was in use.
 	DataLoss Note = 'l'
-	// InDoubt identifies an event that the next update must find in the log.
-	InDoubt Note = 'u'
 	// StaleSince is the time since which a follower has not been able to apply erasures.
 	StaleSince Note = 't'
 )

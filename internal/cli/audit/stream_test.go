@@ -1,4 +1,4 @@
-package streamcheck
+package audit
 
 import (
 	"slices"
@@ -45,12 +45,11 @@ func TestCompare(t *testing.T) {
 	for name, c := range map[string]struct {
 		history []event.Envelope
 		want    []string
-		newer   int
 	}{
-		"alike":                    {log, []string{}, 0},
-		"times with less accuracy": {with(func(e []event.Envelope) { e[0].Time = e[0].Time.Add(999) }), []string{}, 0},
-		"newer":                    {append(slices.Clone(log), log[1]), []string{}, 1},
-		"missing":                  {log[:1], []string{"a/2: it is missing"}, 0},
+		"alike":                    {log, []string{}},
+		"times with less accuracy": {with(func(e []event.Envelope) { e[0].Time = e[0].Time.Add(999) }), []string{}},
+		"lost":                     {append(slices.Clone(log), log[1]), []string{"a/2: the log does not have it"}},
+		"missing":                  {log[:1], []string{"a/2: it is missing"}},
 		"changed": {with(func(e []event.Envelope) {
 			e[0].Data = nil
 			e[1].CausationID = "x"
@@ -58,11 +57,11 @@ func TestCompare(t *testing.T) {
 		}), []string{
 			`a/1: the body differs: it is "", but "\n\x03ada" in the log`,
 			"a/2: the causation ID is x, but c in the log", "a/2: the offset is 9, but 1 in the log",
-		}, 0},
+		}},
 	} {
 		r := compare(log, c.history)
-		if d := cmp.Diff(c.want, r.Differences); d != "" || r.Newer != c.newer {
-			t.Errorf("%s: %d newer (-want +got):\n%s", name, r.Newer, d)
+		if d := cmp.Diff(c.want, r.Differences); d != "" {
+			t.Errorf("%s (-want +got):\n%s", name, d)
 		}
 	}
 

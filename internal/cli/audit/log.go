@@ -1,4 +1,4 @@
-package streamcheck
+package audit
 
 import (
 	"bytes"

@@ -1,6 +1,4 @@
-// Package streamcheck compares the history of a stream with the log, event by event. The history is the copy of the
-// events in PostgreSQL that queries read.
-package streamcheck
+package audit
 
 import (
 	"bytes"
@@ -21,17 +19,15 @@ import (
 // historyPageSize is the number of events that one query reads from the history.
 const historyPageSize = 1000
 
-// Report is the result of a comparison.
-type Report struct {
+// StreamReport is the result of Stream.
+type StreamReport struct {
 	// Events is the number of the stream's events in the log.
 	Events int `json:"events"`
-	// Newer is the number of events that were added to the history after the log was read.
-	Newer int `json:"newer"`
 	// Differences describes each difference, beginning with the ID of its event.
 	Differences []string `json:"differences"`
 }
 
-func (r *Report) addDifference(id, format string, args ...any) {
+func (r *StreamReport) addDifference(id, format string, args ...any) {
 	r.Differences = append(r.Differences, id+": "+fmt.Sprintf(format, args...))
 }
 
@@ -43,7 +39,7 @@ func Stream(
 	pool pgschema.DB,
 	aggregate *aggregates.Type,
 	address event.Address,
-) (*Report, error) {
+) (*StreamReport, error) {
 	ctx = principal.WithTenant(ctx, address.Tenant)
 	id := address.Stream
 	inLog, err := source.readEvents(ctx, address, aggregate.RecordKey(address))
@@ -72,6 +68,14 @@ func Stream(
 		return nil, fmt.Errorf("stream %s/%s: %w", aggregate.Name, id, event.ErrNotFound)
 	}
 
+	if len(inHistory) > len(inLog) { // The stream has grown in the meantime, or the log has lost events.
+		if inLog, err = source.readEvents(ctx, address, aggregate.RecordKey(address)); err != nil {
+			return nil, err
+		}
+
+		inLog = inLog[:min(len(inLog), len(inHistory))]
+	}
+
 	// The bodies are compared as they are stored. So an erasure causes no difference, even if it happens just now, and
 	// the report contains no personal data.
 	report := compare(inLog, inHistory)
@@ -79,8 +83,8 @@ func Stream(
 }
 
 // compare compares a stream's events in the log with its events in the history.
-func compare(inLog, inHistory []event.Envelope) *Report {
-	report := &Report{Events: len(inLog), Newer: max(0, len(inHistory)-len(inLog)), Differences: []string{}}
+func compare(inLog, inHistory []event.Envelope) *StreamReport {
+	report := &StreamReport{Events: len(inLog), Differences: []string{}}
 	for i := range inLog {
 		logged := &inLog[i]
 		if i >= len(inHistory) {
@@ -93,12 +97,16 @@ func compare(inLog, inHistory []event.Envelope) *Report {
 		}
 	}
 
+	for i := len(inLog); i < len(inHistory); i++ {
+		report.addDifference(inHistory[i].ID(), "the log does not have it")
+	}
+
 	return report
 }
 
 // replay decrypts the events of the log in place, and reports the first event that cannot be replayed. It returns an
 // error if keys are not available.
-func (r *Report) replay(
+func (r *StreamReport) replay(
 	ctx context.Context, cipher personal.Cipher, aggregate *aggregates.Type, inLog []event.Envelope,
 ) error {
 	events := make([]*event.Envelope, len(inLog))
@@ -123,36 +131,36 @@ func (r *Report) replay(
 	return nil
 }
 
-// describeDifferences describes the fields in which the history differs from the log. The history stores times in
-// microseconds.
-func describeDifferences(log, history *event.Envelope) (differences []string) {
-	compareField := func(name string, inLog, inHistory any) {
-		if inLog != inHistory {
-			differences = append(differences, fmt.Sprintf("%s is %v, but %v in the log", name, inHistory, inLog))
+// describeDifferences describes the fields in which a copy of an event differs from the log. The history stores times
+// in microseconds.
+func describeDifferences(log, copied *event.Envelope) (differences []string) {
+	compareField := func(name string, inLog, inCopy any) {
+		if inLog != inCopy {
+			differences = append(differences, fmt.Sprintf("%s is %v, but %v in the log", name, inCopy, inLog))
 		}
 	}
 	formatTime := func(t time.Time) string {
 		return t.UTC().Truncate(time.Microsecond).Format(time.RFC3339Nano)
 	}
-	compareField("the version", log.Version, history.Version)
-	compareField("the type", log.Type, history.Type)
-	compareField("the time", formatTime(log.Time), formatTime(history.Time))
-	compareField("the recorded time", formatTime(log.RecordedTime), formatTime(history.RecordedTime))
-	compareField("the causation ID", log.CausationID, history.CausationID)
-	compareField("the correlation ID", log.CorrelationID, history.CorrelationID)
-	compareField("the trace parent", log.TraceParent, history.TraceParent)
-	compareField("the principal", log.Principal, history.Principal)
-	compareField("the metadata", log.Metadata.String(), history.Metadata.String())
-	compareField("the origin", log.Origin, history.Origin)
-	compareField("the transaction", log.Transaction, history.Transaction)
-	compareField("the variant", log.Variant, history.Variant)
-	compareField("the command's offset", log.CommandOffset, history.CommandOffset)
-	compareField("last of its command", log.LastOfCommand, history.LastOfCommand)
-	compareField("the partition", log.Partition, history.Partition)
-	compareField("the offset", log.Offset, history.Offset)
-	compareField("the content type", log.ContentType, history.ContentType)
-	if !bytes.Equal(log.Data, history.Data) {
-		got, want := textdiff.Excerpts(string(history.Data), string(log.Data))
+	compareField("the version", log.Version, copied.Version)
+	compareField("the type", log.Type, copied.Type)
+	compareField("the time", formatTime(log.Time), formatTime(copied.Time))
+	compareField("the recorded time", formatTime(log.RecordedTime), formatTime(copied.RecordedTime))
+	compareField("the causation ID", log.CausationID, copied.CausationID)
+	compareField("the correlation ID", log.CorrelationID, copied.CorrelationID)
+	compareField("the trace parent", log.TraceParent, copied.TraceParent)
+	compareField("the principal", log.Principal, copied.Principal)
+	compareField("the metadata", log.Metadata.String(), copied.Metadata.String())
+	compareField("the origin", log.Origin, copied.Origin)
+	compareField("the transaction", log.Transaction, copied.Transaction)
+	compareField("the variant", log.Variant, copied.Variant)
+	compareField("the command's offset", log.CommandOffset, copied.CommandOffset)
+	compareField("last of its command", log.LastOfCommand, copied.LastOfCommand)
+	compareField("the partition", log.Partition, copied.Partition)
+	compareField("the offset", log.Offset, copied.Offset)
+	compareField("the content type", log.ContentType, copied.ContentType)
+	if !bytes.Equal(log.Data, copied.Data) {
+		got, want := textdiff.Excerpts(string(copied.Data), string(log.Data))
 		differences = append(differences, fmt.Sprintf("the body differs: it is %q, but %q in the log", got, want))
 	}
 

@@ -1,0 +1,293 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
+	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
+)
+
+// verifyCmd compares the log with everything that is derived from it.
+type verifyCmd struct {
+	subcommand.OpsFlags
+	Only     []string `arg:"" optional:"" name:"only" help:"Verify only these projections, such as orders, or the history of these streams, such as order/o-1. 'cqrsflow projection list' shows the projections."`
+	Backup   string   `placeholder:"DIR" help:"Also compare the backup in this directory with the log."`
+	Previous string   `placeholder:"FILE" help:"Also check the digests in the output of an earlier 'verify --json'."`
+	Heal     bool     `help:"Rebuild the projections that differ, unless the log itself may have changed."`
+}
+
+// verifiedStream is a stream that the arguments name.
+type verifiedStream struct {
+	aggregate *aggregates.Type
+	address   event.Address
+}
+
+// verifier is the state of one run of verifyCmd.
+type verifier struct {
+	*verifyCmd
+	env         *subcommand.Env
+	streams     []verifiedStream
+	projections []pgmodel.Projection
+
+	settings *config.Settings
+	kafka    []kgo.Opt
+	store    *pgstore.Store
+	display  *progress.Display
+	result   verification
+}
+
+func (c *verifyCmd) Run(env *subcommand.Env) error {
+	v := verifier{verifyCmd: c, env: env, display: progress.New(env.Stderr)}
+	if err := v.parseArguments(); err != nil {
+		return err
+	}
+
+	if err := v.connect(); err != nil {
+		return err
+	}
+	defer v.store.Close()
+
+	for _, step := range []func() error{v.verifyLogs, v.verifyStreams, v.verifyProjections} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+
+	v.result.OK = !v.result.isLogInDoubt() && len(v.result.drifted()) == 0 && !v.result.hasDifferentStreams()
+	if err := c.PrintData(env, v.result, v.result.print); err != nil {
+		return err
+	}
+
+	return v.conclude()
+}
+
+// parseArguments selects the streams and the projections.
+func (v *verifier) parseArguments() error {
+	settings, err := v.Settings.Load(v.env, standardDefaults)
+	if err != nil {
+		return err
+	}
+
+	all := v.env.Program.Verifiable(settings)
+	if len(v.Only) == 0 {
+		v.projections = all
+	}
+
+	names := projectionNames(all)
+	for _, name := range v.Only {
+		mirrored, isMirror := strings.CutSuffix(name, pgmodel.MirrorSuffix)
+		switch {
+		case strings.Contains(name, "/"):
+			aggregate, address, err := v.env.Target(name)
+			if err != nil {
+				return err
+			}
+
+			v.streams = append(v.streams, verifiedStream{aggregate, address})
+		case slices.Contains(names, name):
+			v.projections = append(v.projections, all[slices.Index(names, name)])
+		case isMirror && slices.Contains(names, mirrored):
+			return subcommand.UsageErrorf(
+				"%s only mirrors %s: verify the mirrored projection, or run `cqrsflow projection rebuild %s`",
+				name, mirrored, name)
+		default:
+			return subcommand.UsageErrorf("unknown projection %q; there are %s; write a stream as TYPE/ID",
+				name, strings.Join(names, ", "))
+		}
+	}
+
+	return nil
+}
+
+func projectionNames(projections []pgmodel.Projection) (names []string) {
+	for _, projection := range projections {
+		names = append(names, projection.Model.Name())
+	}
+
+	return names
+}
+
+// connect finds the servers, and opens the store.
+func (v *verifier) connect() (err error) {
+	requiredKeys := []string{"kafka.brokers", "postgres.url"}
+	if v.Heal {
+		requiredKeys = append(requiredKeys, "ops.url", "token")
+	}
+
+	if v.settings, err = v.Settings.Find(v.env, "verify", requiredKeys...); err != nil {
+		return err
+	}
+
+	if v.kafka, err = v.settings.Kafka.Options(); err != nil {
+		return err
+	}
+
+	v.store, err = pgstore.Open(v.env.Ctx, deployment.StoreConfig(v.settings, slog.New(slog.DiscardHandler)))
+	return err
+}
+
+// verifyLogs audits the logs, unless only some streams or projections are wanted. A rebuild always needs the audit.
+func (v *verifier) verifyLogs() error {
+	if len(v.Only) > 0 && !v.Heal && v.Backup == "" && v.Previous == "" {
+		return nil
+	}
+
+	client, err := subcommand.Kafka(v.settings)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	steps := v.display.Steps()
+	defer steps.End()
+	program := v.env.Program
+	cfg := audit.Config{
+		Client:      client,
+		Topology:    program.Topology(client, v.settings),
+		Prefix:      v.settings.General.Prefix,
+		Logs:        program.Names(),
+		Projections: projectionNames(program.Verifiable(v.settings)),
+		Store:       v.store,
+		Progress:    func(log string, done, total int64) { steps.Show("log "+log, done, total) },
+	}
+	if v.Previous != "" {
+		if cfg.Previous, err = readDigests(v.Previous); err != nil {
+			return subcommand.UsageError{Err: err}
+		}
+	}
+
+	if v.Backup != "" {
+		system := backupSystem(v.env, v.settings, steps, backup.KeyOptions{})
+		if cfg.Backup, err = backup.OpenEvents(v.env.Ctx, system, v.Backup); err != nil {
+			return fmt.Errorf("--backup: %w", err)
+		}
+	}
+
+	v.result.Logs, err = audit.Run(v.env.Ctx, cfg)
+	return err
+}
+
+// readDigests returns the partitions in the JSON of a verification.
+func readDigests(path string) ([]audit.Partition, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("--previous: %w", err)
+	}
+
+	var previous verification
+	if json.Unmarshal(text, &previous) != nil || previous.Logs == nil || len(previous.Logs.Partitions) == 0 {
+		return nil, fmt.Errorf("--previous: %s has no digests; it must be the output of `cqrsflow verify --json`", path)
+	}
+
+	return previous.Logs.Partitions, nil
+}
+
+func (v *verifier) verifyStreams() error {
+	cipher, release := v.env.Program.OpenCipherIfConfigured(v.settings)
+	defer release()
+	for _, stream := range v.streams {
+		bar := v.display.Bar(stream.address.String(), 0)
+		log := audit.Log{Kafka: v.kafka, Prefix: v.settings.General.Prefix, Cipher: cipher, Progress: bar.Set}
+		report, err := audit.Stream(v.env.Ctx, log, v.store.Pool(), stream.aggregate, stream.address)
+		if err != nil {
+			bar.Abandon()
+			return err
+		}
+
+		bar.Done()
+		v.result.Streams = append(v.result.Streams, streamVerification{stream.address.String(), report})
+	}
+
+	return nil
+}
+
+// verifyProjections compares the projections with the log, one after the other. That needs a log that can be trusted.
+func (v *verifier) verifyProjections() error {
+	if len(v.projections) == 0 || v.result.isLogInDoubt() {
+		return nil
+	}
+
+	cipher, release, err := v.env.Program.OpenCipher(v.settings)
+	if err != nil {
+		return subcommand.UsageError{Err: err}
+	}
+	defer release()
+
+	runnerConfig := runner.Config{
+		Prefix:     v.settings.General.Prefix,
+		Client:     v.kafka,
+		Aggregates: v.env.Program.ByName(),
+		Cipher:     cipher,
+		Logger:     slog.New(slog.DiscardHandler),
+	}
+	for _, projection := range v.projections {
+		name := projection.Model.Name()
+		if logs := v.result.Logs; logs != nil && (name == audit.HistoryName || slices.Contains(logs.Outdated, name)) {
+			continue // the audit has the result
+		}
+
+		bar := v.display.Bar(name, 0)
+		comparison, err := v.store.Verify(v.env.Ctx, projection, runnerConfig, bar.Set)
+		if err != nil {
+			bar.Abandon()
+			return fmt.Errorf("verify %s: %w", name, err)
+		}
+
+		bar.Done()
+		v.result.Projections = append(v.result.Projections, comparison)
+	}
+
+	return nil
+}
+
+// conclude advises the operator, or rebuilds the projections that differ.
+func (v *verifier) conclude() error {
+	advice := v.env.Renaming(v.env.Stderr)
+	drifted := v.result.drifted()
+	switch {
+	case v.result.OK:
+		return nil
+	case v.result.isLogInDoubt():
+		fmt.Fprintln(advice, "The log itself may have lost or changed records, so the read models were not compared. "+
+			"Do not rebuild anything: the history may be the only evidence. See docs/guides/verify.md.")
+	case v.result.Logs == nil || len(drifted) == 0:
+		fmt.Fprintln(advice, "Before you rebuild anything, check the log itself with `cqrsflow verify`.")
+	case v.result.Logs.Counts[audit.InOldHistory] > 0:
+		fmt.Fprintf(advice, "The history still has events that the log has lost. Save what you need: "+
+			"`cqrsflow projection rebuild %s` removes them. See docs/runbook/log-lost.md.\n", strings.Join(drifted, " "))
+	case !v.Heal:
+		fmt.Fprintf(advice, "The log is consistent. `cqrsflow projection rebuild %s` replaces the rows with those "+
+			"from the log.\n", strings.Join(drifted, " "))
+	default:
+		return v.rebuild(drifted)
+	}
+
+	return subcommand.Failed{}
+}
+
+func (v *verifier) rebuild(projections []string) error {
+	heal := rebuildCmd{OpsFlags: v.OpsFlags, Projections: projections}
+	env := *v.env
+	if v.JSON { // The standard output already contains the JSON document.
+		heal.JSON = false
+		env.Stdout = env.Stderr
+	}
+
+	return heal.Run(&env)
+}
