@@ -25,6 +25,6 @@ repeat() { # ID: a repeated command must get the first answer, and change nothin
   do_ publish --json "order/$1" pay --id "pay-$1" | grep -q '"replayed": true' || { say "order $1 was paid a second time"; exit 1; }
 }
 verify() { # IDs: compares all read models with the log, and these orders with it
-  do_ projection verify >/dev/null && do_ topology verify >/dev/null && for id; do do_ stream verify "order/$id" >/dev/null; done
+  do_ verify >/dev/null && do_ topology verify >/dev/null && for id; do do_ verify "order/$id" >/dev/null; done
   say "everything agrees with the log"
 }
