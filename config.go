@@ -87,6 +87,10 @@ type Config struct {
 	// DataDir is the directory for the command processor's local stores and for embedded servers. The default is
 	// "./.cqrsflow".
 	DataDir string `key:"data"`
+	// IgnoreFields lists the fields and enum values of a later release that this release may ignore, such as
+	// "order.v1.Refunded:3" for field 3 of that message. By default, consumers wait at an event with such a field, and
+	// its stream accepts no commands. The list applies to all Apps of the process.
+	IgnoreFields []string `key:"ignore_fields"`
 
 	// Partitions is the number of partitions of each log. A log consists of the five topics of an aggregate type or
 	// boundary. The default is 2. Built-in aggregate types and boundaries without tenants get one partition. The number

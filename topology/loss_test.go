@@ -158,6 +158,7 @@ func TestRecoveries(t *testing.T) {
 		Generation: 1000,
 		Lost:       map[string]int64{orderCommands: 1000},
 		Commands:   &CommandsLoss{Next: 40, Events: 120, Outcomes: 80},
+		Begin:      Beginning{Events: 120, Outcomes: 80},
 	}
 	if diff := cmp.Diff(Recoveries{"order/0": want}, first); diff != "" {
 		t.Fatal(diff)

@@ -43,9 +43,9 @@ func TestAMessageThatIsKnownOnlyInPartIsRefused(t *testing.T) {
 	inOneof := structpb.NewListValue(withField(&structpb.ListValue{}, 77))
 	for unknown, m := range map[string]proto.Message{
 		"field 77 of order.v1.OrderPaid": withField(&orderv1.OrderPaid{}, 77),
-		"field 77 of order.v1.Line": &orderv1.OrderPlaced{Lines: []*orderv1.Line{
+		"field 77 of order.v1.LineItem": &orderv1.OrderPlaced{Lines: []*orderv1.LineItem{
 			{},
-			withField(&orderv1.Line{}, 77),
+			withField(&orderv1.LineItem{}, 77),
 		}},
 		"field 77 of google.protobuf.ListValue": &structpb.Struct{Fields: map[string]*structpb.Value{"key": inOneof}},
 		"value 77 of google.protobuf.Syntax":    &typepb.Type{Syntax: 77},
