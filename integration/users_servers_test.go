@@ -108,9 +108,8 @@ func (g *identitySystem) sendConcurrently(n int, path string, body harness.Objec
 }
 
 // TestUsersOnServers tests the role identity on real servers: a user's whole life cycle, concurrent guesses, outages,
-// and that no secret is stored in plain text.
+// and that no secret is stored in plain text. It pauses the shared servers, so it must not run in parallel.
 func TestUsersOnServers(t *testing.T) {
-	t.Parallel()
 	g := newIdentitySystem(t)
 	w := &userJourney{
 		t:        t,
