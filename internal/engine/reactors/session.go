@@ -57,8 +57,9 @@ func (r *Reactor) runSession(ctx context.Context) error {
 		Assigned: transactions.onAssigned,
 		Revoked:  transactions.assignments.remove,
 
-		Unreadable: target.unreadable(),
-		Repaired:   r.reportRepair,
+		SharedReader: r.cfg.Admin,
+		Unreadable:   target.unreadable(),
+		Repaired:     r.reportRepair,
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", r, err)

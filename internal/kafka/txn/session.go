@@ -51,6 +51,9 @@ type Config struct {
 	// Topics lists all topics to which a session with this ID can write. A Kafka user without rights on the cluster
 	// looks for hanging transactions there. If it is empty, such a user does not end hanging transactions.
 	Topics []string
+	// SharedReader is a client that polls for the results of transactions. The caller closes it. If it is nil, the
+	// session creates a client whose fetches wait for the markers, which is faster.
+	SharedReader *kgo.Client
 	// Unreadable lists the topics that the Kafka user may write but not read. Their records are not read back.
 	// Optional.
 	Unreadable []string
@@ -85,7 +88,7 @@ type Session struct {
 	// records is the memory for the records of the current transaction, and causes has the input of each record.
 	records []*kgo.Record
 	causes  []Input
-	// checker reads transactions back. It has its own client, because its fetches wait for markers.
+	// checker reads transactions back.
 	checker *partitionlog.Checker
 	// polledAs is the membership at the time of the last poll.
 	polledAs membership
@@ -142,14 +145,12 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 
 	// The consumer outlives ctx, so that it can still leave the group during a shutdown.
 	consumerCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
-	reader, err := kafkaclient.New(append(slices.Clip(cfg.Kafka), kgo.WithContext(consumerCtx))...)
-	if err != nil {
+	if err := s.openChecker(consumerCtx); err != nil {
 		kill()
 		s.stopProducers()
 		return nil, fmt.Errorf("%w: create a client for the group %s: %w", event.ErrConfig, cfg.Group, err)
 	}
 
-	s.checker = &partitionlog.Checker{Client: reader, MaxWait: markerWait}
 	consumer, err := kafkaclient.New(slices.Concat(cfg.Kafka, cfg.Consumer, []kgo.Opt{
 		kgo.WithContext(consumerCtx),
 		kgo.ConsumerGroup(cfg.Group),
@@ -166,7 +167,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 	})...)
 	if err != nil {
 		kill()
-		reader.Close()
+		s.closeChecker()
 		s.stopProducers()
 		return nil, fmt.Errorf("%w: create the consumer of the group %s: %w", event.ErrConfig, cfg.Group, err)
 	}
@@ -176,13 +177,30 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 	return s, nil
 }
 
+func (s *Session) openChecker(ctx context.Context) error {
+	if s.cfg.SharedReader != nil {
+		s.checker = &partitionlog.Checker{Client: s.cfg.SharedReader}
+		return nil
+	}
+
+	reader, err := kafkaclient.New(append(slices.Clip(s.cfg.Kafka), kgo.WithContext(ctx))...)
+	s.checker = &partitionlog.Checker{Client: reader, MaxWait: markerWait}
+	return err
+}
+
+func (s *Session) closeChecker() {
+	if s.cfg.SharedReader == nil {
+		s.checker.Client.Close()
+	}
+}
+
 // Consumer returns the session's consumer, for pausing and resuming partitions. Callers must not poll it, seek or
 // commit offsets.
 func (s *Session) Consumer() *kgo.Client { return s.consumer }
 
 // Close revokes all partitions, leaves the group and closes the clients. Its error is that of [Member.Leave].
 func (s *Session) Close() error {
-	defer s.checker.Client.Close()
+	defer s.closeChecker()
 	defer s.killConsumer()
 	s.stopProducers()
 	member := Member{
