@@ -39,7 +39,7 @@ func TestRunbookCommands(t *testing.T) {
 // People copy commands from every page. Their flags and variables exist.
 func TestDocumentedFlags(t *testing.T) {
 	settings := map[string]bool{}
-	for _, ofTests := range []string{"EVENTS", "FULL", "SEED", "PLAN", "SHRINK"} {
+	for _, ofTests := range []string{"EVENTS", "SEED", "PLAN", "SHRINK"} {
 		settings["CQRSFLOW_"+ofTests] = true
 	}
 
