@@ -73,6 +73,8 @@ func (p *Partition) findEnding(ctx context.Context, span partitionlog.Span, maxC
 			case !ok:
 			case isAborted:
 				abortedAt = cmp.Or(abortedAt, rec.Timestamp)
+			case decision.Command < found.decision.Command:
+				// A processor writes in the order of the commands, so another program has copied an earlier record.
 			case decision.Command <= maxCommand:
 				found.last = kafkaclient.CloneRecord(rec)
 				found.decision = decision
