@@ -11,9 +11,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -56,7 +58,12 @@ func (c tearCase) setUp(t *testing.T) (*logtest.Log, reactors.Config, string, fu
 		return log, cfg, topology.TopicsOf("", "customer").Commands, count
 	}
 
-	f := newOutboundFixture(t, nil)
+	// The two partitions of the log can arrive in separate polls. With the stream as the key, each of them would write
+	// to only one partition of the target, and no transaction would have all parts.
+	f := newOutboundFixture(t, func(e *event.Recorded, rec *kgo.Record) error {
+		rec.Key = []byte("invoice of " + e.Stream)
+		return nil
+	})
 	f.createTopic(2, nil)
 	return f.Log, f.cfg, publicTopic, func() map[string]int {
 		counts := map[string]int{}
