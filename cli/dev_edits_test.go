@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
@@ -75,7 +76,7 @@ func (d *hotelDev) awaitSnapshotRound(t *testing.T, log string) {
 	defer client.Close()
 
 	topic := "cqrsflow." + log + ".snapshots"
-	poll.Until(t, "a snapshot round is complete", func() (isComplete bool) {
+	poll.Within(t, time.Minute, "a snapshot round is complete", func() (isComplete bool) {
 		ends, err := kadm.NewClient(client).ListCommittedOffsets(t.Context(), topic)
 		require.NoError(t, err)
 		span := partitionlog.Span{Topic: topic, To: ends[topic][0].Offset}
@@ -252,7 +253,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 		d.expect(t, 0, "consumer resume greet", "greet")
 		d.expect(t, 0, "consumer resume register", "register")
 		d.awaitResponse(t, "/v1/guests", "Name-bea")
-		poll.Until(t, "the subscriber has the new booking", func() bool {
+		poll.Within(t, time.Minute, "the subscriber has the new booking", func() bool {
 			_, isGreeted := d.greeted.Load("bea")
 			return isGreeted
 		})

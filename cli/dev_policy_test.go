@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -47,7 +48,7 @@ func enforcesPolicies(d *running) {
 	login := func(role string) (token, id string) {
 		t.Helper()
 		var in struct{ AccessToken, ID string }
-		poll.Until(t, "the sample "+role+" logs in", func() bool {
+		poll.Within(t, time.Minute, "the sample "+role+" logs in", func() bool {
 			return post("/v1/auth/login", `{"email":"`+role+`@example.com","password":"seven lamps over the quay"}`,
 				"", &in) == 200
 		})

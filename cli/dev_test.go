@@ -425,7 +425,7 @@ func belongsTogether(t *testing.T, d *running) {
 	d.client(0, "publish", "order/o-2", "pay", "--id", "pay-o-2")
 	type related struct{ Aggregate, Stream, Type, CausedBy string }
 	var found struct{ Items []related }
-	poll.Until(t, "the purchase follows from the payment", func() bool {
+	poll.Within(t, time.Minute, "the purchase follows from the payment", func() bool {
 		d.get("/v1/events?correlation=pay-o-2", &found)
 		return len(found.Items) > 1
 	})
@@ -500,7 +500,7 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d = startDev(t, dir)
-	poll.Until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
+	poll.Within(t, time.Minute, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
 	readyz := func(part string) string {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.file().Ops+"/readyz", nil)
 		if err != nil {
@@ -526,10 +526,10 @@ func TestDevRecovers(t *testing.T) {
 
 		return ""
 	}
-	poll.Until(t, "the processor says so", func() bool {
+	poll.Within(t, time.Minute, "the processor says so", func() bool {
 		return strings.Contains(readyz("command"), "cqrsflow recover --lost cqrsflow.order.events/")
 	})
-	poll.Until(t, "the projection says so", func() bool {
+	poll.Within(t, time.Minute, "the projection says so", func() bool {
 		return strings.Contains(readyz("project/orders"), "stop every role and run `cqrsflow recover")
 	})
 	d.client(1, "topology", "verify")
@@ -545,8 +545,10 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d = startDev(t, dir)
-	poll.Until(t, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
-	poll.Until(t, "the processor serves", func() bool { return strings.HasSuffix(readyz("command"), " partitions") })
+	poll.Within(t, time.Minute, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
+	poll.Within(t, time.Minute, "the processor serves", func() bool {
+		return strings.HasSuffix(readyz("command"), " partitions")
+	})
 	d.client(0, "consumer", "pause", "purchases")
 	d.client(0, "consumer", "seek", "purchases", "--to", "end", "--yes")
 	d.client(0, "consumer", "resume", "purchases")
@@ -554,7 +556,7 @@ func TestDevRecovers(t *testing.T) {
 		t.Errorf("publish: %s", out)
 	}
 
-	poll.Until(t, "the projection says what to do", func() bool {
+	poll.Within(t, time.Minute, "the projection says what to do", func() bool {
 		return strings.Contains(readyz("project/orders"), "cqrsflow projection rebuild orders")
 	})
 	var order struct {
@@ -694,7 +696,8 @@ func pipelineShows(t *testing.T, d *running) {
 		return p
 	}
 	kinds, said := map[string]string{}, ""
-	poll.Until(t, "the pipeline shows that everything is done", func() bool { // each consumer has its own pace
+	// Each consumer has its own pace.
+	poll.Within(t, time.Minute, "the pipeline shows that everything is done", func() bool {
 		now, done := status(), true
 		if text := fmt.Sprintf("%+v", now); text != said {
 			said = text

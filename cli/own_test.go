@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
@@ -84,7 +85,7 @@ func TestOwnAggregate(t *testing.T) {
 
 	eventually := func(path, want string) {
 		t.Helper()
-		poll.Until(t, path+" has "+want, func() bool {
+		poll.Within(t, time.Minute, path+" has "+want, func() bool {
 			_, text := send(http.MethodGet, path, "")
 			return strings.Contains(text, want)
 		})

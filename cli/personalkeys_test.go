@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -197,7 +198,7 @@ func (d *hotelDev) request(t *testing.T, path string) (int, string) {
 
 func (d *hotelDev) awaitResponse(t *testing.T, path, want string) {
 	t.Helper()
-	poll.Until(t, path+" contains "+want, func() bool {
+	poll.Within(t, time.Minute, path+" contains "+want, func() bool {
 		_, body := d.request(t, path)
 		return strings.Contains(body, want)
 	})
@@ -205,7 +206,7 @@ func (d *hotelDev) awaitResponse(t *testing.T, path, want string) {
 
 func (d *hotelDev) awaitOutput(t *testing.T, line, want string) {
 	t.Helper()
-	poll.Until(t, line+" prints "+want, func() bool {
+	poll.Within(t, time.Minute, line+" prints "+want, func() bool {
 		_, out := d.run(line)
 		return strings.Contains(out, want)
 	})
@@ -225,7 +226,7 @@ func (d *hotelDev) awaitConsumers(t *testing.T, id string) {
 	d.awaitResponse(t, "/v1/guests/"+id+"/events", name)
 	d.awaitResponse(t, "/v1/guests", name)
 	d.awaitOutput(t, "outbound read arrivals", name)
-	poll.Until(t, "the subscriber has "+name, func() bool {
+	poll.Within(t, time.Minute, "the subscriber has "+name, func() bool {
 		got, _ := d.greeted.Load(id)
 		return got == name
 	})
@@ -343,7 +344,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 		requireUnavailable(t, "ada")
 		d.expect(t, 1, "compare guest", "read the keys of personal data")
 		d.awaitOutput(t, "ready", "their keys cannot be stored")
-		poll.Until(t, "a transaction is aborted", func() bool {
+		poll.Within(t, time.Minute, "a transaction is aborted", func() bool {
 			return strings.Contains(d.stderr.String(), "was aborted")
 		})
 
@@ -446,7 +447,7 @@ func TestLostKeys(t *testing.T) {
 
 	d.upgradeBookings()
 	d.launch()
-	poll.Until(t, "the restore waits", func() bool {
+	poll.Within(t, time.Minute, "the restore waits", func() bool {
 		return strings.Contains(d.stderr.String(), "cannot restore a partition")
 	})
 	d.awaitOutput(t, "ready", "missing-keys.md")

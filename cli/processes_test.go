@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -72,7 +73,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 				"--kafka-brokers", kafka, "--postgres-url", db.URL(), "--data", dir, "--processor-session-timeout",
 				"6s", "--log-format", "json"),
 		}
-		poll.Until(t, "the operations port", func() bool {
+		poll.Within(t, time.Minute, "the operations port", func() bool {
 			if m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(s.stderr.String()); m != nil {
 				s.ops = m[1]
 			}
@@ -93,7 +94,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 
 	first, second := start(), start()
 	both := func() bool { return first.serving() && second.serving() }
-	poll.Until(t, "both processes serve", both)
+	poll.Within(t, time.Minute, "both processes serve", both)
 	if first.ops == second.ops || owner(0) != strconv.Itoa(first.pid) || owner(1) != strconv.Itoa(second.pid) {
 		t.Errorf("the processes %d and %d have the ports %s and %s and the files of %s and %s",
 			first.pid, second.pid, first.ops, second.ops, owner(0), owner(1))
@@ -107,7 +108,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 		}
 
 		// Each purchase passes the processors, a reactor, the processors again and a projection.
-		poll.Until(t, "all purchases are recorded with their customers", func() bool {
+		poll.Within(t, time.Minute, "all purchases are recorded with their customers", func() bool {
 			return recorded(t, db.URL()) == purchases
 		})
 	}
@@ -121,7 +122,7 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 			first.pid, second.pid, owner(0), owner(1))
 	}
 
-	poll.Until(t, "both processes serve again", both)
+	poll.Within(t, time.Minute, "both processes serve again", both)
 	buy("after a kill -9", 1000)
 	// The processes share the stores. There may be spare ones, where an owner was slow to close its own.
 	if stores, err := filepath.Glob(filepath.Join(dir, "stores", "cqrsflow", "order", "?")); err != nil ||

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -56,14 +57,14 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 	})
 	t.Cleanup(stop)
 	addr := ""
-	poll.Until(t, "the operations port", func() bool {
+	poll.Within(t, time.Minute, "the operations port", func() bool {
 		if m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(errs.String()); m != nil {
 			addr = m[1]
 		}
 
 		return addr != ""
 	})
-	poll.Until(t, "ready\n"+errs.String(), func() bool {
+	poll.Within(t, time.Minute, "ready\n"+errs.String(), func() bool {
 		resp, err := http.Get("http://" + addr + "/readyz")
 		if err != nil {
 			return false
@@ -214,7 +215,7 @@ func TestRecover(t *testing.T) {
 	}
 	verified := func(environ []string, stream string) {
 		t.Helper()
-		poll.Until(t, "the history of "+stream+" agrees with the log", func() bool {
+		poll.Within(t, time.Minute, "the history of "+stream+" agrees with the log", func() bool {
 			code, _, _ := runCLI(t, "", environ, "verify", stream)
 			return code == 0
 		})

@@ -210,11 +210,13 @@ func (s *testSystem) servePurchase() string {
 
 	roles.await(`"msg":"started"`)
 	roles.ops = regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(log.String())[1]
-	poll.Until(t, "the roles are ready", roles.serving)
+	poll.Within(t, time.Minute, "the roles are ready", roles.serving)
 
 	s.run(0, "publish", "order/o-1", "place", orderOfOneCD)
 	s.run(0, "publish", "order/o-1", "pay")
-	poll.Until(t, "the customer's row has the purchase", func() bool { return recorded(t, db.URL()) == 1 })
+	poll.Within(t, time.Minute, "the customer's row has the purchase", func() bool {
+		return recorded(t, db.URL()) == 1
+	})
 	return log.String()
 }
 

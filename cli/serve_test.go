@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
@@ -54,7 +55,7 @@ func TestServeWaits(t *testing.T) {
 	})
 	t.Cleanup(stop)
 	opsAddr := ""
-	poll.Until(t, "the operations port", func() bool {
+	poll.Within(t, time.Minute, "the operations port", func() bool {
 		m := regexp.MustCompile(`"ops":"([^"]+)"`).FindStringSubmatch(errs.String())
 		if m != nil {
 			opsAddr = m[1]
@@ -76,7 +77,7 @@ func TestServeWaits(t *testing.T) {
 	}
 	expectReason := func(words ...string) {
 		t.Helper()
-		poll.Until(t, "readiness that reports "+strings.Join(words, ", "), func() bool {
+		poll.Within(t, time.Minute, "readiness that reports "+strings.Join(words, ", "), func() bool {
 			status, r := get("/readyz")
 			for _, w := range words {
 				if status != http.StatusServiceUnavailable || len(r.Parts) == 0 ||
@@ -118,7 +119,10 @@ func TestServeWaits(t *testing.T) {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
 
-	poll.Until(t, "ready", func() bool { status, r := get("/readyz"); return status == http.StatusOK && r.Ready })
+	poll.Within(t, time.Minute, "ready", func() bool {
+		status, r := get("/readyz")
+		return status == http.StatusOK && r.Ready
+	})
 	if !strings.Contains(errs.String(), `"has":3,"configured":2`) {
 		t.Errorf("no warning that the topics have another number of partitions than configured:\n%s", errs)
 	}

@@ -72,22 +72,23 @@ func administersUsers(d *running) {
 		_ = resp.Body.Close()
 		return resp.StatusCode
 	}
-	poll.Until(t, "the user is in the list", shown("ada@example.org active  clerk"))
-	poll.Until(t, "the user logs in", func() bool { return login() == 200 })
+	poll.Within(t, time.Minute, "the user is in the list", shown("ada@example.org active  clerk"))
+	poll.Within(t, time.Minute, "the user logs in", func() bool { return login() == 200 })
 	if out := d.client(0, "user", "list"); !strings.Contains(out, "ada@example.org") ||
 		!strings.Contains(out, "admin@example.com") {
 		t.Errorf("user list: %s", out)
 	}
 
 	d.client(0, "user", "roles", made.ID, "customer", "auditor")
-	poll.Until(t, "the roles are in the list", shown("ada@example.org active  auditor,customer"))
+	poll.Within(t, time.Minute, "the roles are in the list", shown("ada@example.org active  auditor,customer"))
 	d.client(1, "user", "roles", made.ID, "king")
 	d.client(0, "user", "lock", made.ID, "--reason", "reported_stolen")
 	if status := login(); status != 429 {
 		t.Errorf("a locked user logs in: %d", status)
 	}
 
-	poll.Until(t, "the lock is in the list", shown("ada@example.org locked reported_stolen auditor,customer"))
+	poll.Within(t, time.Minute, "the lock is in the list",
+		shown("ada@example.org locked reported_stolen auditor,customer"))
 	d.client(0, "user", "unlock", "Ada@example.org") // users who need help do not know their ID
 	if code, _, errs := runCLI(t, "", nil, "user", "unlock", "nobody@example.org", "--data", dir); code != 1 ||
 		!strings.Contains(errs, "no user with the address nobody@example.org") {

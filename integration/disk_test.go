@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -33,7 +34,9 @@ func newShopOnDisk(t *testing.T) *shopOnDisk {
 func (s *shopOnDisk) place(t *testing.T, id string) {
 	const body = `{"customer": "ada", "lines": [{"sku": "cd", "quantity": 1, "price": {"amount": "100.00", "currency": "USD"}}]}`
 	s.at.Must(t, "publish", "order/"+id, "place", body)
-	poll.Until(t, "the history has the order", func() bool { return s.at.CLI(t, "verify", "order/"+id).Code == 0 })
+	poll.Within(t, time.Minute, "the history has the order", func() bool {
+		return s.at.CLI(t, "verify", "order/"+id).Code == 0
+	})
 }
 
 func (s *shopOnDisk) brokerFile(name string) string {

@@ -89,7 +89,7 @@ func TestKafka21349(t *testing.T) {
 
 	paying.Wait()
 	require.Zero(t, paid.Code, paid.String())
-	poll.Until(t, "the transaction is repaired", func() bool {
+	poll.Within(t, time.Minute, "the transaction is repaired", func() bool {
 		return strings.Contains(process.Stderr.String(), repairMessage)
 	})
 	again := s.CLI(t, "publish", "order/o-1", "pay", "{}", "--wait", "60s")

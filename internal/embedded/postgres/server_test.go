@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -173,7 +174,7 @@ func TestCloseEndsConnections(t *testing.T) {
 		_, err := tx.Exec(context.Background(), "SELECT pg_sleep(600)")
 		result <- err
 	}()
-	poll.Until(t, "the statement runs", func() bool {
+	poll.Within(t, 20*time.Second, "the statement runs", func() bool {
 		return query[bool](t, s.URL(),
 			"SELECT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'busy' AND wait_event = 'PgSleep')")
 	})
@@ -304,7 +305,7 @@ func TestDeathSignal(t *testing.T) {
 	c := startChild(t, dir, nil)
 	pid := postmaster(t, dir)
 	c.kill()
-	poll.Until(t, "the server has ended", func() bool { return !running(pid) })
+	poll.Within(t, 20*time.Second, "the server has ended", func() bool { return !running(pid) })
 
 	socket := socketDir(t, dir)
 	serve(t, dir)

@@ -43,10 +43,16 @@ func Eventually(t testing.TB, timeout time.Duration, description string, check f
 	}
 }
 
-// Until waits until the condition is true, and fails the test after a minute.
+// Until waits until the condition is true, and fails the test after 30 s.
 func Until(t testing.TB, description string, condition func() bool) {
 	t.Helper()
-	Eventually(t, time.Minute, description, func() error {
+	Within(t, 30*time.Second, description, condition)
+}
+
+// Within is like Until, with another timeout.
+func Within(t testing.TB, timeout time.Duration, description string, condition func() bool) {
+	t.Helper()
+	Eventually(t, timeout, description, func() error {
 		if !condition() {
 			return errors.New("the condition is false")
 		}

@@ -164,7 +164,9 @@ func TestASVS_8_3_2_RevokedAdministrators(t *testing.T) {
 func TestForget(t *testing.T) {
 	f, c, id := newLoggedInFixture(t, options{})
 	admin := f.administrator()
-	poll.Until(f.t, "Kafka knows the user", func() bool { return f.kafka.eventTypes(id) == "UserRegistered" })
+	poll.Within(f.t, time.Minute, "Kafka knows the user", func() bool {
+		return f.kafka.eventTypes(id) == "UserRegistered"
+	})
 	f.kafka.setDown(true)
 	admin.post("/v1/users/"+id+"/forget", object{}).expect(503, "unavailable")
 	c.get("/v1/me").expect(401, "unauthenticated")

@@ -119,7 +119,7 @@ func TestASVS_11_4_2_RehashOnLogin(t *testing.T) {
 	}})
 	c.instance = 1
 	c.login(ada, goodPassword).expect(200, "")
-	poll.Until(f.t, "the hash is replaced", func() bool {
+	poll.Within(f.t, time.Minute, "the hash is replaced", func() bool {
 		return strings.Contains(f.user(id).GetCredential(), ",t=3,")
 	})
 	c.login(ada, goodPassword).expect(200, "")
@@ -391,7 +391,7 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 	elsewhere := f.client()
 	elsewhere.login(ada, goodPassword).expect(200, "")
 	var items []any
-	poll.Until(f.t, "both sessions are shown", func() bool {
+	poll.Within(f.t, time.Minute, "both sessions are shown", func() bool {
 		items = c.get("/v1/auth/sessions").expect(200, "").body["items"].([]any)
 		return len(items) == 2
 	})
@@ -416,7 +416,7 @@ func TestASVS_7_5_2_OwnSessions(t *testing.T) {
 		o.login(ada, goodPassword).expect(200, "")
 	}
 
-	poll.Until(f.t, "three sessions are shown", func() bool {
+	poll.Within(f.t, time.Minute, "three sessions are shown", func() bool {
 		return len(c.get("/v1/auth/sessions").expect(200, "").body["items"].([]any)) == 3
 	})
 	c.send("DELETE", "/v1/auth/sessions", nil).expect(204, "")
