@@ -124,7 +124,8 @@ const (
 	nextStepsAfterLoss = `
 Now start the roles. Command processors stop using the old local stores of these partitions and continue with the remaining log.
 Projections that had read further stay stopped, and keep serving the old rows, until you rebuild them
-with ` + "`cqrsflow projection rebuild NAME`" + `. Before that, ` + "`cqrsflow verify`" + ` names the lost events that the history still has.
+with ` + "`cqrsflow projection rebuild NAME`" + `.
+Before that, ` + "`cqrsflow verify`" + ` names the lost events that the history still has.
 Callers must repeat their own commands whose events or outcomes are lost, with the same IDs.
 `
 	nextStepsAfterCopy = `

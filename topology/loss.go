@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // Loss is a topic, or a partition of one, that no longer has records that were read from it.
@@ -73,7 +74,7 @@ func (o *observed) losses(aggregate string, topics Topics) []Loss {
 
 		loss := Loss{Aggregate: aggregate, Topic: name, Recorded: recorded}
 		if found, ok := o.topics[name]; ok {
-			loss.Actual = formatTopicID(found.id)
+			loss.Actual = partitionlog.FormatTopicID(found.id)
 		}
 		if loss.Actual != recorded {
 			losses = append(losses, loss)

@@ -2,7 +2,6 @@ package topology
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -225,6 +224,3 @@ func (t *Topology) loadSettings(ctx context.Context, topics map[string]observedT
 
 	return nil
 }
-
-// formatTopicID formats a topic ID as Kafka's own tools do.
-func formatTopicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }

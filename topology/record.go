@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // RecordKey is the key of the topology record, which contains an aggregate type's partition count and topic IDs as
@@ -49,7 +50,7 @@ func (o *observed) newRecord(aggregate string, topics Topics) *recorded {
 	}
 
 	for _, name := range topics.All() {
-		record.Topics[name] = formatTopicID(o.topics[name].id)
+		record.Topics[name] = partitionlog.FormatTopicID(o.topics[name].id)
 	}
 
 	return record
@@ -89,7 +90,8 @@ func (o *observed) unrecordedProblem(aggregate string, topics Topics) string {
 // matchesRecord reports whether the current topics are the recorded ones.
 func (o *observed) matchesRecord(r *recorded) bool {
 	for name, id := range r.Topics {
-		if found, ok := o.topics[name]; !ok || found.partitions != r.Partitions || formatTopicID(found.id) != id {
+		found, ok := o.topics[name]
+		if !ok || found.partitions != r.Partitions || partitionlog.FormatTopicID(found.id) != id {
 			return false
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -296,8 +297,8 @@ func TestRecreatedTopic(t *testing.T) {
 				{
 					Aggregate: "order",
 					Topic:     topic,
-					Recorded:  formatTopicID(before["order"].TopicIDs[topic]),
-					Actual:    formatTopicID(after["order"].TopicIDs[topic]),
+					Recorded:  partitionlog.FormatTopicID(before["order"].TopicIDs[topic]),
+					Actual:    partitionlog.FormatTopicID(after["order"].TopicIDs[topic]),
 				},
 			}
 			if diff := cmp.Diff(want, losses); diff != "" {

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -16,14 +17,15 @@ const flushSetting = "flush.messages"
 
 // checkFlushing says whether the brokers write everything that a command depends on to disk before they acknowledge it.
 func checkFlushing(ctx context.Context, admin *kadm.Client, prefix string, logs []string, diagnosis *Diagnosis) {
-	topics := []string{"__consumer_offsets", "__transaction_state"}
+	var own []string
 	for _, log := range logs {
-		topics = append(topics, topology.TopicsOf(prefix, log).All()...)
+		own = append(own, topology.TopicsOf(prefix, log).All()...)
 	}
 
 	// DescribeTopicConfigs fails for all topics if one is denied, and the internal topics often are.
+	groups := [][]string{{"__consumer_offsets"}, {"__transaction_state"}, own}
 	values := map[string]string{}
-	for _, group := range [][]string{topics[:1], topics[1:2], topics[2:]} {
+	for _, group := range groups {
 		described, _ := admin.DescribeTopicConfigs(ctx, group...) // the finding names the topics without a value
 		for _, topic := range described {
 			for _, setting := range topic.Configs {
@@ -34,6 +36,7 @@ func checkFlushing(ctx context.Context, admin *kadm.Client, prefix string, logs 
 		}
 	}
 
+	topics := slices.Concat(groups...)
 	diagnosis.Findings = append(diagnosis.Findings, describeFlushing(topics, values))
 }
 

@@ -189,7 +189,9 @@ func truncatePartition(dir string, interrupted *commit) error {
 		}
 
 		end += size
-		if header[batchFlagsOffset]&(transactionalFlag|controlBatchFlag) != transactionalFlag {
+		isTransactional := header[batchFlagsOffset]&transactionalFlag != 0
+		isControl := header[batchFlagsOffset]&controlBatchFlag != 0
+		if isControl || !isTransactional {
 			settledEnd = end
 		}
 	}

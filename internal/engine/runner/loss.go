@@ -32,8 +32,8 @@ func (r *Runner) checkTruncation(ctx context.Context, p Partition, checkpoint Ch
 	read.Add(checkpoint.In(p.Topic, p.Number))
 	truncated, err := topology.TruncatedOffsets(ctx, r.kafka.adm, read)
 	if cut, ok := truncated.Lookup(p.Topic, p.Number); ok {
-		return r.dataLossError(p, fmt.Sprintf("it was cut off at %d, before the checkpoint, %d", cut.At,
-			checkpoint.Next))
+		reason := fmt.Sprintf("it was cut off at %d, before the checkpoint, %d", cut.At, checkpoint.Next)
+		return r.dataLossError(p, reason)
 	}
 
 	return err

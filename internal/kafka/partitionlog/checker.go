@@ -50,10 +50,11 @@ func (c *Checker) TopicID(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 
-	return formatTopicID(topic.TopicID), nil
+	return FormatTopicID(topic.TopicID), nil
 }
 
-func formatTopicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+// FormatTopicID formats a topic ID as Kafka's own tools do.
+func FormatTopicID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // describe returns the metadata of a topic, from the cache if possible.
 func (c *Checker) describe(ctx context.Context, name string) (*kmsg.MetadataResponseTopic, error) {
@@ -140,7 +141,7 @@ func (c *Checker) checkOnce(ctx context.Context, refs []Ref, statuses []Status) 
 		}
 
 		topic, err := c.describe(ctx, ref.Topic)
-		isRecreated := err == nil && ref.TopicID != "" && ref.TopicID != formatTopicID(topic.TopicID)
+		isRecreated := err == nil && ref.TopicID != "" && ref.TopicID != FormatTopicID(topic.TopicID)
 		if isRecreated || errors.Is(err, kerr.UnknownTopicOrPartition) {
 			statuses[i] = Deleted
 			continue

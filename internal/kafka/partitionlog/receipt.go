@@ -25,6 +25,13 @@ type ReceiptTopic struct {
 // size of metadata. A range can also contain records of other producers.
 type Range [3]int64
 
+func (r Range) spanIn(topic string) Span {
+	partition := int32(r[0])
+	first := r[1]
+	count := r[2]
+	return Span{Topic: topic, Partition: partition, From: first, To: first + count}
+}
+
 // ParseReceipt reverses Receipt.Metadata. For any other metadata, it returns the zero value.
 func ParseReceipt(metadata string) Receipt {
 	var receipt Receipt
@@ -63,7 +70,7 @@ type Written struct {
 func (r Receipt) Spans() (all []Written) {
 	for _, topic := range r.Topics {
 		for _, numbers := range topic.Ranges {
-			span := Span{Topic: topic.Name, Partition: int32(numbers[0]), From: numbers[1], To: numbers[1] + numbers[2]}
+			span := numbers.spanIn(topic.Name)
 			all = append(all, Written{Span: span, Last: Ref{
 				Topic:     topic.Name,
 				TopicID:   topic.ID,

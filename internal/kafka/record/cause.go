@@ -10,21 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// headerOf returns the value of a record's first header with a key, or nil.
-func headerOf(rec *kgo.Record, key string) []byte {
-	for i := range rec.Headers {
-		if rec.Headers[i].Key == key {
-			return rec.Headers[i].Value
-		}
-	}
-
-	return nil
-}
-
 // CommandOffsetOf returns the offset of the command whose decision has written an event, an outcome or a dead letter.
 // ok is false for any other record.
 func CommandOffsetOf(rec *kgo.Record) (offset int64, ok bool) {
-	offset, ok = parseDigits(headerOf(rec, hCommandOffset))
+	offset, ok = parseDigits(header(rec, hCommandOffset))
 	return offset, ok && rec.Attrs.IsTransactional()
 }
 
@@ -39,13 +28,13 @@ func WithCommand(rec *kgo.Record, id string, offset int64) *kgo.Record {
 // DescribeCommands names the commands whose decisions have written the records, for a log line or an error.
 func DescribeCommands(records []*kgo.Record) string {
 	return describe(records, func(rec *kgo.Record) string {
-		return fmt.Sprintf("%s (offset %s)", headerOf(rec, hCausationID), headerOf(rec, hCommandOffset))
+		return fmt.Sprintf("%s (offset %s)", header(rec, hCausationID), header(rec, hCommandOffset))
 	})
 }
 
 // DescribeIDs lists the IDs of records, for a log line or an error. A record without an ID is named by its topic.
 func DescribeIDs(records []*kgo.Record) string {
-	return describe(records, func(rec *kgo.Record) string { return cmp.Or(string(headerOf(rec, hID)), rec.Topic) })
+	return describe(records, func(rec *kgo.Record) string { return cmp.Or(string(header(rec, hID)), rec.Topic) })
 }
 
 // describe joins the distinct names of records. It shortens a long list in the middle.

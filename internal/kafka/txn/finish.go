@@ -218,10 +218,7 @@ func (f *finisher) repair(ctx context.Context, member membership, kept offsets, 
 	}
 
 	if !t.open { // Only the offsets are missing.
-		t.receipts = f.receipts
-		for input, receipt := range f.receipts {
-			t.metadata[input] = receipt.Metadata()
-		}
+		t.setReceipts(f.receipts)
 	}
 
 	err = t.commitOffsets(ctx, kept)

@@ -13,24 +13,29 @@ import (
 // createReceipts lists the records that have just been written.
 func (t *Transaction) createReceipts(ctx context.Context) error {
 	s := t.session
-	t.receipts = map[Input]partitionlog.Receipt{}
+	receipts := map[Input]partitionlog.Receipt{}
 	for _, span := range spansOf(s.records, s.causes) {
 		topicID, err := s.checker.TopicID(ctx, span.Topic)
 		if err != nil {
 			return err
 		}
 
-		receipt := t.receipts[span.cause]
+		receipt := receipts[span.cause]
 		receipt.Producer = partitionlog.ProducerOf(s.records[0])
 		receipt.Add(span.Span, topicID)
-		t.receipts[span.cause] = receipt
+		receipts[span.cause] = receipt
 	}
 
-	for input, receipt := range t.receipts {
+	t.setReceipts(receipts)
+	return nil
+}
+
+// setReceipts sets the receipts that are committed with the offsets.
+func (t *Transaction) setReceipts(receipts map[Input]partitionlog.Receipt) {
+	t.receipts = receipts
+	for input, receipt := range receipts {
 		t.metadata[input] = receipt.Metadata()
 	}
-
-	return nil
 }
 
 // causedSpan is a span in which all records of a transaction have the same cause.

@@ -242,8 +242,8 @@ func (t *Transaction) commitWithRecords(ctx context.Context, toCommit offsets) e
 		}
 	}
 
-	if err := t.producer.writeOffsets(ctx,
-		toCommit.transactionalRequest(s.cfg.Group, t.member, t.metadata)); err != nil {
+	req := toCommit.transactionalRequest(s.cfg.Group, t.member, t.metadata)
+	if err := t.producer.writeOffsets(ctx, req); err != nil {
 		return categorize("write the offsets of a transaction", err)
 	}
 

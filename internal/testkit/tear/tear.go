@@ -205,5 +205,11 @@ func (i *Injector) fence(ctx context.Context, id string) error {
 
 		return kerr.ErrorForCode(resp.ErrorCode)
 	}
-	return errors.Join(poll.Try(5*time.Second, raise), poll.Try(5*time.Second, raise))
+	for range 2 {
+		if err := poll.Try(5*time.Second, raise); err != nil {
+			return err
+		}
+	}
+
+	return nil
 }

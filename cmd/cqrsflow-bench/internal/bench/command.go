@@ -32,6 +32,7 @@ type benchCmd struct {
 // Grammar returns the kong grammar of cqrsflow-bench.
 func Grammar(program *app.Program) any {
 	allServers := subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch")
+	searchServers := subcommand.SettingsOf(program.Schema, "General", "elasticsearch", "Postgres")
 	return &benchCmd{
 		Pipeline: benchPipelineCmd{Settings: allServers},
 		YCSB:     benchYCSBCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
@@ -42,8 +43,7 @@ func Grammar(program *app.Program) any {
 		Inbound:  benchInboundCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Personal: benchPersonalCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		States:   benchStatesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		Search: benchSearchCmd{Settings: subcommand.SettingsOf(program.Schema, "General", "elasticsearch",
-			"Postgres")},
+		Search:   benchSearchCmd{Settings: searchServers},
 	}
 }
 

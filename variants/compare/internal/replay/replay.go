@@ -265,8 +265,10 @@ func (r *replay) newTask(rec *recordedCommand, decidedAt time.Time) (built task,
 	body, err := usercode.CatchResult(func() (any, error) {
 		typ := r.cfg.Log.Member(command.Aggregate)
 		body, err := typ.Codec.DecodeCommand(command.Type, contentType, rec.command.Value)
-		if message, ok := body.(proto.Message); ok && codec.UnknownField(message) != "" {
-			return nil, fmt.Errorf("%w %s", wire.ErrUnknownField, codec.UnknownField(message))
+		if message, ok := body.(proto.Message); ok {
+			if field := codec.UnknownField(message); field != "" {
+				return nil, fmt.Errorf("%w %s", wire.ErrUnknownField, field)
+			}
 		}
 
 		return body, err
