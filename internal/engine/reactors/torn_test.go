@@ -125,7 +125,9 @@ func (c tearCase) tear(t *testing.T, log *logtest.Log, cfg reactors.Config, targ
 
 	first := cfg
 	first.Client = append(log.Client(), tear.Dialer(func(frame []byte) error {
-		if key, _ := tear.Header(frame); isDead.Load() && (key == kmsg.AddPartitionsToTxn || key == kmsg.OffsetCommit) {
+		key, _ := tear.Header(frame)
+		isWrite := key == kmsg.AddPartitionsToTxn || key == kmsg.Produce || key == kmsg.OffsetCommit
+		if isDead.Load() && isWrite {
 			return net.ErrClosed
 		}
 

@@ -195,12 +195,16 @@ func (w *worker) advance() {
 
 	w.mu.Lock()
 	status := &w.mu.status
+	hasMoved := w.position.Next > status.Checkpoint.Next
 	status.Checkpoint.Next = max(status.Checkpoint.Next, w.position.Next)
 	status.Foreign += int64(w.foreignCount)
 	next := status.Checkpoint.Next
 	w.mu.Unlock()
 
-	w.markProgress(next)
+	if hasMoved || w.runner.cfg.Once { // With Once, the offset's metadata may have changed.
+		w.markProgress(next)
+	}
+
 	w.consume(w.recordCount)
 	w.consumeRetries(w.retryCount)
 	w.growBatchLimit()

@@ -13,7 +13,8 @@
 //
 // Step 1 is optional with version 2 of the transaction protocol (KIP-890), because each partition leader can register
 // its own partitions. But the coordinator handles one registration at a time, and each leader that it refuses sleeps
-// for 20 ms (add.partitions.to.txn.retry.backoff.ms). For the same reason, steps 2 and 3 do not overlap.
+// for 20 ms (add.partitions.to.txn.retry.backoff.ms). So step 1 is left out only for a single partition, and steps 2
+// and 3 do not overlap.
 //
 // A transactional ID cannot be used again until its markers are written. So the producers take turns. A transaction
 // begins only after the previous one has been committed, but their markers can reach the partitions in any order.

@@ -259,15 +259,6 @@ func (t *Transaction) produceAgain(ctx context.Context, part Part) error {
 	return nil
 }
 
-// stableOffset returns the group's offset in a partition, once no transaction that commits it is pending.
-func (s *Session) stableOffset(ctx context.Context, input Input) (kadm.Offset, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
-	defer cancel()
-	keepWaiting := func(context.Context) error { return nil } // for the markers of the previous transaction
-	admin := kadm.NewClient(s.consumer)
-	return partitionlog.StableOffset(ctx, admin, s.cfg.Group, input.Topic, input.Partition, keepWaiting)
-}
-
 // keptOffsets returns the current membership, and the offsets of those partitions that the session owns and that have
 // not been revoked since the last poll.
 func (s *Session) keptOffsets(all offsets) (membership, offsets) {

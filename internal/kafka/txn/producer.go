@@ -108,8 +108,9 @@ func (p *producer) restart(ctx context.Context) error {
 	return p.start(ctx)
 }
 
-// begin begins a transaction, and registers the partitions of the records with the coordinator.
-func (p *producer) begin(ctx context.Context, records []*kgo.Record) (err error) {
+// begin begins a transaction, and registers the partitions of the records with the coordinator. With version 2 of the
+// protocol, it leaves a single partition to its leader, which saves a request.
+func (p *producer) begin(ctx context.Context, records []*kgo.Record, isVersion2 bool) (err error) {
 	if err := p.client.BeginTransaction(); err != nil {
 		return err
 	}
@@ -120,6 +121,10 @@ func (p *producer) begin(ctx context.Context, records []*kgo.Record) (err error)
 	}
 
 	topics := partitionsOf(records)
+	if isVersion2 && len(topics) == 1 && len(topics[0].Partitions) == 1 {
+		return nil
+	}
+
 	return retryWhileBusy(ctx, func() error { return p.registerPartitions(ctx, topics) })
 }
 

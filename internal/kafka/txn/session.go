@@ -90,6 +90,8 @@ type Session struct {
 	causes  []Input
 	// checker reads transactions back.
 	checker *partitionlog.Checker
+	// coordinator is the last known coordinator of the group, or nil.
+	coordinator *kgo.Broker
 	// polledAs is the membership at the time of the last poll.
 	polledAs membership
 

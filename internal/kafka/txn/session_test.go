@@ -327,6 +327,29 @@ func TestRebalancePreventsTheCommit(t *testing.T) {
 	f.expect("a")
 }
 
+func TestSinglePartitionIsRegisteredByItsLeader(t *testing.T) {
+	f := newFixture(t)
+	s := f.open("s", alert)
+	f.process(s, "a")
+	f.process(s, "b")
+	f.send("c")
+	f.must(s.Poll(f.ctx, 1).Err())
+	f.recordRequests()
+
+	tx, err := s.Begin(f.ctx)
+	f.must(err)
+	tx.Produce(Input{Topic: "in"}, &kgo.Record{Topic: "out", Value: []byte("c")})
+	f.must(tx.Flush(f.ctx))
+	f.must(tx.Commit(f.ctx))
+
+	want := []string{"Produce s.0", "TxnOffsetCommit s.0", "EndTxn s.0"}
+	if got := f.takeRequests(); !slices.Equal(got, want) {
+		t.Errorf("the requests are %q, want %q", got, want)
+	}
+
+	f.expect("a", "b", "c")
+}
+
 // After a request without a response, its ID gets a new epoch before either ID begins another transaction.
 func TestUnansweredRequestRaisesTheEpoch(t *testing.T) {
 	keys := []kmsg.Key{

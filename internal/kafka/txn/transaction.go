@@ -100,7 +100,7 @@ func (t *Transaction) Flush(ctx context.Context) error {
 	defer cancel()
 	t.open = true
 	s.turn = (s.turn + 1) % len(s.producers)
-	if err := t.producer.begin(ctx, s.records); err != nil {
+	if err := t.producer.begin(ctx, s.records, s.epochPerTransaction); err != nil {
 		return categorize("register the partitions of a transaction", err)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -65,10 +66,10 @@ func split(frame []byte) (key kmsg.Key, version int16, clientID string, rest kbi
 	return key, version, clientID, rest
 }
 
-// parse returns a request that begins or ends a transaction, and otherwise nil.
+// parse returns a request that can begin or end a transaction, and otherwise nil.
 func parse(frame []byte) kmsg.Request {
 	key, version, _, rest := split(frame)
-	if key != kmsg.AddPartitionsToTxn && key != kmsg.EndTxn {
+	if !slices.Contains([]kmsg.Key{kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.Produce, kmsg.EndTxn}, key) {
 		return nil
 	}
 

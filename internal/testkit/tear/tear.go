@@ -110,6 +110,14 @@ func (i *Injector) Observe(frame []byte) {
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		i.registered[req.TransactionalID] = partitions
+	case *kmsg.InitProducerIDRequest: // aborts the open transaction
+		if req.TransactionalID != nil {
+			i.mu.Lock()
+			defer i.mu.Unlock()
+			delete(i.registered, *req.TransactionalID)
+		}
+	case *kmsg.ProduceRequest:
+		i.registerImplicitly(req)
 	case *kmsg.EndTxnRequest:
 		if plan, partitions, ok := i.take(req); ok {
 			plan.done <- i.apply(plan.Plan, req, partitions)
@@ -117,6 +125,33 @@ func (i *Injector) Observe(frame []byte) {
 			copy(frame[len(frame)-len(body):], body)
 		}
 	}
+}
+
+// registerImplicitly records the partition of a transaction that its leader registers.
+func (i *Injector) registerImplicitly(req *kmsg.ProduceRequest) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if req.TransactionID == nil || i.registered[*req.TransactionID] != nil || len(i.queue) == 0 {
+		return
+	}
+
+	topic := req.Topics[0]
+	if topic.Topic == "" { // Newer versions of the request have only the ID.
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		lookup := kmsg.NewPtrMetadataRequest()
+		lookup.Topics = []kmsg.MetadataRequestTopic{{TopicID: topic.TopicID}}
+		resp, err := lookup.RequestWith(ctx, i.admin)
+		if err != nil || resp.Topics[0].Topic == nil {
+			return // The plan waits for another transaction.
+		}
+
+		topic.Topic = *resp.Topics[0].Topic
+	}
+
+	var partitions kadm.TopicsSet
+	partitions.Add(topic.Topic, topic.Partitions[0].Partition)
+	i.registered[*req.TransactionID] = partitions
 }
 
 // take removes the next plan if it matches the transaction that a request ends.
