@@ -114,7 +114,7 @@ func TestUsage(t *testing.T) {
 			code: 2,
 			err:  `the argument after "dead-letters retry orders" is empty`,
 		},
-		"verify a mirror": {args: []string{"verify", "orders_search"}, code: 2, err: "mirrors orders"},
+		"verify an unknown index": {args: []string{"verify", "order_search"}, code: 2, err: "orders_search"},
 		"bad value": {
 			args: []string{"topology", "plan", "--partitions", "0"},
 			code: 2,

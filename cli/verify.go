@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -26,7 +27,7 @@ import (
 // verifyCmd compares the log with everything that is derived from it.
 type verifyCmd struct {
 	subcommand.OpsFlags
-	Only     []string `arg:"" optional:"" name:"only" help:"Verify only these projections, such as orders, or the history of these streams, such as order/o-1. 'cqrsflow projection list' shows the projections."`
+	Only     []string `arg:"" optional:"" name:"only" help:"Verify only these projections or search indexes, such as orders, or the history of these streams, such as order/o-1. 'cqrsflow projection list' shows the projections."`
 	Backup   string   `placeholder:"DIR" help:"Also compare the backup in this directory with the log."`
 	Previous string   `placeholder:"FILE" help:"Also check the digests in the output of an earlier 'verify --json'."`
 	Heal     bool     `help:"Rebuild the projections that differ, unless the log itself may have changed."`
@@ -44,6 +45,8 @@ type verifier struct {
 	env         *subcommand.Env
 	streams     []verifiedStream
 	projections []pgmodel.Projection
+	// indexes contains the names of the selected search indexes.
+	indexes []string
 
 	settings *config.Settings
 	kafka    []kgo.Opt
@@ -63,7 +66,7 @@ func (c *verifyCmd) Run(env *subcommand.Env) error {
 	}
 	defer v.store.Close()
 
-	for _, step := range []func() error{v.verifyLogs, v.verifyStreams, v.verifyProjections} {
+	for _, step := range []func() error{v.verifyLogs, v.verifyStreams, v.verifyProjections, v.verifyIndexes} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -85,13 +88,20 @@ func (v *verifier) parseArguments() error {
 	}
 
 	all := v.env.Program.Verifiable(settings)
+	var indexes []string
+	for _, consumer := range v.env.Program.Consumers(settings) {
+		if consumer.IsIndex() {
+			indexes = append(indexes, consumer.Model.Name())
+		}
+	}
+
 	if len(v.Only) == 0 {
 		v.projections = all
+		v.indexes = indexes
 	}
 
 	names := projectionNames(all)
 	for _, name := range v.Only {
-		mirrored, isMirror := strings.CutSuffix(name, pgmodel.MirrorSuffix)
 		switch {
 		case strings.Contains(name, "/"):
 			aggregate, address, err := v.env.Target(name)
@@ -102,13 +112,11 @@ func (v *verifier) parseArguments() error {
 			v.streams = append(v.streams, verifiedStream{aggregate, address})
 		case slices.Contains(names, name):
 			v.projections = append(v.projections, all[slices.Index(names, name)])
-		case isMirror && slices.Contains(names, mirrored):
-			return subcommand.UsageErrorf(
-				"%s only mirrors %s: verify the mirrored projection, or run `cqrsflow projection rebuild %s`",
-				name, mirrored, name)
+		case slices.Contains(indexes, name):
+			v.indexes = append(v.indexes, name)
 		default:
 			return subcommand.UsageErrorf("unknown projection %q; there are %s; write a stream as TYPE/ID",
-				name, strings.Join(names, ", "))
+				name, strings.Join(slices.Concat(names, indexes), ", "))
 		}
 	}
 
@@ -244,6 +252,42 @@ func (v *verifier) verifyProjections() error {
 
 		bar := v.display.Bar(name, 0)
 		comparison, err := v.store.Verify(v.env.Ctx, projection, runnerConfig, bar.Set)
+		if err != nil {
+			bar.Abandon()
+			return fmt.Errorf("verify %s: %w", name, err)
+		}
+
+		bar.Done()
+		v.result.Projections = append(v.result.Projections, comparison)
+	}
+
+	return nil
+}
+
+// verifyIndexes compares the search indexes with the lists.
+func (v *verifier) verifyIndexes() error {
+	if v.result.isLogInDoubt() {
+		return nil
+	}
+
+	stored, err := v.store.OtherVersions(v.env.Ctx, nil)
+	if err != nil {
+		return err
+	}
+
+	for _, consumer := range v.env.Program.Consumers(v.settings) {
+		name := consumer.Model.Name()
+		isNamed := slices.Contains(v.Only, name)
+		exists := slices.ContainsFunc(stored, func(version pgstore.StoredVersion) bool { return version.Consumer == name })
+		if !slices.Contains(v.indexes, name) || (!exists && !isNamed) {
+			continue
+		}
+
+		bar := v.display.Bar(name, 0)
+		comparison, err := consumer.Verify(v.env.Ctx, v.store, bar.Set)
+		if isNamed && comparison.Skipped != "" {
+			err = errors.New(comparison.Skipped)
+		}
 		if err != nil {
 			bar.Abandon()
 			return fmt.Errorf("verify %s: %w", name, err)

@@ -116,6 +116,11 @@ func printAudit(w io.Writer, report *audit.Report) {
 func printComparisons(w io.Writer, comparisons []pgstore.Comparison) {
 	fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT\tROWS THAT READERS SEE")
 	for _, c := range comparisons {
+		if c.Skipped != "" {
+			fmt.Fprintf(w, "%s\t-\t-\tNOT COMPARED: %s\n", c.Projection, c.Skipped)
+			continue
+		}
+
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\n", c.Projection, c.Rows, c.Drift, c.Seen)
 	}
 

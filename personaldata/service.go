@@ -18,7 +18,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -38,8 +37,8 @@ var errNoMarks = fmt.Errorf("%w: no aggregate has a field with the option (cqrsf
 	"docs/guides/personal-data.md", event.ErrConfig)
 
 // consumers implements app.Feature.Consumers.
-func consumers(served []*aggregates.Type, _ []*listing.List, settings *config.Settings) []app.Consumer {
-	projection := erasure.Projection(namesOf(settings), served)
+func consumers(p *app.Program, settings *config.Settings) []app.Consumer {
+	projection := erasure.Projection(namesOf(settings), p.Open())
 	return []app.Consumer{{
 		Projection:   projection,
 		Kind:         contract.Projection,

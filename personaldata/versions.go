@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -112,7 +113,27 @@ func findVersionRemainders(ctx context.Context, p *app.Process, logs []string) (
 		}
 	}
 
-	return remainders, nil
+	return append(remainders, abandonedIndexRemainders(ctx, p)...), nil
+}
+
+// abandonedIndexRemainders returns the search indexes that no erasure reaches, because PostgreSQL does not know them.
+func abandonedIndexRemainders(ctx context.Context, p *app.Process) []Remainder {
+	if p.Searcher == nil {
+		return nil
+	}
+
+	const description = "Indexes that a lost database or a removed consumer has left in Elasticsearch keep the data " +
+		"until you delete them: "
+	names, err := p.Searcher.Abandoned(ctx)
+	switch {
+	case err != nil:
+		const advice = "`cqrsflow doctor` lists them once Elasticsearch is available."
+		return []Remainder{{Place: placeSearchFiles, Description: description + advice}}
+	case len(names) > 0:
+		return []Remainder{{Place: placeSearchFiles, Description: description + strings.Join(names, ", ") + "."}}
+	default:
+		return nil
+	}
 }
 
 // versionRemainder returns the remainder in a version of a read model, or false if the version follows erasures and
@@ -153,7 +174,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 			Place: placeSearchFiles,
 			Description: fmt.Sprintf("The search index %s loses the data when it has caught up (`cqrsflow projection "+
 				"list`), but Elasticsearch keeps replaced documents in its files until it merges them. To remove "+
-				"them, rebuild the index and drop the retired version.", name),
+				"them, rebuild the index and drop the retired version. Its snapshots keep them, too.", name),
 		}, true
 	}
 

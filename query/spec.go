@@ -58,7 +58,8 @@ type Spec[T any] struct {
 // Request is the input of a custom query.
 type Request struct {
 	// Tx is a read-only transaction. All of its statements see the same snapshot of the read models. The views of the
-	// read models come first in the search path, so their names need no schema.
+	// read models come first in the search path, so their names need no schema. Tx is nil if Spec.Model is an
+	// elasticsearch.Index.
 	Tx pgx.Tx
 	// Tenant is the caller's tenant, if the application has tenants. In Tx, the views contain only this tenant's rows.
 	Tenant string

@@ -20,7 +20,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
@@ -62,7 +61,7 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Check:  checkSettings,
 		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
-		Consumers: func(_ []*aggregates.Type, _ []*listing.List, s *config.Settings) []app.Consumer {
+		Consumers: func(_ *app.Program, s *config.Settings) []app.Consumer {
 			return []app.Consumer{
 				{
 					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),

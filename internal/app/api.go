@@ -18,7 +18,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/query"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -135,15 +134,6 @@ func (p *Process) queryConfig() (api.Config, error) {
 		cfg.Lists = append(cfg.Lists, apiList)
 	}
 
-	for _, custom := range p.Program.Queries {
-		cfg.CustomQueries = append(cfg.CustomQueries, queryservice.CustomQuery{
-			Operation: custom.Operation,
-			Reads:     custom.Reads,
-			Action:    custom.Action,
-			Handle:    func(ctx context.Context, r *query.Request) (any, error) { return custom.Run(ctx, pool, r) },
-		})
-	}
-
 	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{
 		Pool:   pool,
 		Direct: p.Settings.Postgres.Direct(),
@@ -155,6 +145,7 @@ func (p *Process) queryConfig() (api.Config, error) {
 
 	p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
 	cfg.ReadPostgres(pool, waiter, p.Cipher)
+	p.addCustomQueries(&cfg, waiter)
 	return cfg, nil
 }
 

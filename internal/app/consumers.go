@@ -1,6 +1,7 @@
 package app
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -30,6 +31,8 @@ type Consumer struct {
 	// Sink returns the store that receives the events. It is nil if the events go only into the tables of the Model.
 	// The parameter versions is the consumer's state in PostgreSQL. Sink may change runnerConfig.
 	Sink func(p *Process, versions *pgstore.Versions, runnerConfig *runner.Config) rebuild.Store
+	// Verify compares a search index with its lists. It is nil for other consumers.
+	Verify func(ctx context.Context, store *pgstore.Store, progress func(done, total int64)) (pgstore.Comparison, error)
 }
 
 // IsIndex reports whether the consumer keeps its documents outside of PostgreSQL.
@@ -45,7 +48,7 @@ func (p *Program) Consumers(settings *config.Settings) []Consumer {
 func (p *Program) consumersKeepingErasures(settings *config.Settings, personalStores []string) (all []Consumer) {
 	for _, feature := range p.Features {
 		if feature.Consumers != nil {
-			all = append(all, feature.Consumers(p.Open(), p.Lists, settings)...)
+			all = append(all, feature.Consumers(p, settings)...)
 		}
 	}
 

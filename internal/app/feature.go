@@ -7,9 +7,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -34,9 +31,8 @@ type Feature struct {
 	Check func(s *config.Settings, local bool) error
 	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
 	Aggregates, Closed []*aggregates.Type
-	// Consumers returns the feature's consumers of the log. The parameter served contains the aggregate types that the
-	// HTTP API serves.
-	Consumers func(served []*aggregates.Type, lists []*listing.List, s *config.Settings) []Consumer
+	// Consumers returns the feature's consumers of the log.
+	Consumers func(*Program, *config.Settings) []Consumer
 	// Effects returns the feature's consumers of events that cannot be rebuilt.
 	Effects func(*Program) []contract.Effects
 	// Describe returns the feature's other consumers, such as those of foreign topics.
@@ -75,12 +71,6 @@ type Feature struct {
 	// and sets the broker's address in the settings. OfflinePostgres does the same for PostgreSQL. Call it only after
 	// Offline has started a broker, which proves that the process is not running.
 	Offline, OfflinePostgres func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
-}
-
-// Searcher is a search index.
-type Searcher interface {
-	// Search returns a list that reads from rows, but uses the index for full-text search.
-	Search(rows *readstore.States) queryservice.States
 }
 
 // Command is a subcommand of the command line.

@@ -27,7 +27,7 @@ func Vocabulary(set *program.Set) (*policy.Vocabulary, error) {
 	// Custom projections do not belong to a single aggregate, so policies name them separately. Their relations are
 	// those that their queries apply.
 	var models []policy.ReadModel
-	for _, p := range set.Projections {
+	for _, p := range slices.Concat(set.Projections, set.Indexes) {
 		var relations []string
 		for _, query := range set.Queries {
 			if query.Model == p.Model.Name() {

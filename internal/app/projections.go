@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
@@ -10,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -131,8 +133,13 @@ func (p *Process) startProjections(context.Context) error {
 			// the end of the log. The process is therefore not ready until the subscriber has opened its partitions.
 			// Otherwise the subscriber would miss the events of the first commands.
 			running.Optional = driver.Opened
-		case contract.Index: // PostgreSQL can search in the meantime.
-			running.Ready = nil
+		case contract.Index:
+			// The application works without an index. But the previous release must keep updating a custom index until
+			// this release has built its own version. For a built-in index, PostgreSQL searches in the meantime.
+			running.Optional = driver.OwnsActiveVersion
+			if strings.HasSuffix(stored.Name(), pgmodel.MirrorSuffix) {
+				running.Ready = nil
+			}
 		}
 
 		p.RunConsumer(running)

@@ -20,7 +20,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
@@ -38,8 +37,8 @@ func Part() cqrsflow.Part {
 	return app.FeaturePart(app.Feature{
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
-		Consumers: func(open []*aggregates.Type, _ []*listing.List, _ *config.Settings) []app.Consumer {
-			return []app.Consumer{{Projection: projection(open), Kind: contract.Projection}}
+		Consumers: func(p *app.Program, _ *config.Settings) []app.Consumer {
+			return []app.Consumer{{Projection: projection(p.Open()), Kind: contract.Projection}}
 		},
 		Routes: routes,
 		Commands: func(*app.Program) []app.Command {

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
@@ -115,7 +113,7 @@ func removedKind(version pgstore.StoredVersion) contract.Kind {
 	switch {
 	case version.IsSubscriber:
 		return contract.Subscriber
-	case strings.HasSuffix(version.Consumer, pgmodel.MirrorSuffix):
+	case version.IsMirror:
 		return contract.Index
 	}
 

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -44,6 +45,8 @@ type Part struct {
 	Prepare    *preparer.Func
 	Route      *routeapi.Route
 	Worker     *Worker
+	// Indexes contains a function for each custom search index, which connects the index to the program's lists.
+	Indexes []func([]*listing.List) (pgmodel.Projection, error)
 	// Removed contains the names of parts that earlier releases had.
 	Removed []string
 	// Tenants turns on multi-tenancy for all aggregate types, except those that are declared with decider.Shared.

@@ -37,6 +37,8 @@ type Set struct {
 	Lists []*listing.List
 	// Projections are the PostgreSQL projections other than Lists.
 	Projections []pgmodel.Projection
+	// Indexes are the custom search indexes.
+	Indexes []pgmodel.Projection
 	// Reactors also contains the outbound topics.
 	Reactors    []Reactor
 	Subscribers []Subscriber
@@ -83,11 +85,20 @@ type Query struct {
 	Action string
 }
 
-// Models returns all read models, including those of lists, with the aggregate types that they read.
-func (s *Set) Models() []readstore.Model {
+// Models returns the read models in PostgreSQL, including those of lists, with the aggregate types that they read.
+func (s *Set) Models() []readstore.Model { return s.modelsOf(s.ReadModels()) }
+
+// IndexModels is like Models, but returns the custom search indexes.
+func (s *Set) IndexModels() []readstore.Model { return s.modelsOf(s.Indexes) }
+
+func (s *Set) modelsOf(projections []pgmodel.Projection) []readstore.Model {
 	var out []readstore.Model
-	for _, p := range s.ReadModels() {
+	for _, p := range projections {
 		m := readstore.Model{Name: p.Model.Name(), Tenanted: s.hasTenants(p.Aggregates)}
+		if _, isIndex := p.Model.(pgmodel.Mirror); isIndex {
+			m.Mirrors = m.Name
+		}
+
 		for _, name := range p.Aggregates {
 			m.Aggregates = append(m.Aggregates, aggregates.LogOf(s.Logs, name).Name)
 		}

@@ -48,7 +48,7 @@ func (r *resolver) addQuery(part Part) error {
 	}
 
 	var modelNames []string
-	for _, model := range r.set.Models() {
+	for _, model := range slices.Concat(r.set.Models(), r.set.IndexModels()) {
 		if model.Name == resolved.Model {
 			resolved.Reads = model
 			resolved.Action = model.Name + ".read"
@@ -60,6 +60,11 @@ func (r *resolver) addQuery(part Part) error {
 	if resolved.Reads.Name == "" {
 		return configErrorf("the query %s reads the read model %q, which this program does not add; it adds %s",
 			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
+	}
+
+	if resolved.Reads.Mirrors != "" && len(resolved.RelationNames()) > 0 {
+		return configErrorf("the query %s reads a search index, so it cannot have Owned or Relations: an index lags "+
+			"behind the relations", resolved.Path)
 	}
 
 	if err := checkPublicQuery(resolved); err != nil {

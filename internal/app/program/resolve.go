@@ -71,7 +71,7 @@ func resolve(builtins Builtins, types []*aggregates.Type, parts []Part) (Set, er
 
 	// The order matters: queries refer to read models, and routes must not use the paths of queries.
 	steps := []func(Part) error{
-		r.addList, r.addProjection, r.addReactor, r.addOutbound, r.addSubscriber,
+		r.addList, r.addProjection, r.addIndexes, r.addReactor, r.addOutbound, r.addSubscriber,
 		r.addQuery, r.addComposite, r.addRoute, r.addWorker, r.addPrepare,
 	}
 	for _, step := range steps {
@@ -279,10 +279,8 @@ func (r *resolver) addProjection(part Part) error {
 		}
 	}
 
-	for _, t := range r.set.Types { // policies refer to both read models and plurals by name
-		if t.Plural == name {
-			return configErrorf("the read model %q needs another name: it is the plural of %s", name, t.Name)
-		}
+	if err := r.checkNoPlural(name); err != nil {
+		return err
 	}
 
 	if r.set.hasTenants(resolved.Aggregates) {
@@ -291,6 +289,38 @@ func (r *resolver) addProjection(part Part) error {
 
 	r.set.Projections = append(r.set.Projections, resolved)
 	return r.reserveModel("this program", resolved.Model)
+}
+
+// checkNoPlural checks the name of a read model. Policies refer to both read models and plurals by name.
+func (r *resolver) checkNoPlural(name string) error {
+	for _, t := range r.set.Types {
+		if t.Plural == name {
+			return configErrorf("the read model %q needs another name: it is the plural of %s", name, t.Name)
+		}
+	}
+
+	return nil
+}
+
+// addIndexes checks and adds the part's custom search indexes.
+func (r *resolver) addIndexes(part Part) error {
+	for _, connect := range part.Indexes {
+		index, err := connect(r.set.Lists)
+		if err != nil {
+			return err
+		}
+
+		if err := r.checkNoPlural(index.Model.Name()); err != nil {
+			return err
+		}
+		if err := r.reserveModel("this program", index.Model); err != nil {
+			return err
+		}
+
+		r.set.Indexes = append(r.set.Indexes, index)
+	}
+
+	return nil
 }
 
 // addSubscriber checks and adds the part's subscriber, if there is one.

@@ -134,8 +134,16 @@ type Retained interface {
 	Inherit(ctx context.Context, tx pgx.Tx, previousSchema string) error
 }
 
-// MirrorSuffix ends the name of a read model that mirrors the rows of another read model: orders_search mirrors orders.
-// When a new version of the source becomes active, a new version of the mirror is requested.
+// Mirror is a ReadModel that is built from the rows of other read models, as a search index is. When another version of
+// a source becomes active, a new version of the mirror is requested. The mirror's schema version must be a sum that
+// contains the schema version of each source once.
+type Mirror interface {
+	ReadModel
+	// Sources returns the names of these read models.
+	Sources() []string
+}
+
+// MirrorSuffix ends the name of a list's built-in search index: orders_search mirrors orders.
 const MirrorSuffix = "_search"
 
 // identifier matches the valid names of read models, views and tables.

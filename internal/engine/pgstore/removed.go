@@ -19,6 +19,8 @@ type StoredVersion struct {
 	Withdrawn bool
 	// IsSubscriber reports whether the version has no tables of its own.
 	IsSubscriber bool
+	// IsMirror reports whether the version belongs to a pgmodel.Mirror.
+	IsMirror bool
 }
 
 // OtherVersions returns the versions of all projections whose names are not in known, ordered by name and number.
@@ -26,7 +28,8 @@ func (s *Store) OtherVersions(ctx context.Context, known []string) ([]StoredVers
 	rows, _ := s.pool.Query(ctx,
 		`SELECT consumer, version, state, withdrawn, NOT EXISTS (
 				SELECT FROM pg_tables WHERE schemaname = format('%s_v%s', $2::text || consumer, version)
-					AND tablename <> 'migrations')
+					AND tablename <> 'migrations'),
+			sources <> '{}'
 		FROM {meta}.versions JOIN {meta}.consumers USING (consumer)
 		WHERE consumer <> ALL($1) ORDER BY 1, 2`, append([]string{}, known...), s.Of(""))
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[StoredVersion])

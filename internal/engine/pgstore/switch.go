@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -150,62 +149,11 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersi
 		}
 	}
 
-	if err := v.renewMirror(ctx, tx, oldVersion, newVersion); err != nil {
+	if err := v.renewMirrors(ctx, tx, oldVersion, newVersion); err != nil {
 		return err
 	}
 
 	return v.store.createViewsWithRetry(ctx, tx, v.model, newVersion)
-}
-
-// renewMirror requests a new version of this read model's mirror, if it has one. A mirror is a read model that copies
-// the rows of another read model, as the search index of a list does (see pgmodel.MirrorSuffix).
-//
-// A mirror version that is already being built is kept if it was requested after newVersion. Such a mirror version has
-// waited for newVersion, so it contains no outdated rows.
-func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, oldVersion, newVersion int) error {
-	mirror := v.model.Name() + pgmodel.MirrorSuffix
-
-	// The mirror's schema version changes by the same amount as that of the mirrored read model. In the query, m is the
-	// mirror's active version, o is the old version, and n is the new version.
-	var schemaVersion int
-	err := tx.QueryRow(ctx,
-		v.store.SQL(`SELECT m.schema_version - o.schema_version + n.schema_version FROM {meta}.consumers p
-		JOIN {meta}.versions m ON m.consumer = p.consumer AND m.version = p.active_version
-		JOIN {meta}.versions o ON o.consumer = $2 AND o.version = $3
-		JOIN {meta}.versions n ON n.consumer = $2 AND n.version = $4
-		WHERE p.consumer = $1 FOR UPDATE OF p`), mirror, v.model.Name(), oldVersion, newVersion).Scan(&schemaVersion)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-
-	type mirrorVersion struct {
-		Version int
-		Waited  bool // whether it is being built, and was requested after newVersion
-	}
-	rows, _ := tx.Query(ctx,
-		v.store.SQL(`SELECT m.version, m.state = 'building' AND m.began_at >= n.began_at
-		FROM {meta}.versions m, {meta}.versions n
-		WHERE m.consumer = $1 AND m.state IN ('building', 'retired') AND n.consumer = $2 AND n.version = $3`),
-		mirror, v.model.Name(), newVersion)
-	others, err := pgx.CollectRows(rows, pgx.RowToStructByPos[mirrorVersion])
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(others, func(m mirrorVersion) bool { return m.Waited }) {
-		return nil
-	}
-
-	for _, other := range others {
-		if err := v.store.drop(ctx, tx, mirror, other.Version); err != nil {
-			return err
-		}
-	}
-
-	_, err = v.store.insertVersion(ctx, tx, mirror, schemaVersion, rebuild.Building)
-	return err
 }
 
 // A switch waits up to viewAttempts times, each for viewTimeout, for queries that have locked a view. A query that uses

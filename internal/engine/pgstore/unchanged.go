@@ -55,6 +55,11 @@ func (s catalog) checkUnchanged(ctx context.Context, conn *pgx.Conn, model pgmod
 			continue
 		}
 
+		if _, isIndex := model.(pgmodel.Mirror); isIndex && !strings.HasSuffix(model.Name(), pgmodel.MirrorSuffix) {
+			return fmt.Errorf("%w: the index %s was built with another Definition or other joins than this program "+
+				"has; raise its Version to rebuild it", event.ErrConfig, model.Name())
+		}
+
 		if hasDeclaration {
 			return fmt.Errorf("%w: %s was filled for other fields of Search (in a search index, also of List) or "+
 				"other relations than this program declares; raise cqrsflow.ListVersion of the aggregate to rebuild it",

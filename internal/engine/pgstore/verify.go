@@ -30,6 +30,8 @@ type Comparison struct {
 	// Drift is the number of rows that differ. Differences contains the first MaxListed of them.
 	Drift       int64        `json:"drift"`
 	Differences []Difference `json:"differences"`
+	// Skipped is the reason why a search index could not be compared, or "".
+	Skipped string `json:"skipped,omitempty"`
 }
 
 // cleanupTimeout limits the time for dropping the temporary version of a verification.

@@ -243,6 +243,10 @@ func (v *Versions) Prepare(ctx context.Context, version int) (runner.Sink, error
 		return nil, err
 	}
 
+	if err := v.recordSources(ctx, version); err != nil {
+		return nil, err
+	}
+
 	return v.store.Sink(v.model, version)
 }
 

@@ -139,6 +139,11 @@ func (d *Driver) Wake() {
 // reconcile starts and stops runners according to the store's versions, and switches readers if possible. After a
 // switch it returns true, and must be called again, because the versions have changed.
 func (d *Driver) reconcile(ctx context.Context) (switched bool) {
+	var maintenanceErr error
+	if external, ok := d.cfg.Store.(External); ok {
+		maintenanceErr = external.Maintain(ctx)
+	}
+
 	versions, err := d.readVersions(ctx)
 	if err != nil {
 		return false
@@ -169,7 +174,7 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	}
 
 	if !anyFailed {
-		d.recordError(ctx, "", nil) // clears the last error
+		d.recordError(ctx, "cannot maintain the index", maintenanceErr) // nil clears the last error
 	}
 
 	return switched
@@ -179,8 +184,8 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 // when it starts, but a failover of PostgreSQL can lose the request.
 func (d *Driver) lacksOwnVersion(versions []Version) bool {
 	active, _ := Of(versions, Active)
-	_, isBuilding := Of(versions, Building)
-	return active.SchemaVersion < d.cfg.SchemaVersion && !isBuilding
+	building, _ := Of(versions, Building)
+	return max(active.SchemaVersion, building.SchemaVersion) < d.cfg.SchemaVersion
 }
 
 // requestOwnVersion repeats the request of the start. The next poll finds the new version.
@@ -496,6 +501,14 @@ func (d *Driver) Waiting() bool {
 	}
 
 	return r == nil || r.Waiting()
+}
+
+// OwnsActiveVersion reports whether the active version has this release's schema version.
+func (d *Driver) OwnsActiveVersion() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	active, _ := Of(d.mu.versions, Active)
+	return active.SchemaVersion == d.cfg.SchemaVersion
 }
 
 // Degraded is runner.Runner.Degraded for the active version. It is false if this process does not update that version.

@@ -102,6 +102,13 @@ type Store interface {
 	Switch(ctx context.Context, version int, ends Ends) (bool, error)
 }
 
+// External is a Store whose data is on another server than the record of its versions.
+type External interface {
+	Store
+	// Maintain compares that server with the record, and corrects either. The driver calls it before each poll.
+	Maintain(ctx context.Context) error
+}
+
 // Ends returns where the partitions of a projection's topics begin and end.
 type Ends func(context.Context) ([]runner.End, error)
 

@@ -97,6 +97,8 @@ type Config struct {
 	// Comments contains the comments of the application's schemas, by the full name of the message or field. The
 	// documents show them.
 	Comments map[string]string
+	// Indexes contains the names of the custom search indexes that are turned on. Each needs a Progress.
+	Indexes []string
 	// MaxBody limits the body of a command, in bytes. The default is 1 MiB.
 	MaxBody int64
 	// MaxBatchBody limits the body of a batch, in bytes. The default is 16 MiB.
@@ -163,6 +165,10 @@ func (c *Config) defaultWaitFor() map[string][]string {
 		if len(list.SearchFields) > 0 {
 			waitFor["search"] = append(waitFor["search"], list.States.SearchModel().Name)
 		}
+	}
+
+	for _, index := range c.Indexes {
+		waitFor["search"] = append(waitFor["search"], index)
 	}
 
 	return waitFor

@@ -184,6 +184,21 @@ func (l *List) AllRowsView() string {
 // HasField reports whether the view of a stream has a field with the JSON name.
 func (l *List) HasField(name string) bool { return l.view.Fields().ByJSONName(name) != nil }
 
+// Field returns one of the Fields, which is named as in Options.
+func (l *List) Field(name string) (Field, error) {
+	fieldPath, err := findPath(l.view, name)
+	if err != nil {
+		return Field{}, err
+	}
+
+	i := slices.IndexFunc(l.Fields, func(field Field) bool { return field.Name == fieldPath.name() })
+	if i < 0 {
+		return Field{}, fmt.Errorf("add %q to the cqrsflow.List of %s", name, l.Type.Plural)
+	}
+
+	return l.Fields[i], nil
+}
+
 // Columns returns the columns that the SQL view has for the fields, as in a SELECT.
 func (l *List) Columns() []string {
 	var columns []string

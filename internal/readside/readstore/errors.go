@@ -14,6 +14,15 @@ var (
 	ErrBadCursor = fmt.Errorf("%w: the cursor does not belong to this query", event.ErrMalformed)
 )
 
+// IndexError says why a search index cannot be used, in a sentence that callers may see. It wraps event.ErrUnavailable.
+type IndexError string
+
+// Error implements error.
+func (e IndexError) Error() string { return string(e) }
+
+// Unwrap returns the category.
+func (IndexError) Unwrap() error { return event.ErrUnavailable }
+
 // undefinedColumn is the SQLSTATE for a missing column. It occurs when a query needs a column of a new version of a
 // read model, and that version is still being filled.
 const undefinedColumn = "42703"

@@ -2,7 +2,9 @@ package readstore
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -39,19 +41,26 @@ func (s *States) ParseIndexCursor(tenant string, filter StateFilter) (key string
 }
 
 // Rows returns a page with the rows of the hits. To indicate that another page follows, pass more hits than
-// filter.Limit. The filter must not be restricted to a scope.
-func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hits []Hit) (Page[State], error) {
-	var result Page[State]
+// filter.Limit. The filter must not be restricted to a scope. Rows that no longer meet the filter's conditions are left
+// out, and isOutdated is then true.
+func (s *States) Rows(
+	ctx context.Context, tenant string, filter StateFilter, hits []Hit,
+) (result Page[State], isOutdated bool, err error) {
 	ids := make([]string, min(len(hits), filter.Limit))
 	for i := range ids {
 		ids[i] = hits[i].ID
 	}
 
-	const clauses = `WHERE id = ANY($1) AND tenant = $2 ORDER BY array_position($1, id)`
-	rows, err := s.read(ctx, sortKey{}, clauses, ids, tenant)
+	// IS TRUE keeps PostgreSQL from reading the indexes of the conditions.
+	clause, _ := s.conditions(tenant, filter)
+	clauses := fmt.Sprintf(`WHERE id = ANY(%[1]s) AND tenant = %[2]s AND (%[3]s) IS TRUE
+		ORDER BY array_position(%[1]s, id)`, clause.arg(ids), clause.arg(tenant), strings.Join(clause.conditions, " AND "))
+	rows, err := s.read(ctx, sortKey{}, clauses, clause.args...)
 	if err != nil {
-		return result, s.wrapError(err)
+		return result, false, s.wrapError(err)
 	}
+
+	isOutdated = len(rows) < len(ids)
 
 	// If the rows exceed PageBytes, end the page early. The next page then starts after the last row that fits.
 	if n := countFitting(rows, len(rows)); n < len(rows) {
@@ -69,5 +78,5 @@ func (s *States) Rows(ctx context.Context, tenant string, filter StateFilter, hi
 		result.Items = append(result.Items, row.State)
 	}
 
-	return result, s.highlight(ctx, result.Items, filter.Words)
+	return result, isOutdated, s.highlight(ctx, result.Items, filter.Words)
 }

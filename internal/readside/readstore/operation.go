@@ -140,6 +140,11 @@ func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) 
 	return response, StoreError(ctx, action, err)
 }
 
+// RunWithoutTx calls the handler of a query that reads a search index. A slow search thus occupies no connection.
+func (o Operation) RunWithoutTx(ctx context.Context, r *query.Request) (any, error) {
+	return o.handle(ctx, r)
+}
+
 // isUndefined reports whether a statement has named a table or a column that does not exist.
 func isUndefined(err error) bool {
 	code := pgerror.Code(err)

@@ -31,7 +31,8 @@ type Model struct {
 	Aggregates []string
 	// Tenanted reports whether its rows belong to tenants.
 	Tenanted bool
-	// Mirrors is set for a search index. It is the name of the read model whose rows the index contains.
+	// Mirrors is set for a search index. It is the name of the read model that live queries watch: the list of a
+	// built-in index, or a custom index itself.
 	Mirrors string
 }
 

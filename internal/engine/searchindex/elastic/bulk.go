@@ -2,7 +2,6 @@ package elastic
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -15,45 +14,48 @@ import (
 
 // Bulk collects documents for one bulk request. The zero value is empty. It is not safe for concurrent use.
 type Bulk struct {
-	buf []byte            // the body of the request
-	ids []event.StreamKey // the IDs of the documents, in the order of the body
+	buf   []byte // the body of the request
+	items []Item // in the order of the body
+}
+
+// Item identifies a document of a bulk request.
+type Item struct {
+	ID      event.StreamKey
+	Version int64
 }
 
 // Bytes returns the size of the request.
 func (b *Bulk) Bytes() int { return len(b.buf) }
 
 // Add appends a copy of a document to the request. The document replaces an indexed document of the same or an older
-// version. An empty document deletes the indexed document instead.
-func (b *Bulk) Add(id event.StreamKey, version event.Version, document []byte) {
-	action := `{"index":{"_id":"`
-	if len(document) == 0 {
-		action = `{"delete":{"_id":"`
-	}
-
-	b.buf = append(b.buf, action...)
+// version.
+func (b *Bulk) Add(id event.StreamKey, version int64, document []byte) {
+	b.buf = append(b.buf, `{"index":{"_id":"`...)
 	b.buf = append(b.buf, id...) // a stream ID needs no escaping
 	b.buf = append(b.buf, `","version":`...)
-	b.buf = strconv.AppendInt(b.buf, int64(version), 10)
+	b.buf = strconv.AppendInt(b.buf, version, 10)
 	b.buf = append(b.buf, `,"version_type":"external_gte"}}`+"\n"...)
-	if len(document) > 0 {
-		b.buf = append(b.buf, document...)
-		b.buf = append(b.buf, '\n')
-	}
-
-	b.ids = append(b.ids, id)
+	b.buf = append(b.buf, document...)
+	b.buf = append(b.buf, '\n')
+	b.items = append(b.items, Item{ID: id, Version: version})
 }
 
 // Failure is a document of a bulk request that the index did not accept.
 type Failure struct {
-	ID     event.StreamKey
+	Item
 	Status int
 	Error  *ItemError
+}
+
+// MayBeInvalid reports whether the content of the document may have caused the failure.
+func (f Failure) MayBeInvalid() bool {
+	return f.Status == http.StatusBadRequest && !isIndexState(f.Error.Type)
 }
 
 // Send sends the documents, if there are any, to an index, which must exist. Afterwards the Bulk is empty, even after
 // an error.
 func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failure, error) {
-	if len(b.ids) == 0 {
+	if len(b.items) == 0 {
 		return nil, nil
 	}
 
@@ -61,7 +63,7 @@ func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failur
 	// The buffer is reused only after a response. Without a response, the transport may still be reading it.
 	*b = Bulk{}
 	var response struct {
-		Items []struct{ Index, Delete Failure }
+		Items []struct{ Index Failure }
 	}
 	request := esapi.BulkRequest{
 		Index:        writeAlias(index),
@@ -73,20 +75,20 @@ func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failur
 		return nil, err
 	}
 
-	if len(response.Items) != len(sent.ids) {
+	if len(response.Items) != len(sent.items) {
 		return nil, fmt.Errorf("%w: Elasticsearch at %s returned results for %d of %d documents",
-			event.ErrUnavailable, client.server, len(response.Items), len(sent.ids))
+			event.ErrUnavailable, client.server, len(response.Items), len(sent.items))
 	}
 
 	var failures []Failure
 	for i, item := range response.Items {
 		// A conflict is not a failure: the index contains a newer version.
-		if result := cmp.Or(item.Index, item.Delete); result.Error != nil && result.Status != http.StatusConflict {
-			result.ID = sent.ids[i]
+		if result := item.Index; result.Error != nil && result.Status != http.StatusConflict {
+			result.Item = sent.items[i]
 			failures = append(failures, result)
 		}
 	}
 
-	*b = Bulk{buf: sent.buf[:0], ids: sent.ids[:0]}
+	*b = Bulk{buf: sent.buf[:0], items: sent.items[:0]}
 	return failures, nil
 }

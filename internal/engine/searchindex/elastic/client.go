@@ -244,6 +244,8 @@ func (c *Client) responseError(status int, response []byte) error {
 	}
 
 	switch {
+	case isIndexState(responseErr.Type):
+		return fmt.Errorf("%w: Elasticsearch at %s: %w", event.ErrUnavailable, c.server, responseErr)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return fmt.Errorf(
 			"%w: Elasticsearch at %s rejected the credentials; check the setting elasticsearch.api_key: %w",
@@ -253,6 +255,11 @@ func (c *Client) responseError(status int, response []byte) error {
 	}
 
 	return responseErr
+}
+
+// isIndexState reports whether a type of error is caused by the state of an index, whatever its status suggests.
+func isIndexState(errorType string) bool {
+	return errorType == "index_closed_exception" || errorType == "cluster_block_exception"
 }
 
 // ItemError is an error inside a response.
@@ -282,6 +289,15 @@ func (e *ItemError) Error() string {
 	}
 
 	return e.Type + ": " + e.reason()
+}
+
+// fieldInReason matches the name of a field in the reason for a rejected document.
+var fieldInReason = regexp.MustCompile(`(failed to parse field|dynamic introduction of) \[[\w.]+\]`)
+
+// WithoutValues returns the error without the parts that can quote a document.
+func (e *ItemError) WithoutValues() *ItemError {
+	const omitted = "(the details are omitted, because they can contain personal data)"
+	return &ItemError{Type: e.Type, Reason: strings.TrimSpace(fieldInReason.FindString(e.Reason) + " " + omitted)}
 }
 
 // IsStatus reports whether err is an error response with that status.

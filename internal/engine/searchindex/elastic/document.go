@@ -164,5 +164,9 @@ func parseFloat(text string) float64 {
 		return NaN
 	}
 
+	if f == 0 {
+		return 0 // Unlike PostgreSQL, Elasticsearch distinguishes -0 from 0.
+	}
+
 	return min(max(f, -math.MaxFloat64), math.Nextafter(NaN, 0))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/elastic/go-elasticsearch/v8/esapi"
@@ -14,7 +15,7 @@ import (
 )
 
 // Definition is the version of the mapping and the document format. Raise it when they change, to rebuild the indexes.
-const Definition = 6
+const Definition = 7
 
 // object is a JSON object in a request.
 type object = map[string]any
@@ -39,8 +40,8 @@ func Texts(rank int) string { return "texts." + ranks[rank] }
 // Name returns the full name of an index: the configured prefix, followed by the suffix.
 func (c *Client) Name(suffix string) string { return c.cfg.Prefix + "-" + suffix }
 
-// Create creates an index for the documents of a list, unless it exists, and returns its UUID.
-func (c *Client) Create(ctx context.Context, name string, list *listing.List) (uuid string, err error) {
+// LayoutOf returns the layout of a list's built-in index.
+func LayoutOf(list *listing.List) Layout {
 	fields := object{}
 	for _, field := range list.Fields {
 		kind := "keyword"
@@ -62,85 +63,84 @@ func (c *Client) Create(ctx context.Context, name string, list *listing.List) (u
 		texts[name] = words
 	}
 
-	body, err := json.Marshal(object{
+	return Layout{
 		// Facets are exact only with one shard.
-		"settings": object{"number_of_shards": 1, "auto_expand_replicas": "0-1"},
-		"aliases":  object{writeAlias(name): object{}},
-		"mappings": object{"dynamic": "strict", "_source": object{"enabled": false}, "properties": object{
-			ID:       object{"type": "keyword"},
-			Tenant:   object{"type": "keyword"},
-			Created:  object{"type": "long"},
-			Updated:  object{"type": "long"},
-			"fields": object{"properties": fields},
-			"texts":  object{"properties": texts},
+		Settings: object{"number_of_shards": 1, "auto_expand_replicas": "0-1"},
+		Mappings: object{"dynamic": "strict", "_source": object{"enabled": false}, "properties": object{
+			ID:            object{"type": "keyword"},
+			Tenant:        object{"type": "keyword"},
+			Created:       object{"type": "long"},
+			Updated:       object{"type": "long"},
+			"fields":      object{"properties": fields},
+			"texts":       object{"properties": texts},
+			metadataField: metadataMapping,
 		}},
-	})
-	if err != nil {
-		return "", err
 	}
+}
 
-	err = c.Do(ctx, esapi.IndicesCreateRequest{Index: name, Body: bytes.NewReader(body)}, nil)
-	if err != nil && !IsType(err, "resource_already_exists_exception") {
+// Create creates an index, unless it exists, and returns its Identity. The error wraps event.ErrConfig if the server
+// rejects the layout.
+func (c *Client) Create(ctx context.Context, name string, layout Layout) (identity string, err error) {
+	if err := c.create(ctx, esapi.IndicesCreateRequest{Index: name}, layout); err != nil {
 		return "", fmt.Errorf("create search index %s: %w", name, err)
 	}
 
-	uuid, err = c.UUID(ctx, name)
-	if err != nil {
-		return "", err
-	}
-
-	if uuid == "" {
+	identity, err = c.Identity(ctx, name)
+	if err == nil && identity == "" {
 		return "", fmt.Errorf("%w: the server at %s does not have the search index %s that it has just created",
 			event.ErrUnavailable, c.server, name)
 	}
 
-	return uuid, nil
+	return identity, err
 }
 
-// writeAlias returns the alias through which documents are written. Requests require the alias, so that a late request
-// does not make Elasticsearch recreate a deleted index.
-func writeAlias(name string) string { return name + "-write" }
+func (c *Client) create(ctx context.Context, request esapi.IndicesCreateRequest, layout Layout) error {
+	request.Body = jsonBody(object{
+		"settings": layout.Settings,
+		"mappings": layout.Mappings,
+		"aliases":  object{writeAlias(request.Index): object{"filter": visibleDocuments}},
+	})
+	switch err := c.Do(ctx, request, nil); {
+	case IsType(err, "resource_already_exists_exception"):
+		return nil
+	case IsStatus(err, http.StatusBadRequest) && !IsType(err, "validation_exception"): // such as too many shards
+		return fmt.Errorf("%w: its Definition is wrong: %w", event.ErrConfig, err)
+	default:
+		return err
+	}
+}
 
-// UUID returns the UUID of an index, which changes when the index is recreated. The UUID is empty if there is no such
-// index.
-func (c *Client) UUID(ctx context.Context, name string) (string, error) {
+// jsonBody encodes an object that consists of constants and of decoded JSON, which cannot fail.
+func jsonBody(value object) io.Reader {
+	encoded, _ := json.Marshal(value)
+	return bytes.NewReader(encoded)
+}
+
+// Identity returns a text that changes when an index is recreated, or restored from a snapshot. It is empty if there is
+// no such index.
+func (c *Client) Identity(ctx context.Context, name string) (string, error) {
 	var found map[string]struct {
 		Settings struct {
 			Index struct {
-				UUID string `json:"uuid"`
-			} `json:"index"`
-		} `json:"settings"`
+				UUID string
+				// An index keeps its UUID if a snapshot is restored over it, but gets a new history.
+				History struct{ UUID string }
+			}
+		}
 	}
 	err := c.Do(ctx, esapi.IndicesGetSettingsRequest{
 		Index:      []string{name},
-		FilterPath: []string{"*.settings.index.uuid"},
+		FilterPath: []string{"*.settings.index.uuid", "*.settings.index.history.uuid"},
 	}, &found)
-	if IsStatus(err, http.StatusNotFound) {
+	if IsType(err, "index_not_found_exception") {
 		return "", nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("inspect search index %s: %w", name, err)
 	}
 
-	return found[name].Settings.Index.UUID, nil
-}
-
-// List returns the names of the indexes that Create has created and whose suffix begins with the given text. It
-// recognizes these indexes by their write alias, so it ignores a manual copy with a similar name.
-func (c *Client) List(ctx context.Context, suffix string) (names []string, err error) {
-	var found map[string]struct{ Aliases map[string]any }
-	err = c.Do(ctx, esapi.IndicesGetAliasRequest{Index: []string{c.Name(suffix) + "*"}}, &found)
-	if err != nil && !IsStatus(err, http.StatusNotFound) {
-		return nil, fmt.Errorf("list the search indexes: %w", err)
-	}
-
-	for name, index := range found {
-		if _, ours := index.Aliases[writeAlias(name)]; ours {
-			names = append(names, name)
-		}
-	}
-
-	return names, nil
+	settings := found[name].Settings.Index
+	return settings.UUID + settings.History.UUID, nil
 }
 
 // Delete deletes an index, if it exists.
@@ -154,13 +154,15 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 }
 
 // Search sends a search and decodes its response into out. Searches with the same preference use the same copies of the
-// shards, so that scores stay the same from one page to the next.
+// shards, so that scores stay the same from one page to the next. A search finds no tombstones, and fails if a shard
+// does not respond.
 func (c *Client) Search(ctx context.Context, name, preference string, body []byte, out any) error {
 	return c.Do(ctx, esapi.SearchRequest{
-		Index:      []string{name},
-		Body:       bytes.NewReader(body),
-		SearchType: "dfs_query_then_fetch",
-		Preference: preference,
+		Index:                     []string{writeAlias(name)},
+		AllowPartialSearchResults: new(false),
+		Body:                      bytes.NewReader(body),
+		SearchType:                "dfs_query_then_fetch",
+		Preference:                preference,
 	}, out)
 }
 

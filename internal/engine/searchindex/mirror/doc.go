@@ -1,12 +1,22 @@
-// Package mirror implements package elasticsearch. It mirrors the rows of lists in
-// Elasticsearch, for full-text search.
+// Package mirror implements package elasticsearch. It mirrors the rows of lists in Elasticsearch, both in a list's
+// built-in index and in the custom indexes of an application.
 //
-// The index is a read model like any other: a consumer group reads the events, and the versions, checkpoints and dead
+// An index is a read model like any other: a consumer group reads the events, and the versions, checkpoints and dead
 // letters are stored in PostgreSQL (package pgstore). However, the projection does not apply the events. For each
-// stream in a batch, it waits until the list's row includes the event, and then sends the row. The state is therefore
-// not computed a second time, and searches agree with other queries. Documents carry the stream's version, so it is
-// harmless to send a document twice or late.
+// batch, it takes these steps:
 //
-// If the list has dead-lettered a stream, the stream keeps its stale row and its stale document, and the index
+//  1. It waits until the lists include the events (status.go).
+//  2. It reads the rows of the events' streams, and the rows that refer to these streams (rows.go).
+//  3. It sends a document or a tombstone for each row, and a copy of the checkpoint (writer.go).
+//  4. It stores the checkpoint in PostgreSQL.
+//
+// Two invariants make that safe:
+//
+//   - A document's external version grows with every change of its rows, and no document is ever deleted. So it is
+//     harmless to send a document twice, late, or from several processes.
+//   - The copy of a checkpoint is never behind the checkpoint in PostgreSQL. Otherwise the index has lost writes, and
+//     is replaced by a new one (loss.go).
+//
+// If a list has dead-lettered a stream, the stream keeps its stale row and its stale documents, and the index
 // dead-letters the same events. The index retries these events as soon as the list has applied them.
 package mirror

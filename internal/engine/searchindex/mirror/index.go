@@ -4,6 +4,7 @@ import (
 	"context"
 	"embed"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -18,33 +19,122 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Index is the read model that mirrors the rows of a list.
+// Index is the read model that has a document for each row of a list.
 type Index struct {
 	List   *listing.List
 	Client *elastic.Client
+	// Custom is nil for the list's built-in index.
+	Custom *Custom
 }
 
+// Custom defines an index of the application.
+type Custom struct {
+	Name    string
+	Version int
+	Layout  elastic.Layout
+	Joins   []Join
+	// Document returns the value to encode as JSON, or nil. joined contains a view or nil for each of the Joins.
+	Document func(row elastic.Row, view any, joined []any) any
+}
+
+// Join is a field of the index's list that contains the ID of a row of a list.
+type Join struct {
+	Field listing.Field
+	List  *listing.List
+}
+
+// customVersionUnit is larger than any sum of the schema versions of lists. So a higher Custom.Version raises the
+// schema version even if a join is removed.
+const customVersionUnit = 1_000_000_000
+
 var (
-	_ pgmodel.ReadModel = Index{}
-	_ pgmodel.Declared  = Index{}
+	_ pgmodel.Mirror   = Index{}
+	_ pgmodel.Declared = Index{}
 )
 
 // Projection returns the projection for the Index. The projection is raw (its events are not decoded), because
 // documents are built from rows.
 func (x Index) Projection() pgmodel.Projection {
-	return pgmodel.Projection{Model: x, Aggregates: []string{x.List.Type.Name}, Raw: true}
+	result := pgmodel.Projection{Model: x, Raw: true}
+	for _, list := range x.lists() {
+		result.Aggregates = append(result.Aggregates, list.Type.Name)
+	}
+
+	return result
 }
 
-// Name returns the name of the list, with "_search" at its end.
-func (x Index) Name() string { return x.List.Name() + pgmodel.MirrorSuffix }
+// Name returns the name of a custom index, or the name of the list with "_search" at its end.
+func (x Index) Name() string {
+	if x.Custom != nil {
+		return x.Custom.Name
+	}
 
-// SchemaVersion returns the schema version of the list plus the version of the document format.
+	return x.List.Name() + pgmodel.MirrorSuffix
+}
+
+func (x Index) joins() []Join {
+	if x.Custom == nil {
+		return nil
+	}
+
+	return x.Custom.Joins
+}
+
+// lists returns the index's list and the joined lists, each once.
+func (x Index) lists() []*listing.List {
+	all := []*listing.List{x.List}
+	for _, join := range x.joins() {
+		if !slices.Contains(all, join.List) {
+			all = append(all, join.List)
+		}
+	}
+
+	return all
+}
+
+// Sources implements pgmodel.Mirror.
+func (x Index) Sources() (names []string) {
+	for _, list := range x.lists() {
+		names = append(names, list.Name())
+	}
+
+	return names
+}
+
+// Layout returns the settings and the mappings.
+func (x Index) Layout() elastic.Layout {
+	if x.Custom != nil {
+		return x.Custom.Layout
+	}
+
+	return elastic.LayoutOf(x.List)
+}
+
+// SchemaVersion returns the sum of the lists' schema versions, the version of the format, and Custom.Version.
 func (x Index) SchemaVersion() int {
-	return elastic.Definition + lists.Model{List: x.List}.SchemaVersion()
+	sum := elastic.Definition
+	for _, list := range x.lists() {
+		sum += list.SchemaVersion()
+	}
+
+	if x.Custom != nil {
+		sum += x.Custom.Version * customVersionUnit
+	}
+
+	return sum
 }
 
 // Declares implements pgmodel.Declared. It describes the fields that the documents contain.
 func (x Index) Declares() string {
+	if x.Custom != nil {
+		parts := []string{x.Custom.Layout.String(), x.List.Name()}
+		for _, join := range x.Custom.Joins {
+			parts = append(parts, join.Field.Name, join.List.Name())
+		}
+
+		return strings.Join(parts, " ")
+	}
+
 	names := []string{lists.Model{List: x.List}.Declares(), "by"}
 	for _, f := range x.List.Fields {
 		names = append(names, f.Name)

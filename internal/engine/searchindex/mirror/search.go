@@ -13,10 +13,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -26,17 +27,14 @@ import (
 // or unavailable. It is safe for concurrent use.
 type States struct {
 	*readstore.States
-	list      *listing.List
-	pool      pgschema.DB
-	index     *elastic.Client
-	refresher refresher
+	activeIndex
+	list *listing.List
 }
 
 // NewStates returns the States for a list that can be searched.
-func NewStates(rows *readstore.States, index *elastic.Client) *States {
-	s := &States{States: rows, index: index}
-	s.list, s.pool = rows.Source()
-	return s
+func NewStates(rows *readstore.States, client *elastic.Client) *States {
+	list, db := rows.Source()
+	return &States{States: rows, list: list, activeIndex: activeIndex{db: db, index: Index{List: list, Client: client}}}
 }
 
 // SearchModel returns the read model that a full-text search must wait for, which is the index.
@@ -49,12 +47,9 @@ func (s *States) SearchModel() readstore.Model {
 
 // List returns a page of streams, like the List method of readstore.States.
 func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readstore.Found, error) {
-	// The index contains the values as they were written, so only PostgreSQL can ignore their case.
-	caseless := slices.ContainsFunc(filter.Where, func(c readstore.Condition) bool { return c.Field.IgnoreCase })
-
 	// The index lags behind the rows. If it applied a scope, its totals, facets and cursors could reveal a stream whose
 	// relation the caller has left. PostgreSQL has an index for each relation, so it searches only the caller's rows.
-	if len(filter.Words) > 0 && !caseless && !filter.IsRestricted() {
+	if len(filter.Words) > 0 && s.comparesAsPostgres(filter) && !filter.IsRestricted() {
 		if err := s.CheckFields(ctx, filter); err != nil {
 			return readstore.Found{}, err
 		}
@@ -65,6 +60,19 @@ func (s *States) List(ctx context.Context, filter readstore.StateFilter) (readst
 	}
 
 	return s.States.List(ctx, filter)
+}
+
+// comparesAsPostgres reports whether the index selects and sorts the rows of a filter as PostgreSQL does. The index
+// cannot ignore case, does not know the database's collation, and has no integers above 2^63.
+func (s *States) comparesAsPostgres(filter readstore.StateFilter) bool {
+	differs := func(field listing.Field, isOrdered bool) bool {
+		kind := field.Schema.Kind()
+		isUnsigned := kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind
+		return isUnsigned || (isOrdered && field.Kind == listing.Text)
+	}
+	conditionDiffers := func(c readstore.Condition) bool { return c.Field.IgnoreCase || differs(c.Field, c.Compare != "=") }
+	orderDiffers := func(f listing.Field) bool { return f.Name == strings.TrimPrefix(filter.Sort, "-") && differs(f, true) }
+	return !slices.ContainsFunc(filter.Where, conditionDiffers) && !slices.ContainsFunc(s.list.Fields, orderDiffers)
 }
 
 // object is a JSON object in a request.
@@ -151,7 +159,12 @@ func (s *States) search(ctx context.Context, filter readstore.StateFilter) (read
 		hits[i] = readstore.Hit{ID: string(event.StreamKey(hit.ID).In("").Stream), Key: string(key)}
 	}
 
-	result.Page, err = s.Rows(ctx, tenant, filter, hits)
+	var isOutdated bool
+	result.Page, isOutdated, err = s.Rows(ctx, tenant, filter, hits)
+	if err == nil && isOutdated && canFallBack { // The total and the facets would not match the page.
+		return readstore.Found{}, errNotIndexed
+	}
+
 	return result, err
 }
 
@@ -161,7 +174,7 @@ func (s *States) sendSearch(
 	filter readstore.StateFilter,
 	body []byte,
 ) (response searchResponse, err error) {
-	active, err := s.activeIndex(ctx)
+	active, err := s.find(ctx)
 	if err != nil {
 		return response, err
 	}
@@ -169,14 +182,16 @@ func (s *States) sendSearch(
 	// The caller has waited for the positions, but not necessarily in this index. It may have waited for the list,
 	// because the index was not usable, or for the index of an earlier version.
 	if !readstore.Covers(s.refresher.visiblePositions(active.name), s.SearchModel(), filter.After) {
-		return response, fmt.Errorf("%w: the search index is behind", event.ErrUnavailable)
+		return response, errBehind
 	}
 
 	queryHash := fnv.New32a() // so that all pages of a search use the same replicas
 	_, _ = queryHash.Write([]byte(listing.Query(filter.Words)))
 	preference := "q" + strconv.FormatUint(uint64(queryHash.Sum32()), 36)
-	err = s.index.Search(ctx, active.name, preference, body, &response)
+	err = s.index.Client.Search(ctx, active.name, preference, body, &response)
 	switch {
+	case errors.Is(err, event.ErrUnavailable):
+		return response, err
 	case elastic.IsStatus(err, http.StatusNotFound):
 		return response, fmt.Errorf("%w: the search index is being built: %w", event.ErrUnavailable, err)
 	case elastic.IsStatus(err, http.StatusBadRequest) && filter.Cursor != "":

@@ -279,6 +279,7 @@ func ProblemOf(err error) *Problem {
 	var problem *Problem
 	var badSort *readstore.BadSortError
 	var undecodable *readstore.EventError
+	var indexErr readstore.IndexError
 	var tooLarge *http.MaxBytesError
 	var rebuilding *readstore.RebuildingError
 	var denied *queryservice.DeniedError
@@ -322,6 +323,8 @@ func ProblemOf(err error) *Problem {
 	case errors.Is(err, event.ErrCorrupt):
 		return NewProblem(CodeIncomplete,
 			"Events of the stream are missing from the history; an operator must look into it.")
+	case errors.As(err, &indexErr):
+		return NewProblem(CodeUnavailable, indexErr.Error()).WithHeader("Retry-After", "1")
 	case IsUnavailable(err):
 		return NewProblem(CodeUnavailable, "A required server is unavailable; nothing was changed.").
 			WithHeader("Retry-After", "1")

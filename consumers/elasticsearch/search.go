@@ -1,0 +1,91 @@
+package elasticsearch
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+)
+
+// Object is a JSON object in the body of a search.
+type Object = map[string]any
+
+// Result is the response to a search in an index whose documents have the type D.
+type Result[D any] struct {
+	// Total is the number of matches. Elasticsearch counts up to 10,000, unless the search sets "track_total_hits".
+	Total int64
+	Hits  []Hit[D]
+	// Aggregations contains the JSON result of each aggregation, by name.
+	Aggregations map[string]json.RawMessage
+	// Raw is the whole response.
+	Raw json.RawMessage
+}
+
+// Hit is a document that matches a search.
+type Hit[D any] struct {
+	// ID is the ID of the stream, without its tenant.
+	ID       event.StreamID
+	Document D
+	// Score is 0 if the search is sorted by fields.
+	Score float64
+	// Sort contains the values by which the hit is sorted. Pass those of the last hit as "search_after" to get the
+	// next page.
+	Sort []json.RawMessage
+	// Highlight contains the passages that the search has requested with "highlight", by field.
+	Highlight map[string][]string
+}
+
+// Search searches an [Index]. Call it in the handler of a query.Spec whose Model is the index's Name, with the handler's
+// context. body is the request as Elasticsearch documents it, in a form that encoding/json encodes, such as an [Object]
+// or a json.RawMessage. The documents are decoded with encoding/json, too.
+//
+// If the streams belong to tenants, the search sees only the documents of the caller's tenant. Search then refuses all
+// parts of a request that are not known to respect that limit, such as suggesters and global aggregations.
+//
+// The error wraps [event.ErrUnavailable] if the index cannot be used at the moment. A request that Elasticsearch rejects
+// is a mistake of the handler, whose caller gets status 500, so check the caller's parameters first.
+func Search[D any](ctx context.Context, body any) (Result[D], error) {
+	request, err := json.Marshal(body)
+	if err != nil {
+		return Result[D]{}, fmt.Errorf("elasticsearch.Search: encode the body: %w", err)
+	}
+
+	raw, err := mirror.Search(ctx, request)
+	if err != nil {
+		return Result[D]{}, fmt.Errorf("elasticsearch.Search: %w", err)
+	}
+
+	var response searchResponse[D]
+	if err := json.Unmarshal(raw, &response); err != nil {
+		return Result[D]{}, fmt.Errorf("elasticsearch.Search: decode the response: %w", err)
+	}
+
+	result := Result[D]{Total: response.Hits.Total.Value, Aggregations: response.Aggregations, Raw: raw}
+	for _, hit := range response.Hits.Hits {
+		result.Hits = append(result.Hits, Hit[D]{
+			ID:        hit.Key.In("").Stream,
+			Document:  hit.Source,
+			Score:     hit.Score,
+			Sort:      hit.Sort,
+			Highlight: hit.Highlight,
+		})
+	}
+
+	return result, nil
+}
+
+type searchResponse[D any] struct {
+	Hits struct {
+		Total struct{ Value int64 }
+		Hits  []struct {
+			Key       event.StreamKey `json:"_id"`
+			Source    D               `json:"_source"`
+			Score     float64         `json:"_score"`
+			Sort      []json.RawMessage
+			Highlight map[string][]string
+		}
+	}
+	Aggregations map[string]json.RawMessage
+}

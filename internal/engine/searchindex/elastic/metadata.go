@@ -1,0 +1,71 @@
+package elastic
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// metadataField is the field that cqrsflow reserves in the documents of all indexes.
+const metadataField = "cqrsflow"
+
+// Metadata is the value of that field in the documents of a custom index.
+type Metadata struct {
+	ID     event.StreamID `json:"id"`
+	Tenant string         `json:"tenant,omitempty"`
+	// Joined contains the addresses of the streams whose views the document may contain.
+	Joined []string `json:"joined,omitempty"`
+}
+
+var (
+	metadataMapping = object{"properties": object{
+		"id":     object{"type": "keyword"},
+		"tenant": object{"type": "keyword"},
+		"joined": object{"type": "keyword"},
+		"hidden": object{"type": "boolean"},
+	}}
+	// visibleDocuments is the filter of all aliases.
+	visibleDocuments = object{"bool": object{"must_not": object{"term": object{metadataField + ".hidden": true}}}}
+)
+
+// Tombstone is a document without data, which no search through an alias finds. It replaces a deletion, because
+// Elasticsearch forgets the version of a deleted document after index.gc_deletes. A late write would then restore the
+// document.
+const Tombstone = `{"cqrsflow":{"hidden":true}}`
+
+func isMetadata(field string) bool {
+	return field == metadataField || strings.HasPrefix(field, metadataField+".")
+}
+
+// AppendCustom appends the document of a custom index to buf. fields is compact JSON, and is null for a Tombstone.
+func AppendCustom(buf []byte, metadata Metadata, fields []byte) ([]byte, error) {
+	parsed := gjson.ParseBytes(fields)
+	if parsed.Type == gjson.Null {
+		return append(buf, Tombstone...), nil
+	}
+	if !parsed.IsObject() {
+		return nil, errors.New("it is not a JSON object")
+	}
+
+	// A field such as "cqrsflow.tenant" would show the document to another tenant.
+	for name := range parsed.ForEach {
+		if isMetadata(name.Str) {
+			return nil, fmt.Errorf("it has the field %q, which is reserved", metadataField)
+		}
+	}
+
+	encoded, err := json.Marshal(metadata)
+	if err != nil {
+		return nil, err
+	}
+
+	buf = append(buf, bytes.TrimSuffix(fields, []byte("}"))...)
+	buf = append(appendKey(buf, metadataField), encoded...)
+	return append(buf, '}'), nil
+}

@@ -1,0 +1,228 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+const (
+	// bulkBytes is the approximate size of a request. Proxies often reject more than 1 MiB.
+	bulkBytes = 900 << 10
+	// skipAge speeds up the filling of a new index. An event that is older than skipAge is skipped if its stream has
+	// later events. The documents are then sent for one of the later events, so most of them are sent only once. Recent
+	// events are never skipped, so that a stream that changes constantly is sent, too. Once searches use the index, no
+	// event is skipped, because searches rely on the checkpoint.
+	skipAge = time.Hour
+)
+
+// writer sends the documents of one batch. It uses as few requests as possible, because the server waits for its disk
+// after each request.
+type writer struct {
+	rowReader
+	batch *runner.Batch
+	// lastEvents contains the batch's last event of each stream.
+	lastEvents map[event.Address]*event.Recorded
+	// erased contains the addresses of the streams with a Forgotten event in the batch.
+	erased []string
+
+	bulk     elastic.Bulk
+	document []byte // reused
+	// rejected contains the reasons for the tombstones of the batch's own streams. The other rejections are only
+	// counted, because their number has no limit.
+	rejected          map[event.Address]error
+	rejectedReferrers int
+	referrerReason    error
+}
+
+func newWriter(reader rowReader, batch *runner.Batch) *writer {
+	w := &writer{
+		rowReader:  reader,
+		batch:      batch,
+		lastEvents: make(map[event.Address]*event.Recorded, len(batch.Events)),
+		rejected:   map[event.Address]error{},
+	}
+	for i := range batch.Events {
+		e := &batch.Events[i]
+		w.lastEvents[e.Address()] = e
+		if e.Type == personal.ForgottenType {
+			w.erased = append(w.erased, e.Address().String())
+		}
+	}
+
+	return w
+}
+
+// write sends all documents that the batch changes, and then the copy of its checkpoint.
+func (w *writer) write(ctx context.Context) error {
+	add := func(addresses []event.Address) error { return w.addRows(ctx, addresses) }
+	if err := w.eachChanged(ctx, w.index.List, add); err != nil {
+		return err
+	}
+
+	for _, join := range w.index.joins() {
+		addReferrers := func(streams []event.Address) error { return w.eachReferrer(ctx, join, streams, add) }
+		if err := w.eachChanged(ctx, join.List, addReferrers); err != nil {
+			return err
+		}
+	}
+
+	// A document can contain erased data although its row no longer refers to the stream, if the index lags in the
+	// partition of that row.
+	if len(w.erased) > 0 && len(w.index.joins()) > 0 {
+		addDocuments := func(ids []event.StreamKey) error { return add(w.index.addressesOf(ids)) }
+		if err := w.index.Client.ScanJoining(ctx, w.status.name, w.erased, addDocuments); err != nil {
+			return err
+		}
+	}
+
+	partition := w.batch.Partition
+	w.bulk.Add(checkpointID(partition.Aggregate, partition.Number), w.batch.To.Next, []byte(elastic.Tombstone))
+	if err := w.flush(ctx); err != nil || len(w.erased) == 0 {
+		return err
+	}
+
+	// Searches find replaced documents until the next refresh. The receipt of an erasure relies on the checkpoint, so
+	// erased data must be gone before the checkpoint moves.
+	return w.index.Client.Refresh(ctx, w.status.name)
+}
+
+// eachChanged calls visit with the batch's streams of a list, in pages, except for the streams that can be skipped.
+func (w *writer) eachChanged(ctx context.Context, list *listing.List, visit func([]event.Address) error) error {
+	var streams []event.Address
+	for address := range w.lastEvents {
+		if address.Aggregate == list.Type.Name {
+			streams = append(streams, address)
+		}
+	}
+
+	slices.SortFunc(streams, func(a, b event.Address) int { return cmp.Compare(a.Stream, b.Stream) })
+	for page := range slices.Chunk(streams, rowsPerRead) {
+		page, err := w.withoutSkipped(ctx, list, page)
+		if err != nil {
+			return err
+		}
+
+		if err := visit(page); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// withoutSkipped removes the streams whose documents a later batch will send (see skipAge).
+func (w *writer) withoutSkipped(
+	ctx context.Context, list *listing.List, streams []event.Address,
+) ([]event.Address, error) {
+	isOld := func(stream event.Address) bool { return time.Since(w.lastEvents[stream].RecordedTime) > skipAge }
+	// When dead letters are retried, the later events of their streams may already have been read.
+	if w.status.isFilled || len(w.batch.RemoveDeadLetters) > 0 || !slices.ContainsFunc(streams, isOld) {
+		return streams, nil
+	}
+
+	versions, err := w.versions(ctx, list, streams)
+	return slices.DeleteFunc(streams, func(stream event.Address) bool {
+		return isOld(stream) && versions[stream] > w.lastEvents[stream].Version
+	}), err
+}
+
+// addRows adds the documents of some rows to the request, and sends the request whenever it is full.
+func (w *writer) addRows(ctx context.Context, addresses []event.Address) error {
+	rows, err := w.read(ctx, addresses)
+	if err != nil {
+		return err
+	}
+
+	for _, source := range rows {
+		version, err := source.externalVersion()
+		if err != nil {
+			return err
+		}
+
+		if w.document, err = w.index.appendDocument(w.document[:0], source); err != nil {
+			w.reject(source.address, err)
+		}
+
+		if w.bulk.Bytes()+len(w.document) > bulkBytes {
+			if err := w.flush(ctx); err != nil {
+				return err
+			}
+		}
+
+		w.bulk.Add(source.address.Key(), version, w.document)
+	}
+
+	return nil
+}
+
+// flush sends the request, and replaces the rejected documents with tombstones. That removes their former data. It also
+// proves that the documents were at fault: an index that is blocked or misconfigured rejects the tombstones, too.
+func (w *writer) flush(ctx context.Context) error {
+	failures, err := w.bulk.Send(ctx, w.index.Client, w.status.name)
+	if err != nil {
+		return err
+	}
+
+	hasPersonalData := slices.ContainsFunc(w.index.lists(), func(l *listing.List) bool { return l.Type.Personal })
+	for _, failure := range failures {
+		if !failure.MayBeInvalid() {
+			return w.refusal(failure)
+		}
+
+		reason := failure.Error
+		if hasPersonalData {
+			reason = reason.WithoutValues()
+		}
+
+		address := failure.ID.In(w.index.List.Type.Log())
+		w.reject(address, fmt.Errorf("the search index rejected the document: %w", reason))
+		w.bulk.Add(failure.ID, failure.Version, []byte(elastic.Tombstone))
+	}
+
+	failures, err = w.bulk.Send(ctx, w.index.Client, w.status.name)
+	if len(failures) > 0 {
+		return w.refusal(failures[0])
+	}
+
+	return err
+}
+
+// refusal returns the error for a failure that may be temporary: the server is overloaded, or the index is deleted,
+// closed, or read-only because a disk is full.
+func (w *writer) refusal(failure elastic.Failure) error {
+	return fmt.Errorf("%w: the search index %s does not accept documents: %d %w",
+		event.ErrUnavailable, w.status.name, failure.Status, failure.Error)
+}
+
+func (w *writer) reject(address event.Address, reason error) {
+	if w.lastEvents[address] != nil {
+		w.rejected[address] = reason
+		return
+	}
+
+	w.rejectedReferrers++
+	w.referrerReason = fmt.Errorf("%s: %w", address, reason)
+}
+
+// rejections rejects all events of the streams whose documents were rejected, because each event of a stream would
+// send the same document.
+func (w *writer) rejections() error {
+	var all []error
+	for i := range w.batch.Events {
+		if reason := w.rejected[w.batch.Events[i].Address()]; reason != nil {
+			all = append(all, runner.Reject(&w.batch.Events[i], reason))
+		}
+	}
+
+	return errors.Join(all...)
+}
