@@ -473,7 +473,7 @@ func awaitReadModels(t *testing.T, d *running) {
 	}
 }
 
-// If a topic of the embedded Kafka is lost, dev starts anyway and reports the loss. After a recovery, it continues.
+// If a topic of the embedded Kafka is lost, dev reports the loss and does not start. After a recovery, it continues.
 func TestDevRecovers(t *testing.T) {
 	testmode.RequireFull(t)
 	t.Parallel()
@@ -500,7 +500,16 @@ func TestDevRecovers(t *testing.T) {
 	}
 
 	d = startDev(t, dir)
-	poll.Within(t, time.Minute, "dev runs", func() bool { f, err := devfile.Find(dir); return err == nil && f != nil })
+	if code := d.wait(); code == 0 {
+		t.Fatal("dev has ended without an error")
+	}
+
+	for _, want := range []string{"has lost records", "cqrsflow.order.events/", "cqrsflow recover"} {
+		if !strings.Contains(d.stderr.String(), want) {
+			t.Errorf("the error lacks %q:\n%s", want, d.stderr)
+		}
+	}
+
 	readyz := func(part string) string {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.file().Ops+"/readyz", nil)
 		if err != nil {
@@ -525,17 +534,6 @@ func TestDevRecovers(t *testing.T) {
 		}
 
 		return ""
-	}
-	poll.Within(t, time.Minute, "the processor says so", func() bool {
-		return strings.Contains(readyz("command"), "cqrsflow recover --lost cqrsflow.order.events/")
-	})
-	poll.Within(t, time.Minute, "the projection says so", func() bool {
-		return strings.Contains(readyz("project/orders"), "stop every role and run `cqrsflow recover")
-	})
-	d.client(1, "topology", "verify")
-	d.stop()
-	if code := d.wait(); code != 0 {
-		t.Fatalf("dev ended with %d\n%s", code, d.stderr)
 	}
 
 	var done recovery.Result
