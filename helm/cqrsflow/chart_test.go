@@ -52,7 +52,7 @@ roles:
     service: {type: LoadBalancer, port: 8443, annotations: {g: h}}
     ingress: {enabled: true, className: nginx, annotations: {i: j}, hosts: [shop.example], tls: [{hosts: [shop.example], secretName: shop-tls}]}
     autoscaling: {type: hpa, maxReplicas: 1000}
-  project: {autoscaling: {type: keda, minReplicas: 0, maxReplicas: 1000, authenticationRef: kafka}}
+  project: {autoscaling: {type: keda, prometheusURL: "http://p", maxReplicas: 1000, authenticationRef: kafka}}
   identity: {enabled: true, config: {identity: {hashing: 4}}}
   other: {kind: Deployment, needs: [kafka], http: true}
 principals: {existingSecret: who}
@@ -642,8 +642,9 @@ func TestStandby(t *testing.T) {
 		t.Fatal("docs/guides/disaster-recovery.md has no standby.yaml")
 	}
 
-	const scaled = `roles: {gateway: {autoscaling: {type: hpa}}, api: {autoscaling: {type: hpa}}, project: {autoscaling: {type: keda}},
-  react: {autoscaling: {type: keda, groups: [{group: purchases.v1, topic: order.events}]}}, identity: {autoscaling: {type: hpa}}}`
+	const scaled = `roles: {gateway: {autoscaling: {type: hpa}}, api: {autoscaling: {type: hpa}},
+  project: {autoscaling: {type: keda, prometheusURL: "http://p"}},
+  react: {autoscaling: {type: keda, prometheusURL: "http://p"}}, identity: {autoscaling: {type: hpa}}}`
 	for _, o := range render(t, users, scaled, string(m[1])) {
 		replicas, want := (*int32)(nil), int32(0)
 		switch x := o.typed.(type) {
@@ -660,25 +661,6 @@ func TestStandby(t *testing.T) {
 		}
 		if replicas == nil || *replicas != want {
 			t.Errorf("%s does not have %d pods", o, want)
-		}
-	}
-}
-
-// Without Elasticsearch, KEDA does not wait for the group that fills its index.
-func TestScalingWithoutElasticsearch(t *testing.T) {
-	for values, want := range map[string]bool{
-		"elasticsearch: {urls: []}":                false,
-		"elasticsearch: {urls: [https://es:9200]}": true,
-	} {
-		scaled := find[scaledObject](t, render(t, "roles: {project: {autoscaling: {type: keda}}}", values),
-			"shop-cqrsflow-project")
-		got := false
-		for _, trigger := range scaled.Spec.Triggers {
-			got = got || trigger.Metadata["consumerGroup"] == "cqrsflow.orders_search.v1"
-		}
-
-		if got != want || len(scaled.Spec.Triggers) < 10 {
-			t.Errorf("%s: %v of %d triggers", values, got, len(scaled.Spec.Triggers))
 		}
 	}
 }
@@ -808,17 +790,18 @@ func TestAutoscalersOwnReplicas(t *testing.T) {
 	}
 
 	s := find[scaledObject](t, objects, name+"-project")
-	if s.Spec.MinReplicaCount != 0 || len(s.Spec.Triggers) != 16 ||
-		s.Spec.Triggers[0].AuthenticationRef.Name != "kafka" {
-		t.Errorf("got %+v, want a minimum of 0 replicas and 16 triggers with the authentication kafka", s.Spec)
+	if len(s.Spec.Triggers) != 1 || s.Spec.Triggers[0].AuthenticationRef.Name != "kafka" {
+		t.Fatalf("got %+v, want one trigger with its authentication", s.Spec)
 	}
 
+	// The query names no consumer and no version, so it stays right after a rebuild.
+	ownPods := `{namespace="prod",pod=~"` + name + `-project-[a-z0-9]+(-[a-z0-9]+)?"}`
 	for k, want := range map[string]string{
-		"bootstrapServers":       "kafka-0:9092,kafka-1:9093",
-		"consumerGroup":          "shop.prod.orders.v1",
-		"topic":                  "shop.prod.order.events",
-		"lagThreshold":           "5000",
-		"activationLagThreshold": "1000",
+		"serverAddress": "http://p",
+		"threshold":     "5000",
+		"query": "sum(max by (consumer, version, aggregate, source, partition) (cqrsflow_consumer_lag_records" +
+			ownPods + ") unless on (consumer) cqrsflow_consumer_paused" + ownPods + " == 1" +
+			" unless on (consumer) cqrsflow_consumer_failing" + ownPods + " == 1)",
 	} {
 		if got := s.Spec.Triggers[0].Metadata[k]; got != want {
 			t.Errorf("%s is %q, want %q", k, got, want)
@@ -844,7 +827,7 @@ func TestTopicsHook(t *testing.T) {
 	j := find[batchv1.Job](t, objects, "shop-cqrsflow-topics")
 	if j.Annotations["helm.sh/hook"] != "pre-install,pre-upgrade" ||
 		!slices.Equal(j.Spec.Template.Spec.Containers[0].Args[:2], []string{"topology", "apply"}) ||
-		j.Spec.ActiveDeadlineSeconds == nil || j.Spec.Template.Spec.ServiceAccountName != "" {
+		j.Spec.ActiveDeadlineSeconds == nil {
 		t.Errorf("unexpected topics Job: %+v", j)
 	}
 

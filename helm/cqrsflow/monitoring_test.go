@@ -113,8 +113,7 @@ func TestNoPods(t *testing.T) {
 		return ""
 	}
 	objects := render(t, watched,
-		"roles: {react: {replicas: 0}, project: {autoscaling: {type: keda, minReplicas: 0}}, api: {autoscaling: "+
-			"{type: hpa}}}")
+		"roles: {react: {replicas: 0}, project: {replicas: 0}, api: {autoscaling: {type: hpa}}}")
 	m := find[serviceMonitor](t, objects, "shop-cqrsflow")
 	var want []string
 	for _, o := range objects { // sorted by names within a file

@@ -94,14 +94,15 @@ func TestRefused(t *testing.T) {
 			"roles: {other: {kind: StatefulSet, needs: [kafka]}}",
 			"set roles.other.storage.size",
 		},
-		"woken by markers": {
-			"topics: {logPartitions: {order: 8}}\n" +
-				"roles: {project: {autoscaling: {type: keda, activationLagThreshold: 7}}}",
-			"set at least 8, or 0",
+		"KEDA from none": {
+			"roles: {project: {autoscaling: {type: keda, minReplicas: 0}}}",
+			"only running pods report their load",
 		},
-		"KEDA without groups": {
+		"authorities without TLS": {"kafka: {tls: {caSecret: ca}}", "set kafka.tls.enabled=true"},
+		"KEDA without consumers":  {"roles: {api: {autoscaling: {type: keda}}}", "use hpa"},
+		"KEDA without Prometheus": {
 			"roles: {react: {autoscaling: {type: keda}}}",
-			"roles.react.autoscaling.groups",
+			"roles.react.autoscaling.prometheusURL",
 		},
 		"a scaled StatefulSet": {
 			"roles: {command: {autoscaling: {type: hpa, maxReplicas: 3}}}",
@@ -110,7 +111,7 @@ func TestRefused(t *testing.T) {
 		"more at least than at most": {"roles: {api: {autoscaling: {type: hpa, minReplicas: 9}}}", "swap them"},
 		"HPA from none": {
 			"roles: {api: {autoscaling: {type: hpa, minReplicas: 0}}}",
-			"only keda scales to 0",
+			"set at least 1",
 		},
 		"HPA without requests": {
 			"roles: {api: {autoscaling: {type: hpa}}}\ndefaults: {resources: {requests: {cpu: null}}}",

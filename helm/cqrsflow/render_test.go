@@ -203,6 +203,9 @@ func pods(objects []object) (out []pod) {
 			out = append(out, pod{o, x.Spec.Template.Labels, x.Spec.Template.Annotations, x.Spec.Template.Spec, true})
 		case *batchv1.Job:
 			out = append(out, pod{o, x.Spec.Template.Labels, x.Spec.Template.Annotations, x.Spec.Template.Spec, false})
+		case *batchv1.CronJob:
+			job := x.Spec.JobTemplate.Spec.Template
+			out = append(out, pod{o, job.Labels, job.Annotations, job.Spec, false})
 		case *corev1.Pod:
 			out = append(out, pod{o, x.Labels, x.Annotations, x.Spec, false})
 		}

@@ -29,9 +29,11 @@ kafka:
     # Secret with the certificate authorities to trust and, for mTLS, a client certificate. If empty, the image's
     # authorities are trusted.
     existingSecret: ""
-    # Key of the authorities in that Secret; empty if it has none.
+    # Another Secret for the authorities, such as Strimzi's CLUSTER-cluster-ca-cert.
+    caSecret: ""
+    # Key of the authorities in caSecret, or else in existingSecret; empty if there are none.
     caKey: ca.crt
-    # Key of the client's certificate in that Secret, such as tls.crt; empty without mTLS.
+    # Key of the client's certificate in existingSecret, such as tls.crt; empty without mTLS.
     certKey: ""
     # Key of the client's private key in that Secret, such as tls.key.
     keyKey: ""
@@ -72,7 +74,7 @@ postgres:
   port: 5432
 
 elasticsearch:
-  # Elasticsearch node URLs. If empty, full-text search uses PostgreSQL.
+  # Elasticsearch node URLs. If empty, full-text search uses PostgreSQL, and custom indexes are off.
   urls: []
   # Secret with an API key. If empty, none is sent.
   existingSecret: ""
@@ -200,7 +202,8 @@ logLevel: info
 config: {}
 
 serviceAccount:
-  # Create a ServiceAccount, without a token. Otherwise an existing one is used.
+  # Create a ServiceAccount, without a token. The Job for the topics runs earlier, so it gets a copy whose name ends in
+  # -topics. Otherwise all pods use an existing one.
   create: true
   # Its name. If empty: the release's name, or default for an existing one.
   name: ""
@@ -245,6 +248,8 @@ defaults:
   podLabels: {}
   # Additional environment variables, as in a container; no secrets in plain text.
   extraEnv: []
+  # Secrets and ConfigMaps whose keys become environment variables, as in a container. Jobs get the defaults, too.
+  envFrom: []
   # Additional volumes, as in a pod, for settings that name files, such as gateway.routes and http.tls.cert_file.
   extraVolumes: []
   # Mounts of these volumes, as in a container.
@@ -362,50 +367,16 @@ roles:
       type: none
       # Minimum number of pods.
       minReplicas: 1
-      # Maximum number of pods; KEDA starts no more than a topic has partitions.
+      # Maximum number of pods. More pods than a log has partitions do not help its consumers.
       maxReplicas: 8
       # Target lag per pod, in records.
       lagThreshold: 5000
-      # Lag, in records, that starts the first pod if there is none; at least the largest number of partitions, which is
-      # also what 0 means.
-      activationLagThreshold: 0
-      # KEDA's TriggerAuthentication for Kafka, if it needs one.
+      # URL of the Prometheus that scrapes the pods, with the labels namespace and pod. Required for keda.
+      prometheusURL: ""
+      # KEDA's TriggerAuthentication for Prometheus, if it needs one.
       authenticationRef: ""
-      # Consumer groups and their topics, without the prefix. When a read model is rebuilt, the version in its group
-      # changes.
-      groups:
-        - group: orders.v1
-          topic: order.events
-        - group: customers.v1
-          topic: customer.events
-        - group: daily_sales.v1
-          topic: order.events
-        - group: erasures.v1
-          topic: user.events
-        - group: experiments.v1
-          topic: experiment.events
-        - group: experiments.v1
-          topic: order.events
-        - group: experiments.v1
-          topic: customer.events
-        - group: orders_search.v1
-          topic: order.events
-        - group: history.v1
-          topic: order.events
-        - group: history.v1
-          topic: customer.events
-        - group: history.v1
-          topic: user.events
-        - group: history.v1
-          topic: experiment.events
-        - group: history.v1
-          topic: order.outcomes
-        - group: history.v1
-          topic: customer.outcomes
-        - group: history.v1
-          topic: user.outcomes
-        - group: history.v1
-          topic: experiment.outcomes
+      # Further parameters of KEDA's Prometheus trigger, such as {authModes: bearer}.
+      triggerMetadata: {}
   react:
     # Run this role.
     enabled: true
@@ -447,7 +418,7 @@ networkPolicy:
   # Location of the DNS resolvers, as peers. If empty, port 53 is allowed anywhere. A resolver on the nodes, such as
   # NodeLocal DNSCache, is not a pod and needs an ipBlock.
   dnsTo: []
-  # Additional egress rules, as in a NetworkPolicy.
+  # Additional egress rules, as in a NetworkPolicy. Every call of the application to another system needs one.
   extraEgress: []
 
 monitoring:

@@ -54,7 +54,7 @@ CqrsflowConsumerBehind:
   summary: '{{ "{{ $labels.consumer }}{{ with $labels.version }} v{{ . }}{{ end }} is {{ $value }} records behind" }}'
   runbook: projection-behind
 # Each partition must move, with two exceptions. A partition of an ordered projection waits while others have earlier
-# events. A search index waits while its rows are rebuilt.
+# events. A search index waits while its lists are rebuilt; the metrics do not say which projections these are.
 CqrsflowConsumerStuck:
   expr: >-
     max by (namespace, consumer, kind, version, aggregate, source, partition) (cqrsflow_consumer_lag_records) > 0
@@ -62,9 +62,9 @@ CqrsflowConsumerStuck:
     changes(cqrsflow_consumer_checkpoint_offset[10m]) > 0
     unless on (namespace, consumer, version)
     (changes(cqrsflow_consumer_checkpoint_offset[10m]) > 0 and on (namespace, consumer) cqrsflow_consumer_ordered == 1)
-    unless on (namespace, consumer) label_replace(
-    count by (namespace, consumer) (count by (namespace, consumer, version) (cqrsflow_consumer_lag_records)) > 1,
-    "consumer", "${1}_search", "consumer", "(.+)")
+    unless on (namespace, consumer) (cqrsflow_consumer_lag_records{kind="index"} and on (namespace)
+    count by (namespace, consumer)
+    (count by (namespace, consumer, version) (cqrsflow_consumer_lag_records{kind!="index"})) > 1)
   for: 10m
   severity: critical
   summary: >-

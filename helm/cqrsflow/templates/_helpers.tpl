@@ -51,15 +51,6 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* The largest number of partitions that a log has. */}}
-{{- define "cqrsflow.maxPartitions" -}}
-{{- $largest := int .Values.topics.partitions -}}
-{{- range .Values.topics.logPartitions -}}
-{{- $largest = max $largest (int .) -}}
-{{- end -}}
-{{- $largest -}}
-{{- end -}}
-
 {{/* The enabled roles by name, each merged over the defaults, as YAML. Fails if any value is invalid. */}}
 {{- define "cqrsflow.roles" -}}
 {{- $absent := dict "http" false "allowPlainHTTP" false "config" dict "kafka" .Values.kafka
@@ -68,7 +59,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
     "ingress" (dict "enabled" false "className" "" "annotations" dict "hosts" list "paths" (list "/") "tls" list)
     "httpRoute" (dict "enabled" false "annotations" dict "parentRefs" list "hosts" list "paths" (list "/"))
     "autoscaling" (dict "type" "none" "minReplicas" 1 "maxReplicas" 8 "targetCPU" 70 "lagThreshold" 5000
-      "activationLagThreshold" 0 "authenticationRef" "" "groups" list) -}}
+      "prometheusURL" "" "authenticationRef" "" "triggerMetadata" dict) -}}
 {{- $roles := dict -}}
 {{- range $name, $role := .Values.roles -}}
 {{- if and $role (dig "enabled" true $role) -}}
@@ -111,14 +102,14 @@ kafka:
   {{- if .enabled }}
   tls:
     enabled: true
-    {{- if .existingSecret }}
-    {{- with .caKey }}
-    ca_file: /etc/cqrsflow/kafka-tls/{{ . }}
+    {{- if .caSecret }}
+    ca_file: /etc/cqrsflow/kafka-ca/{{ .caKey }}
+    {{- else if and .existingSecret .caKey }}
+    ca_file: /etc/cqrsflow/kafka-tls/{{ .caKey }}
     {{- end }}
     {{- if .certKey }}
     cert_file: /etc/cqrsflow/kafka-tls/{{ .certKey }}
     key_file: /etc/cqrsflow/kafka-tls/{{ .keyKey }}
-    {{- end }}
     {{- end }}
   {{- end }}
   {{- end }}
@@ -293,6 +284,9 @@ kafka:
 {{- if and .kafka.tls.enabled .kafka.tls.existingSecret }}
 - {name: kafka-tls, mountPath: /etc/cqrsflow/kafka-tls, readOnly: true}
 {{- end }}
+{{- if and .kafka.tls.enabled .kafka.tls.caSecret }}
+- {name: kafka-ca, mountPath: /etc/cqrsflow/kafka-ca, readOnly: true}
+{{- end }}
 {{- if include "cqrsflow.tokenFile" .kafka.sasl }}
 - {name: kafka-sasl, mountPath: /etc/cqrsflow/kafka-sasl, readOnly: true}
 {{- end }}
@@ -325,6 +319,10 @@ kafka:
 {{- if and .tls.enabled .tls.existingSecret }}
 - name: kafka-tls
   secret: {secretName: {{ .tls.existingSecret | quote }}, defaultMode: 0440}
+{{- end }}
+{{- if and .tls.enabled .tls.caSecret }}
+- name: kafka-ca
+  secret: {secretName: {{ .tls.caSecret | quote }}, defaultMode: 0440}
 {{- end }}
 {{- if include "cqrsflow.tokenFile" .sasl }}
 - name: kafka-sasl
@@ -461,6 +459,9 @@ spec:
     - name: cqrsflow
       {{- include "cqrsflow.container" .root | nindent 6 }}
       args: [serve]
+      {{- with .role.envFrom }}
+      envFrom: {{- toYaml . | nindent 8 }}
+      {{- end }}
       env:
         - {name: CQRSFLOW_CONFIG, value: /etc/cqrsflow/config/config.yaml}
         - name: CQRSFLOW_PROCESSOR_INSTANCE

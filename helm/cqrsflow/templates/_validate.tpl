@@ -19,6 +19,9 @@
 {{- if and .existingSecret (not .enabled) -}}
 {{- fail (printf "%s.tls.existingSecret is %s, but TLS is off: set kafka.tls.enabled=true" $at .existingSecret) -}}
 {{- end -}}
+{{- if and .caSecret (not (and .enabled .caKey)) -}}
+{{- fail (printf "%s.tls.caSecret is %s: also set kafka.tls.enabled=true, and a caKey" $at .caSecret) -}}
+{{- end -}}
 {{- if ne (empty .certKey) (empty .keyKey) -}}
 {{- fail (printf "%s.tls.certKey and %s.tls.keyKey belong together: set both (tls.crt and tls.key in a Secret of type kubernetes.io/tls), or neither" $at $at) -}}
 {{- end -}}
@@ -82,7 +85,6 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- define "cqrsflow.validate" -}}
 {{- $roles := .roles -}}
 {{- $values := .root.Values -}}
-{{- $partitions := int (include "cqrsflow.maxPartitions" .root) -}}
 {{- if not $roles -}}
 {{- fail "no role is enabled: set roles.NAME.enabled=true for at least one" -}}
 {{- end -}}
@@ -234,17 +236,17 @@ roles. The first mistake ends the rendering, with a message that explains how to
 {{- fail (printf "%s.autoscaling.minReplicas is %d, which is more than maxReplicas, %d: swap them" $at (int $role.autoscaling.minReplicas) $most) -}}
 {{- end -}}
 {{- end -}}
-{{- if and (eq $scaling "hpa") (lt (int $role.autoscaling.minReplicas) 1) -}}
-{{- fail (printf "%s.autoscaling.minReplicas is 0: an hpa keeps at least 1; only keda scales to 0" $at) -}}
+{{- if and (ne $scaling "none") (lt (int $role.autoscaling.minReplicas) 1) -}}
+{{- fail (printf "%s.autoscaling.minReplicas is 0: set at least 1, because only running pods report their load" $at) -}}
 {{- end -}}
 {{- if and (eq $scaling "hpa") (not (dig "resources" "requests" "cpu" "" $role)) -}}
 {{- fail (printf "%s.autoscaling.type is hpa, which needs a CPU request to compare with: set %s.resources.requests.cpu" $at $at) -}}
 {{- end -}}
-{{- if and (eq $scaling "keda") (not $role.autoscaling.groups) -}}
-{{- fail (printf "%s.autoscaling.type is keda: set %s.autoscaling.groups to the consumer groups and topics to watch" $at $at) -}}
+{{- if and (eq $scaling "keda") (not (has $name (list "project" "react"))) -}}
+{{- fail (printf "%s.autoscaling.type is keda, but only project and react report the lag of consumers: use hpa" $at) -}}
 {{- end -}}
-{{- if and (eq $scaling "keda") $role.autoscaling.activationLagThreshold (lt (int $role.autoscaling.activationLagThreshold) $partitions) -}}
-{{- fail (printf "%s.autoscaling.activationLagThreshold is %d: transaction markers leave a lag of 1 in each of %d partitions, which would start pods for nothing; set at least %d, or 0" $at (int $role.autoscaling.activationLagThreshold) $partitions $partitions) -}}
+{{- if and (eq $scaling "keda") (not $role.autoscaling.prometheusURL) -}}
+{{- fail (printf "%s.autoscaling.type is keda: set %s.autoscaling.prometheusURL to the Prometheus that scrapes the pods" $at $at) -}}
 {{- end -}}
 {{- if and $role.ingress.enabled (not $role.http) -}}
 {{- fail (printf "%s.ingress is enabled, but the role serves no HTTP: enable the Ingress of a role with http: true, such as api" $at) -}}

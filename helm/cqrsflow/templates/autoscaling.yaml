@@ -33,21 +33,21 @@ spec:
   minReplicaCount: {{ int $role.autoscaling.minReplicas }}
   maxReplicaCount: {{ int $role.autoscaling.maxReplicas }}
   triggers:
-    {{- range $role.autoscaling.groups }}
-    {{- if or $.Values.elasticsearch.urls (not (contains "_search." .group)) }}{{/* otherwise no consumer uses this group */}}
-    - type: kafka
+    # Kafka's trigger would need the names of the consumer groups, which change with each rebuild.
+    - type: prometheus
       metadata:
-        bootstrapServers: {{ join "," $.Values.kafka.brokers | quote }}
-        consumerGroup: {{ printf "%s.%s" $.Values.prefix .group | quote }}
-        topic: {{ printf "%s.%s" $.Values.prefix .topic | quote }}
-        lagThreshold: {{ int $role.autoscaling.lagThreshold | quote }}
-        # Transaction markers leave a lag of one in each partition, even if there is nothing to do.
-        activationLagThreshold: {{ int ($role.autoscaling.activationLagThreshold | default (include "cqrsflow.maxPartitions" $)) | quote }}
-        offsetResetPolicy: earliest
+        {{- $pods := printf `{namespace="%s",pod=~"%s-[a-z0-9]+(-[a-z0-9]+)?"}` $.Release.Namespace $full }}
+        serverAddress: {{ $role.autoscaling.prometheusURL | quote }}
+        query: >-
+          sum(max by (consumer, version, aggregate, source, partition) (cqrsflow_consumer_lag_records{{ $pods }})
+          unless on (consumer) cqrsflow_consumer_paused{{ $pods }} == 1
+          unless on (consumer) cqrsflow_consumer_failing{{ $pods }} == 1)
+        threshold: {{ int $role.autoscaling.lagThreshold | quote }}
+        {{- with $role.autoscaling.triggerMetadata }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- with $role.autoscaling.authenticationRef }}
       authenticationRef: {name: {{ . | quote }}}
       {{- end }}
-    {{- end }}
-    {{- end }}
 {{- end }}
 {{- end }}

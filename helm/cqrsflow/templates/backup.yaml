@@ -68,21 +68,31 @@ spec:
           {{- with include "cqrsflow.placement" .Values.defaults }}
           {{- . | trim | nindent 10 }}
           {{- end }}
+          serviceAccountName: {{ include "cqrsflow.serviceAccount" . }}
           restartPolicy: Never
           containers:
             - name: cqrsflow
               {{- include "cqrsflow.container" . | nindent 14 }}
               args: [backup, /backup/events, {{ if $keysClaim }}--key-file, /backup-keys/personal-data.keys, {{ end }}--config, /etc/cqrsflow/config/config.yaml]
+              {{- with .Values.defaults.envFrom }}
+              envFrom: {{- toYaml . | nindent 16 }}
+              {{- end }}
               env: {{- concat (include "cqrsflow.env" $of | fromYamlArray) .Values.defaults.extraEnv | toYaml | nindent 16 }}
               resources: {{- toYaml .Values.defaults.resources | nindent 16 }}
               volumeMounts:
                 {{- include "cqrsflow.mounts" $of | nindent 16 }}
+                {{- with .Values.defaults.extraVolumeMounts }}
+                {{- toYaml . | nindent 16 }}
+                {{- end }}
                 - {name: backup, mountPath: /backup}
                 {{- if $keysClaim }}
                 - {name: backup-keys, mountPath: /backup-keys}
                 {{- end }}
           volumes:
             {{- include "cqrsflow.volumes" (merge (dict "config" $full "scratch" .Values.defaults.scratchSize "claim" false) $of) | nindent 12 }}
+            {{- with .Values.defaults.extraVolumes }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
             - name: backup
               persistentVolumeClaim: {claimName: {{ required "backup.schedule needs backup.existingClaim, the volume for the files" .Values.backup.existingClaim | quote }}}
             {{- with $keysClaim }}

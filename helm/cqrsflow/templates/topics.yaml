@@ -21,6 +21,24 @@ data:
   {{ $name }}.yaml: |
     {{- include "cqrsflow.config" (dict "root" $ "name" $name "role" $role) | nindent 4 }}
   {{- end }}
+{{- if .Values.serviceAccount.create }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ include "cqrsflow.serviceAccount" . }}-topics
+  labels:
+    {{- include "cqrsflow.labels" . | nindent 4 }}
+    app.kubernetes.io/component: topics
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-10"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    {{- with .Values.serviceAccount.annotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+automountServiceAccountToken: false
+{{- end }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 # Before an upgrade, only the previous revision's policies exist, which may not allow Kafka's new port or address.
@@ -83,17 +101,24 @@ spec:
       {{- with include "cqrsflow.placement" .Values.defaults }}
       {{- . | trim | nindent 6 }}
       {{- end }}
+      serviceAccountName: {{ include "cqrsflow.serviceAccount" . }}{{ if .Values.serviceAccount.create }}-topics{{ end }}
       restartPolicy: Never
       containers:
         - name: cqrsflow
           {{- include "cqrsflow.container" . | nindent 10 }}
           args: [topology, apply, --config, /etc/cqrsflow/config/config.yaml]
+          {{- with .Values.defaults.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           {{- with concat (include "cqrsflow.env" $of | fromYamlArray) .Values.defaults.extraEnv }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
           resources: {{- toYaml .Values.defaults.resources | nindent 12 }}
           volumeMounts:
             {{- include "cqrsflow.mounts" $of | nindent 12 }}
+            {{- with .Values.defaults.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
         # Checks the settings of every role before a running pod is replaced by one that cannot start. It is not an init
         # container, because Helm does not print the logs of init containers.
         - name: settings
@@ -104,13 +129,21 @@ spec:
             {{- range $name := keys $roles | sortAlpha }}
             - /etc/cqrsflow/config/{{ $name }}.yaml
             {{- end }}
-          {{- with include "cqrsflow.env" $of }}
-          env:
-            {{- . | trim | nindent 12 }}
+          {{- with .Values.defaults.envFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
+          {{- with concat (include "cqrsflow.env" $of | fromYamlArray) .Values.defaults.extraEnv }}
+          env: {{- toYaml . | nindent 12 }}
           {{- end }}
           resources: {{- toYaml .Values.defaults.resources | nindent 12 }}
           volumeMounts:
             {{- include "cqrsflow.mounts" $of | nindent 12 }}
+            {{- with .Values.defaults.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         {{- include "cqrsflow.volumes" (dict "root" . "needs" (list "kafka") "kafka" .Values.kafka "config" $full "scratch" .Values.defaults.scratchSize "claim" false) | nindent 8 }}
+        {{- with .Values.defaults.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end }}

@@ -75,7 +75,7 @@ tests:
       - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="orders",version="2",partition="0"}', values: '5000x200'}
       - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="orders",version="2",partition="0"}', values: '0+9x200'}
       - {series: 'cqrsflow_consumer_batch_seconds_count{namespace="n",consumer="orders"}', values: '0+9x200'}
-      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="orders_search",version="2",partition="0"}', values: '5000x200'}
+      - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="orders_search",kind="index",version="2",partition="0"}', values: '5000x200'}
       - {series: 'cqrsflow_consumer_checkpoint_offset{namespace="n",consumer="orders_search",version="2",partition="0"}', values: '0x200'}
       - {series: 'cqrsflow_consumer_ordered{namespace="n",consumer="report"}', values: '1x200'}
       - {series: 'cqrsflow_consumer_lag_records{namespace="n",consumer="report",version="1",partition="0"}', values: '5000x200'}

@@ -106,7 +106,7 @@ func Call[T any](ctx context.Context, timeout time.Duration, f func(context.Cont
 	defer cancel()
 	returned := Go(func() (err error) {
 		result, err = f(callCtx)
-		return err
+		return annotateBlocked(err)
 	})
 
 	select {

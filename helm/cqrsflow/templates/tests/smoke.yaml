@@ -24,6 +24,7 @@ spec:
   {{- with include "cqrsflow.placement" $.Values.defaults }}
   {{- . | trim | nindent 2 }}
   {{- end }}
+  serviceAccountName: {{ include "cqrsflow.serviceAccount" $ }}
   restartPolicy: Never
   containers:
     - name: cqrsflow
