@@ -7,6 +7,7 @@
 #   docker compose cp identity:/data/outbox .        # the mails that users get
 #
 # The console is at http://localhost:8080/console, the API's documentation at http://localhost:8080/docs.
+# GET /v1/baskets/loyalty queries the shop's own index in Elasticsearch.
 
 x-role: &role
   image: ${CQRSFLOW_IMAGE:-cqrsflow:dev}
@@ -82,7 +83,7 @@ services:
       discovery.type: single-node
       xpack.security.enabled: "false"
       ES_JAVA_OPTS: -Xms512m -Xmx512m
-    # No volume: the index is rebuilt. Without CQRSFLOW_ELASTICSEARCH_URL, full-text search uses PostgreSQL.
+    # No volume: the indexes are rebuilt. Without CQRSFLOW_ELASTICSEARCH_URL, full-text search uses PostgreSQL.
     healthcheck:
       <<: *port
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9200"]

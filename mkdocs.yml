@@ -77,6 +77,7 @@ nav:
       - Build:
           - guides/lists.md
           - guides/projections.md
+          - guides/elasticsearch.md
           - guides/live.md
           - guides/transactions.md
           - guides/sagas.md

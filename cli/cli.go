@@ -33,9 +33,10 @@ type cli struct {
 	Dev   devCmd   `cmd:"" group:"Run" help:"Run all roles on this machine, with embedded servers. Nothing has to be installed."`
 	Serve serveCmd `cmd:"" group:"Run" help:"Run the roles in --roles against external Kafka and PostgreSQL servers."`
 
-	Publish subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is not accepted."`
-	Import  importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
-	Stream  streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
+	Publish  subcommand.Publish `cmd:"" group:"Streams" help:"Publish a command and show its outcome. Exits with 1 if the command is not accepted."`
+	Import   importCmd          `cmd:"" group:"Streams" help:"Import commands from a file."`
+	Stream   streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
+	Refusals refusalsCmd        `cmd:"" group:"Streams" help:"List the commands that were not accepted, by sender, code and time."`
 
 	Consumer    consumerCmd    `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
 	Projection  projectionCmd  `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`
@@ -68,6 +69,7 @@ func newCLI(program *app.Program) *cli {
 		Projection:  newProjectionCmd(),
 		Verify:      verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
 		Stream:      newStreamCmd(),
+		Refusals:    refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},
 		Policy:      newPolicyCmd(),
 		Topology:    newTopologyCmd(),
 		Backup:      newBackupCmd(program),

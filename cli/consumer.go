@@ -109,6 +109,9 @@ func remarkOn(status pipelineapi.Consumer) string {
 		return "the waiting streams are due; the log has the rejections of their commands"
 	case status.Problem == "" && status.Waiting > 0:
 		return "`consumer list " + status.Name + "` shows why events wait, once their first attempt has ended"
+	case status.Problem == "" && status.Refused > 0:
+		return fmt.Sprintf("refused commands in the last 24 hours: %d; see `refusals --sender reactor:%s`",
+			status.Refused, status.Name)
 	}
 
 	return cmp.Or(status.Problem, "-")

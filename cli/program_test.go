@@ -7,6 +7,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/consumers/replies"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	sample "github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
@@ -22,7 +23,7 @@ import (
 // allParts returns the parts of cmd/cqrsflow, without its own subcommands.
 func allParts() []cqrsflow.Part {
 	return append(sample.Parts(), cdnow.Part(), accounts.Part(), oidc.Part(), gateway.Part(), console.Part(),
-		experiments.Part(), elasticsearch.Part(), otlp.Part(), embedded.Part(),
+		experiments.Part(), elasticsearch.Part(), replies.Part(), otlp.Part(), embedded.Part(),
 		compare.Part(compare.Metric{Aggregate: order.Name, Name: "revenue", Title: "Revenue (paid)", Of: order.Revenue},
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }

@@ -93,7 +93,7 @@ func (c *streamShowCmd) Run(env *subcommand.Env) error {
 			Cursor string            `json:"cursor"`
 		}
 		if err := api.Call(env.Ctx, "GET", path+"/events", query, nil, &page); err != nil {
-			return err
+			return c.explainMissing(env, err)
 		}
 
 		items = append(items, page.Items...)
@@ -173,7 +173,7 @@ func (c *streamStateCmd) Run(env *subcommand.Env) error {
 
 	var response queryapi.StateAt
 	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
-		return err
+		return c.explainMissing(env, err)
 	}
 
 	return c.PrintData(env, response, func(w io.Writer) {

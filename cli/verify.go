@@ -278,7 +278,9 @@ func (v *verifier) verifyIndexes() error {
 	for _, consumer := range v.env.Program.Consumers(v.settings) {
 		name := consumer.Model.Name()
 		isNamed := slices.Contains(v.Only, name)
-		exists := slices.ContainsFunc(stored, func(version pgstore.StoredVersion) bool { return version.Consumer == name })
+		exists := slices.ContainsFunc(stored, func(version pgstore.StoredVersion) bool {
+			return version.Consumer == name
+		})
 		if !slices.Contains(v.indexes, name) || (!exists && !isNamed) {
 			continue
 		}

@@ -1,5 +1,6 @@
-// Package cqrsflowtest runs the whole system inside an application's tests, with Kafka and PostgreSQL embedded. To test
-// only decisions, use package decider/decidertest, which needs no server.
+// Package cqrsflowtest runs the whole system inside an application's tests, with Kafka and PostgreSQL embedded
+// ([Main]), or on containers or other real servers ([MainOn]). To test only decisions, use package decider/decidertest,
+// which needs no server.
 //
 //	var parts = []cqrsflow.Part{cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("closed"))}
 //
@@ -21,4 +22,5 @@
 // All tests of a package share one system. The first test that needs the system starts it, which takes a few seconds.
 // The system is empty at first. Each test should use its own streams, and should not depend on the rows of other tests.
 // query.After waits only for the partition of its position, so the rows of other streams may be out of date.
+// [AwaitIdle] waits for everything.
 package cqrsflowtest

@@ -1,14 +1,11 @@
 package cqrsflowtest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http/httptest"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,12 +16,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/decider"
-	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -41,6 +34,10 @@ type System struct {
 	PostgresURL string
 	// Broker is the address of the Kafka broker, as host:port, for tests that need their own Kafka client.
 	Broker string
+	// ElasticsearchURL is that of [Servers], or empty.
+	ElasticsearchURL string
+	// Prefix begins the names of the topics, schemas and indexes. It is random with [MainOn].
+	Prefix string
 
 	clock  *clock
 	kafka  *kgo.Client
@@ -48,6 +45,8 @@ type System struct {
 	dir    string
 	stop   context.CancelFunc
 	ended  chan error
+	// servers is nil if the servers are embedded.
+	servers *Servers
 	// registry is nil if the application lacks registry.Part.
 	registry *testRegistry
 }
@@ -56,11 +55,13 @@ type System struct {
 var current struct {
 	// hasMain is true if Main runs the tests.
 	hasMain bool
-	config  cqrsflow.Config
-	parts   []cqrsflow.Part
-	once    sync.Once
-	system  *System
-	err     error
+	// startServers is the argument of MainOn, or nil.
+	startServers func(context.Context) (Servers, error)
+	config       cqrsflow.Config
+	parts        []cqrsflow.Part
+	once         sync.Once
+	system       *System
+	err          error
 }
 
 // Main runs the tests of a package and then stops the system that they have started. Call it from TestMain, with the
@@ -70,8 +71,8 @@ var current struct {
 // The tests use the Config, including its Authenticate function and its policies, but never the configured servers. The
 // fields Kafka, Postgres, PostgresDirectURL, SchemaRegistry, Replication, DataDir and OpsAddr are replaced, and the
 // variables CQRSFLOW_… are removed from the environment. Partitions defaults to 2. A [registry.Part] is replaced with
-// an empty registry in memory, in which outbound topics register their schemas. Searches use PostgreSQL instead of
-// Elasticsearch.
+// an empty registry in memory, in which outbound topics register their schemas. Full-text search uses PostgreSQL, and
+// custom indexes are off; use [MainOn] to test them.
 func Main(m *testing.M, c cqrsflow.Config, parts ...cqrsflow.Part) {
 	current.hasMain = true
 	current.config = c
@@ -94,97 +95,12 @@ func Start(t testing.TB) *System {
 			"cqrsflowtest: the package needs func TestMain(m *testing.M) { cqrsflowtest.Main(m, config, parts...) }")
 	}
 
-	current.once.Do(func() { current.system, current.err = start(current.config, current.parts) })
+	current.once.Do(func() { current.system, current.err = start(current.startServers, current.config, current.parts) })
 	if current.err != nil {
 		t.Fatal("cqrsflowtest: ", current.err)
 	}
 
 	return current.system
-}
-
-func start(c cqrsflow.Config, parts []cqrsflow.Part) (*System, error) {
-	for _, variable := range os.Environ() { // tests use the default settings, and never real servers
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "CQRSFLOW_") {
-			if err := os.Unsetenv(name); err != nil {
-				return nil, err
-			}
-		}
-	}
-
-	dir, err := os.MkdirTemp("", "cqrsflowtest-*")
-	if err != nil {
-		return nil, err
-	}
-
-	const freePort = "127.0.0.1:0"
-	c.Kafka = nil
-	c.Postgres = nil
-	c.PostgresDirectURL = ""
-	c.SchemaRegistry = cqrsflow.SchemaRegistryConfig{}
-	c.Replication = 0
-	c.DataDir = dir
-	c.OpsAddr = freePort
-	c.Partitions = cmp.Or(c.Partitions, 2)
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
-
-	selectsServers := func(p cqrsflow.Part) bool {
-		feature := app.FeatureOf(p)
-		return feature == "embedded" || feature == "elasticsearch"
-	}
-	parts = slices.DeleteFunc(slices.Clone(parts), selectsServers)
-	testClock := &clock{}
-	parts = append(parts, embedded.Config{Kafka: freePort}.Part(), testClock.part())
-	schemaRegistry, err := replaceRegistry(parts)
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
-
-	application, err := cqrsflow.New(c, parts...)
-	if err != nil {
-		schemaRegistry.close()
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
-
-	ctx, stop := context.WithCancel(context.Background())
-	s := &System{App: application.Privileged(), clock: testClock, dir: dir, stop: stop, ended: make(chan error, 1)}
-	s.registry = schemaRegistry
-	s.server = httptest.NewServer(application)
-	s.URL = s.server.URL
-	readyCtx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	go func() {
-		s.ended <- application.Run(ctx)
-		cancel()
-	}()
-	if err := application.Ready(readyCtx); err != nil {
-		return nil, errors.Join(fmt.Errorf("the system did not become ready: %w", err), s.close())
-	}
-
-	servers, err := devfile.Find(dir)
-	if servers == nil {
-		return nil, errors.Join(errors.New("cannot find the addresses of the embedded servers"), err, s.close())
-	}
-
-	s.PostgresURL = servers.Postgres
-	s.Broker = servers.Kafka
-	if s.kafka, err = kafkaclient.New(kgo.SeedBrokers(s.Broker), kgo.ProducerLinger(0)); err != nil {
-		return nil, errors.Join(err, s.close())
-	}
-
-	return s, nil
-}
-
-// close ends the system and removes its data.
-func (s *System) close() error {
-	if s.kafka != nil {
-		s.kafka.Close()
-	}
-
-	s.server.CloseClientConnections() // Close would wait for live queries
-	s.server.Close()
-	s.stop()
-	defer s.registry.close()
-	return errors.Join(<-s.ended, os.RemoveAll(s.dir))
 }
 
 // Client returns a client that sends commands to an aggregate type.

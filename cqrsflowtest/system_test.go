@@ -1,26 +1,44 @@
 package cqrsflowtest
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/consumers/replies"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/examples/shop/baskets"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	"github.com/cqrsflow/cqrsflow/query"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
+
+var offIndex = elasticsearch.Index{
+	Name:       baskets.Index.Name,
+	Version:    1,
+	Definition: baskets.Index.Definition,
+	Documents: elasticsearch.From(order.Aggregate,
+		func(*elasticsearch.Source, *orderv1.OrderState) any { return nil }),
+}
 
 func TestMain(m *testing.M) {
 	Main(m, cqrsflow.Config{
@@ -34,7 +52,8 @@ func TestMain(m *testing.M) {
 		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Policies(order.Policies),
-		elasticsearch.Config{URL: []string{"a URL that would fail the start"}}.Part(),
+		elasticsearch.Config{URL: []string{"a URL that would fail the start"}}.Part(offIndex),
+		cqrsflow.Query(baskets.ByLoyalty),
 		embedded.Part())
 }
 
@@ -86,7 +105,7 @@ func TestSystem(t *testing.T) {
 // A system that is stopped leaves no data behind.
 func TestStop(t *testing.T) {
 	testmode.RequireServers(t)
-	s, err := start(current.config, current.parts)
+	s, err := start(nil, current.config, current.parts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,4 +117,64 @@ func TestStop(t *testing.T) {
 	if _, err := os.Stat(s.dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s: got %v, want os.ErrNotExist", s.dir, err)
 	}
+}
+
+func TestQueryOfAnIndexThatIsOff(t *testing.T) {
+	testmode.RequireServers(t)
+	_, err := cqrsflow.RunQuery(t.Context(), Start(t).App, baskets.ByLoyalty)
+	require.ErrorIs(t, err, event.ErrUnavailable)
+	assert.ErrorContains(t, err, "Elasticsearch is not configured")
+
+	_, err = cqrsflow.RunQuery(AsUser(t, "ada", "customer"), Start(t).App, baskets.ByLoyalty)
+	assert.ErrorIs(t, err, query.ErrDenied)
+}
+
+// The servers of the shared system play the given servers of a second system.
+func TestGivenServersKeepEverythingElse(t *testing.T) {
+	testmode.RequireServers(t)
+	host := Start(t)
+	given := func(context.Context) (Servers, error) {
+		return Servers{Brokers: []string{host.Broker}, PostgresURL: host.PostgresURL}, nil
+	}
+	names := func() []string {
+		topics, err := kadm.NewClient(host.kafka).ListTopics(t.Context())
+		require.NoError(t, err)
+		groups, err := kadm.NewClient(host.kafka).ListGroups(t.Context())
+		require.NoError(t, err)
+		rows, _ := host.clock.process.Store.Pool().Query(t.Context(), `SELECT nspname FROM pg_namespace`)
+		all, err := pgx.AppendRows(slices.Concat(topics.Names(), groups.Groups()), rows, pgx.RowTo[string])
+		require.NoError(t, err)
+		return all
+	}
+	before := names()
+	orders := cqrsflow.Aggregate(order.Aggregate, cqrsflow.List())
+
+	guest, err := start(given, cqrsflow.Config{Prefix: host.Prefix}, []cqrsflow.Part{orders})
+	require.NoError(t, err)
+	assert.Subset(t, names(), []string{guest.Prefix + ".order.events", guest.Prefix + "_views"})
+	require.NoError(t, guest.close())
+	assert.Subset(t, names(), before)
+	poll.Until(t, "the guest's objects are gone", func() bool { // The client caches the topics for a moment.
+		return !strings.Contains(fmt.Sprint(names()), guest.Prefix)
+	})
+
+	foreign := replies.Config{Topics: []string{"billing=billing.replies"}}.Part()
+	_, err = start(given, cqrsflow.Config{}, []cqrsflow.Part{orders, foreign})
+	assert.ErrorContains(t, err, "could belong to somebody else")
+}
+
+func TestAwaitIdleWaitsForDeadlinesAndLists(t *testing.T) {
+	testmode.RequireServers(t)
+	orders := Client(t, order.Aggregate)
+	line := &orderv1.Line{Sku: "cd-1", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}
+	_, err := orders.Do(t.Context(), "idle", &orderv1.PlaceOrder{Customer: "ida", Lines: []*orderv1.Line{line}})
+	require.NoError(t, err)
+	_, err = orders.Do(t.Context(), "idle", &orderv1.PayOrder{})
+	require.NoError(t, err)
+
+	AwaitIdle(t)
+
+	got, err := Read(t, order.Aggregate).State(t.Context(), "idle")
+	require.NoError(t, err)
+	assert.Equal(t, orderv1.OrderStatus_ORDER_STATUS_SHIPPED, got.State.GetStatus())
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -31,22 +32,28 @@ import (
 func TestServiceKeyPublishers(t *testing.T) {
 	testmode.RequireFull(t)
 	serviceKey := "billing-1:" + base64.StdEncoding.EncodeToString([]byte("only the service billing has this"))
+	const replyTopic = "billing.replies"
 	system := harness.OnContainers(t,
+		"CQRSFLOW_REPLIES_TOPICS=billing="+replyTopic,
 		"CQRSFLOW_POLICY_MODE=enforce",
 		"CQRSFLOW_PRINCIPAL_KEYS=a:"+base64.StdEncoding.EncodeToString(make([]byte, 32)),
 		"CQRSFLOW_PRINCIPAL_SERVICE_KEYS="+serviceKey+";service=billing;roles=clerk")
+	require.NoError(t, foreigntopic.CreateForDevelopment(t.Context(), system.Kafka(t), replyTopic, 2))
 	system.Serve(t, "command,project,api").AwaitReady(t)
 
 	example := t.TempDir()
 	require.NoError(t, os.CopyFS(example, os.DirFS("../docs/examples/publisher")))
-	run := func(t *testing.T, program string, args ...string) {
-		t.Helper()
+	try := func(replyTopic, program string, args ...string) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		cmd := exec.CommandContext(ctx, program, args...)
 		cmd.Dir = example
-		cmd.Env = append(os.Environ(), "SERVICE_KEY="+serviceKey, "LC_ALL=C.UTF-8")
-		output, err := cmd.CombinedOutput()
+		cmd.Env = append(os.Environ(), "SERVICE_KEY="+serviceKey, "REPLY_TOPIC="+replyTopic, "LC_ALL=C.UTF-8")
+		return cmd.CombinedOutput()
+	}
+	run := func(t *testing.T, program string, args ...string) {
+		t.Helper()
+		output, err := try("", program, args...)
 		require.NoError(t, err, "%s", output)
 	}
 
@@ -57,7 +64,9 @@ func TestServiceKeyPublishers(t *testing.T) {
 		for i := range 4 {
 			stream := fmt.Sprint(prefix, i)
 			command := []string{system.Brokers, topic, stream, "order.v1.PlaceOrder", "1", body}
-			run(t, program, slices.Concat(args, command)...)
+			output, err := try(replyTopic, program, slices.Concat(args, command)...)
+			require.NoError(t, err, "%s", output)
+			require.Regexp(t, `"outcome": ?"accepted"`, string(output))
 			poll.Eventually(t, harness.Timeout, "the event of "+stream, func() error {
 				history := system.Do(t, http.MethodGet, "/v1/orders/"+stream+"/events", "")
 				if !strings.Contains(string(history.Body), `"service:billing"`) {
@@ -67,6 +76,11 @@ func TestServiceKeyPublishers(t *testing.T) {
 				return nil
 			})
 		}
+
+		ship := []string{system.Brokers, topic, prefix + "0", "order.v1.ShipOrder", "2", "{}"}
+		output, err := try(replyTopic, program, slices.Concat(args, ship)...)
+		require.Error(t, err, "%s", output)
+		require.Contains(t, string(output), "order_not_paid")
 	}
 
 	// The shop has no consistency boundary, so signInBoundary parses and verifies the record as the processor would.

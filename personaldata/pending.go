@@ -176,6 +176,10 @@ func (a *attempt) whyBehind(
 
 // hasPassed reports whether checkpoints are after the given offsets, in all logs that a projection reads.
 func hasPassed(projection runner.Config, checkpoints []rebuild.Checkpoint, lastOffsets map[logPartition]int64) bool {
+	if slices.Equal(projection.Sources, []runner.Source{runner.Outcomes}) {
+		return true
+	}
+
 	next := map[logPartition]int64{}
 	for _, checkpoint := range checkpoints {
 		if checkpoint.Source == runner.Events {

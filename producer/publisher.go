@@ -2,6 +2,7 @@ package producer
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -31,6 +32,10 @@ type PublisherConfig struct {
 	// https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md). If ServiceKey is empty, commands are
 	// anonymous.
 	ServiceKey string
+	// ReplyTopic is the service's topic in the application's setting replies.topics. It needs a ServiceKey. The
+	// publisher then reads only that topic, so results have no state and no events, and [Client.Await] fails. If
+	// ReplyTopic is empty, the publisher reads the outcomes topics, which show the data of all senders.
+	ReplyTopic string
 	// Tracer creates a span for every command whose trace is sampled. Optional.
 	Tracer trace.Tracer
 	// Logger defaults to [slog.Default].
@@ -50,10 +55,15 @@ type transport = hidden.Value[publish.Transport]
 // NewPublisher connects to the brokers, reads the topics' partition counts, and starts to read the outcomes. ctx limits
 // only the call itself. Errors wrap [event.ErrConfig] or [event.ErrUnavailable], and never contain the key.
 func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) {
+	if cfg.ReplyTopic != "" && cfg.ServiceKey == "" {
+		return nil, fmt.Errorf("%w: publisher: ReplyTopic needs a ServiceKey", event.ErrConfig)
+	}
+
 	engineConfig := publish.Config{
 		Kafka:      cfg.Kafka,
 		Prefix:     cfg.Prefix,
 		Aggregates: cfg.Aggregates,
+		ReplyTopic: cfg.ReplyTopic,
 		Tracer:     cfg.Tracer,
 		Logger:     cfg.Logger,
 	}

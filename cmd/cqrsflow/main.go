@@ -5,13 +5,16 @@
 package main
 
 import (
+	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/auth/oidc"
 	"github.com/cqrsflow/cqrsflow/cli"
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
+	"github.com/cqrsflow/cqrsflow/consumers/replies"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
+	"github.com/cqrsflow/cqrsflow/examples/shop/baskets"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/internal/cdnow"
 	"github.com/cqrsflow/cqrsflow/otlp"
@@ -33,7 +36,9 @@ func main() {
 		console.Part(),
 		experiments.Part(),
 		compare.Part(revenue, orders),
-		elasticsearch.Part(),
+		elasticsearch.Part(baskets.Index),
+		cqrsflow.Query(baskets.ByLoyalty),
+		replies.Part(),
 		otlp.Part(),
 		embedded.Part(),
 		scaffold.Part(),

@@ -45,7 +45,7 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 		Doctor:    doctor,
 		Settings: config.Section{
 			Title:  "Elasticsearch",
-			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for full-text search and custom indexes.",
+			About:  "Elasticsearch 8 or 9, or OpenSearch (elasticsearch.Part), for search and custom indexes.",
 			Struct: c,
 		},
 	})

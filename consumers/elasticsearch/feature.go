@@ -74,6 +74,28 @@ func (s searcher) Abandoned(ctx context.Context) ([]string, error) {
 	return mirror.Abandoned(ctx, s.process.Store.Pool(), s.client)
 }
 
+func (s searcher) Refresh(ctx context.Context) error {
+	for _, consumer := range consumersOf(s.process.Program, s.process.Settings) {
+		index := consumer.Model.(mirror.Index)
+		index.Client = s.client
+		if err := index.Refresh(ctx, s.process.Store.Pool()); err != nil {
+			return fmt.Errorf("%s: %w", index.Name(), err)
+		}
+	}
+
+	return nil
+}
+
+func (s searcher) DeleteAll(ctx context.Context) error {
+	defer s.client.Close()
+	names, err := s.client.List(ctx, "")
+	for _, name := range names {
+		err = errors.Join(err, s.client.Delete(ctx, name))
+	}
+
+	return err
+}
+
 // start creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
 func start(process *app.Process) error {
 	if !process.Has(config.RoleProject, config.RoleAPI) {
@@ -97,7 +119,7 @@ func start(process *app.Process) error {
 
 	process.Group.Defer("Elasticsearch connections", client.Close)
 	process.Searcher = searcher{process, client}
-	process.At(app.Configure, func(ctx context.Context) error { return checkLayouts(ctx, process.Program, client) })
+	process.At(app.Configure, func(ctx context.Context) error { return checkLayouts(ctx, process, client) })
 	return nil
 }
 
@@ -107,16 +129,28 @@ func offNote(index string) string {
 
 // checkLayouts keeps a release with a wrong definition from starting, before it has requested a version. If
 // Elasticsearch is unavailable now, the consumer reports the mistake when it creates the index.
-func checkLayouts(ctx context.Context, p *app.Program, client *elastic.Client) error {
+func checkLayouts(ctx context.Context, process *app.Process, client *elastic.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	for _, index := range customIndexes(p, client) {
-		if err := client.CheckLayout(ctx, index.Name(), index.Layout()); errors.Is(err, event.ErrConfig) {
+	for _, index := range customIndexes(process.Program, client) {
+		err := client.CheckLayout(ctx, index.Name(), index.Layout())
+		// If the definition has worked before, the cluster is at fault, for example with a conflicting template.
+		if errors.Is(err, event.ErrConfig) && !isBuilt(ctx, process, index) {
 			return fmt.Errorf("the index %s: %w", index.Name(), err)
 		}
 	}
 
 	return nil
+}
+
+func isBuilt(ctx context.Context, process *app.Process, index mirror.Index) bool {
+	store, err := pgstore.Open(ctx, deployment.StoreConfig(process.Settings, process.Log))
+	if err != nil {
+		return false
+	}
+	defer store.Close()
+
+	return index.IsBuilt(ctx, store.Pool())
 }
 
 // doctor checks the connection, the privileges and the names, for the "doctor" subcommand. It returns the name of the
@@ -148,6 +182,12 @@ func doctor(ctx context.Context, process *app.Process) (string, error) {
 
 	for _, index := range process.Program.Indexes {
 		if err := client.CheckAliasUnused(ctx, client.Name(index.Model.Name())); err != nil {
+			return subject, err
+		}
+	}
+
+	if process.Has(config.RoleProject) {
+		if err := checkLayouts(ctx, process, client); err != nil {
 			return subject, err
 		}
 	}
@@ -195,6 +235,7 @@ func consumerOf(index mirror.Index, settings *config.Settings) app.Consumer {
 		Projection: index.Projection(),
 		Kind:       contract.Index,
 		Off:        !isConfigured(settings),
+		IsOptional: index.Custom == nil, // PostgreSQL can search instead.
 		Sink: func(process *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
 			index.Client = process.Searcher.(searcher).client
 			return mirror.NewVersions(process.Store, recorded, index, process.Log)

@@ -61,8 +61,8 @@ func newViewOf[V, S proto.Message](aggregate *decider.Aggregate[S]) viewOf {
 // the stream or one of its joined streams has changed.
 //
 // If the function panics, or Elasticsearch rejects the result, the stream has no document. An event of the stream
-// itself then becomes a dead letter. After an event of a joined stream, the failure is logged instead, so that the other
-// documents are still updated.
+// itself then becomes a dead letter. After an event of a joined stream, the failure is logged instead, so that the
+// other documents are still updated.
 func From[S, V proto.Message](
 	aggregate *decider.Aggregate[S], document func(source *Source, view V) any, joins ...Joiner,
 ) Documents {
@@ -106,10 +106,10 @@ type Joined[V proto.Message] struct{ join *join }
 
 // Join declares that a field contains the ID of a stream of an aggregate, whose view has the type V:
 //
-//	var planeOf = elasticsearch.Join[*planev1.State](plane.Aggregate, "tail")
+//	var aircraft = elasticsearch.Join[*planev1.State](plane.Aggregate, "tail")
 //
-// Pass the result to [From]. The field must be a single text in the [cqrsflow.List] of the indexed aggregate. The joined
-// aggregate needs a list, too. Its stream belongs to the same tenant, unless the aggregate is [decider.Shared].
+// Pass the result to [From]. The field must be a single text in the [cqrsflow.List] of the indexed aggregate. The
+// joined aggregate needs a list, too. Its stream belongs to the same tenant, unless the aggregate is [decider.Shared].
 //
 // Each change of a joined stream writes all documents that refer to it again.
 func Join[V, S proto.Message](aggregate *decider.Aggregate[S], field string) Joined[V] {

@@ -37,15 +37,15 @@ type Hit[D any] struct {
 	Highlight map[string][]string
 }
 
-// Search searches an [Index]. Call it in the handler of a query.Spec whose Model is the index's Name, with the handler's
-// context. body is the request as Elasticsearch documents it, in a form that encoding/json encodes, such as an [Object]
-// or a json.RawMessage. The documents are decoded with encoding/json, too.
+// Search searches an [Index]. Call it in the handler of a query.Spec whose Model is the index's Name, with the
+// handler's context. body is the request as Elasticsearch documents it, in a form that encoding/json encodes, such as
+// an [Object] or a json.RawMessage. The documents are decoded with encoding/json, too.
 //
 // If the streams belong to tenants, the search sees only the documents of the caller's tenant. Search then refuses all
 // parts of a request that are not known to respect that limit, such as suggesters and global aggregations.
 //
-// The error wraps [event.ErrUnavailable] if the index cannot be used at the moment. A request that Elasticsearch rejects
-// is a mistake of the handler, whose caller gets status 500, so check the caller's parameters first.
+// The error wraps [event.ErrUnavailable] if the index cannot be used at the moment. A request that Elasticsearch
+// rejects is a mistake of the handler, whose caller gets status 500, so check the caller's parameters first.
 func Search[D any](ctx context.Context, body any) (Result[D], error) {
 	request, err := json.Marshal(body)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -64,7 +63,7 @@ func prepareServers(ctx context.Context, process *app.Process) error {
 	}
 
 	for _, spec := range app.Items[Spec](process.Program) {
-		err := foreigntopic.CreateForDevelopment(ctx, process.Client, spec.Topic, developmentPartitions)
+		err := process.CreateForeignTopic(ctx, spec.Topic, developmentPartitions)
 		if err != nil {
 			return err
 		}

@@ -60,7 +60,7 @@ func start(p *app.Process) error {
 				return nil
 			}
 
-			return foreigntopic.CreateForDevelopment(ctx, p.Client, spec.Topic, int32(p.Settings.Topology.Partitions))
+			return p.CreateForeignTopic(ctx, spec.Topic, int32(p.Settings.Topology.Partitions))
 		})
 	}
 

@@ -53,7 +53,8 @@ type Spec struct {
 
 	// Aggregates names the aggregate types or boundaries whose events Apply receives. The default is all of them.
 	Aggregates []string
-	// Outcomes makes Apply also receive the outcomes of commands that produced no event, such as rejections.
+	// Outcomes makes Apply also receive the outcomes of commands that produced no event, such as rejections. Commands
+	// without a valid signature for their tenant are left out.
 	Outcomes bool
 	// Raw makes Apply receive events that are not decoded (event.Recorded.Body is nil), including events of types that
 	// are not registered.

@@ -42,6 +42,7 @@ func TestAttackFromAnotherTenant(t *testing.T) {
 		"/console/", "/console/find?q=x", "/console/find?q=secret", "/console/find?q=key",
 		"/console/streams/student/x", "/console/streams/order/x", "/console/streams/student/victim%2Fx",
 		"/console/outcomes/student/x?command=key", "/console/related?correlation=key", "/console/lists/student",
+		"/console/refusals", "/v1/refusals",
 		"/console/queries/v1/rosters/{id}?id=x", "/console/pipeline/students",
 		"/console/pipeline/student/commands", "/console/pipeline/school/commands", "/v1/orders/victim%2Fx",
 		"/v1/orders/victim%2Fx/events", "/v1/students?tenant=victim",

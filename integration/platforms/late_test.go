@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/dockerserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -33,7 +34,7 @@ func lateRequests(t *testing.T, version containers.Option) {
 	kafka := containers.Kafka(t, version, containers.Advertise(proxy.Addr()),
 		containers.Ready(func(ctx context.Context, hostPort string) error {
 			proxy.Forward(hostPort)
-			return containers.KafkaReady(ctx, hostPort)
+			return dockerserver.KafkaReady(ctx, hostPort)
 		}))
 	s := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0], Postgres: containers.Postgres(t).URL})
 	all := s.Serve(t, strings.Join(harness.AllRoles, ","))

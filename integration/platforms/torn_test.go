@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/dockerserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/tear"
 )
@@ -152,7 +153,7 @@ func tornTransactions(t *testing.T, options ...containers.Option) {
 	kafka := containers.Kafka(t, append(options, containers.Advertise(proxy.Addr()),
 		containers.Ready(func(ctx context.Context, hostPort string) error {
 			proxy.Forward(hostPort)
-			return containers.KafkaReady(ctx, hostPort)
+			return dockerserver.KafkaReady(ctx, hostPort)
 		}))...)
 	s := harness.NewSystem(t, harness.Servers{Brokers: kafka.Brokers[0], Postgres: containers.Postgres(t).URL})
 	injector.Store(tear.New(s.Kafka(t, kgo.ClientID(injectorID))))

@@ -26,6 +26,8 @@ type Consumer struct {
 	Unverifiable bool
 	// StoresPersonalData is subscriber.Spec.StoresPersonalData.
 	StoresPersonalData bool
+	// IsOptional means that no request needs the consumer, so that a process is ready without it.
+	IsOptional bool
 	// Off means that the settings disable the consumer. Its name stays reserved.
 	Off bool
 	// Sink returns the store that receives the events. It is nil if the events go only into the tables of the Model.

@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 )
 
 // Secret sets *value to the content of a file in the data directory. If the file does not exist, Secret creates it with
@@ -89,4 +91,14 @@ func (p *Process) writeDevFile(context.Context) error {
 
 	p.Group.OnClose(devfile.Name, func() error { return devfile.Remove(dir) })
 	return nil
+}
+
+// CreateForeignTopic creates a topic for a Local process, which has no other team to create it.
+func (p *Process) CreateForeignTopic(ctx context.Context, topic string, partitions int32) error {
+	if p.SharesKafka {
+		return fmt.Errorf("%w: the topic %s has no prefix, so it could belong to somebody else; use containers, or "+
+			"set cqrsflowtest.Servers.Exclusive if only these tests use that Kafka", event.ErrConfig, topic)
+	}
+
+	return foreigntopic.CreateForDevelopment(ctx, p.Client, topic, partitions)
 }

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"reflect"
+
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
@@ -55,6 +57,14 @@ func ItemPart(f Feature, item any) part.Part {
 func WithDomain(p part.Part, domain program.Part) part.Part {
 	content := contentOf(p)
 	content.domain = &domain
+	return content.wrap()
+}
+
+// WithoutConfig returns a feature's part without the settings that the application has given it in Go.
+func WithoutConfig(p part.Part) part.Part {
+	content := contentOf(p)
+	content.feature = new(*content.feature)
+	content.feature.Settings.Struct = reflect.Zero(reflect.TypeOf(content.feature.Settings.Struct)).Interface()
 	return content.wrap()
 }
 

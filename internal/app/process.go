@@ -64,6 +64,9 @@ type Process struct {
 	// IsDisposable is true if the data of embedded servers need not survive a crash of the machine. Package
 	// cqrsflowtest sets it before the first phase.
 	IsDisposable bool
+	// SharesKafka is true if a Local process uses a Kafka that also has the topics of others. Package cqrsflowtest sets
+	// it.
+	SharesKafka bool
 
 	// The following fields are set before the Configure phase, or during it.
 	//

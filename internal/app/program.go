@@ -26,7 +26,8 @@ type Program struct {
 var (
 	// apiPaths are the fixed path prefixes of the core's API. The application's parts cannot use them.
 	apiPaths = []string{
-		"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal", "/docs", "/openapi.json", "/asyncapi.json",
+		"/v1/commands", "/v1/events", "/v1/pipeline", "/v1/principal", "/v1/refusals",
+		"/docs", "/openapi.json", "/asyncapi.json",
 	}
 	// featurePaths matches the path prefixes in the routes of a feature, which are reserved, too. Group 1 is the first
 	// segment of a path, or the first two segments if the first one is shared.

@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
@@ -11,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -99,6 +97,7 @@ func (c Consumer) open(process *Process, shared runner.Config) (*consumeradmin.S
 
 	stored := process.consumers.NewStored(c.Kind, store, runnerConfig)
 	stored.SchemaVersion = c.Model.SchemaVersion()
+	stored.IsOptional = c.IsOptional
 	stored.StoresPersonalData = c.StoresPersonalData
 	if process.Has(config.RoleProject) {
 		stored.Driver, err = rebuild.New(rebuild.Config{
@@ -135,11 +134,12 @@ func (p *Process) startProjections(context.Context) error {
 			running.Optional = driver.Opened
 		case contract.Index:
 			// The application works without an index. But the previous release must keep updating a custom index until
-			// this release has built its own version. For a built-in index, PostgreSQL searches in the meantime.
+			// this release has built its own version.
 			running.Optional = driver.OwnsActiveVersion
-			if strings.HasSuffix(stored.Name(), pgmodel.MirrorSuffix) {
-				running.Ready = nil
-			}
+		}
+
+		if stored.IsOptional {
+			running.Ready = nil
 		}
 
 		p.RunConsumer(running)

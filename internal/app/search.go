@@ -18,6 +18,10 @@ type Searcher interface {
 	Index(readstore.Model, *readstore.Waiter) SearchIndex
 	// Abandoned returns the names of the indexes that have this system's prefix, but that PostgreSQL does not know.
 	Abandoned(context.Context) ([]string, error)
+	// Refresh makes all written documents visible, and fails unless all indexes can be searched. It is for tests.
+	Refresh(context.Context) error
+	// DeleteAll deletes all indexes with this system's prefix. It is for tests, and works after the process has ended.
+	DeleteAll(context.Context) error
 }
 
 // SearchIndex is a custom search index, as queries see it.

@@ -141,6 +141,7 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 		return *outcome, err
 	}
 
+	s.describeSender(cmd, outcome)
 	s.rememberSignature(part, cmd, outcome)
 	if err := s.rememberAttempt(part, cmd, outcome); err != nil {
 		return *outcome, err

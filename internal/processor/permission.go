@@ -109,6 +109,8 @@ type sender struct {
 	reactor bool
 	// serviceKey is true if the command claims to be signed with a service key, and not by the application.
 	serviceKey bool
+	// service is wire.Outcome.Service.
+	service string
 	// wasRepetition is true if the window contains this signature for an earlier record whose outcome was "accepted".
 	// The signature can outlast the accepted command in the deduplication window.
 	wasRepetition bool
@@ -153,6 +155,7 @@ func (s *step) verifySender(
 		signer.principal, signer.verifyErr = s.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
 		signer.signed = signer.verifyErr == nil
 		signer.serviceKey = true
+		signer.service = signer.principal.OutsideTenant().ID
 		signer.reactor = false
 	case s.auth.keys != nil && cmd.Auth != "":
 		message := signature.MessageOf(topic, cmd, contentType, rec.Value)
@@ -218,6 +221,20 @@ func (s *step) lacksPreparation(cmd *wire.Command, commandType *aggregates.Comma
 // more than a service key does, or the holder of a key could just omit its signature.
 func (s *step) isUnsigned() bool {
 	return !s.scratch.sender.signed && s.auth.keys != nil && s.auth.authorize != nil
+}
+
+// describeSender adds what is proven about the sender to the outcome of a command that has been decided.
+func (s *step) describeSender(cmd *wire.Command, outcome *wire.Outcome) {
+	signer := &s.scratch.sender
+	outcome.Service = signer.service
+	if outcome.Kind == event.Accepted {
+		return
+	}
+
+	outcome.TenantUnverified = cmd.Tenant != "" && (signer.verifyErr != nil || s.isUnsigned())
+	if signer.reactor {
+		outcome.Reactor = truncateText(cmd.Cause.Reactor)
+	}
 }
 
 // rememberSignature adds the signature of a command to the deduplication window, unless the command has just been

@@ -40,6 +40,13 @@ func (p *Publisher) run() {
 	defer reader.Close()
 	close(p.ready)
 	var names record.Names
+	parse := func(rec *kgo.Record) (wire.Outcome, error) {
+		if rec.Topic == p.cfg.ReplyTopic {
+			return record.ParseReply(rec)
+		}
+
+		return record.ParseOutcome(rec, aggregateByTopic[rec.Topic], &names)
+	}
 	for {
 		fetches := reader.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -51,8 +58,7 @@ func (p *Publisher) run() {
 		})
 		for it := fetches.RecordIter(); !it.Done(); {
 			rec := it.Next()
-			aggregate := aggregateByTopic[rec.Topic]
-			outcome, err := record.ParseOutcome(rec, aggregate, &names)
+			outcome, err := parse(rec)
 			if err != nil {
 				if !errors.Is(err, wire.ErrForeign) {
 					p.cfg.Logger.Error("cannot read an outcome", "error", err)
@@ -77,6 +83,10 @@ func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.O
 	for aggregate, target := range p.targets {
 		aggregateByTopic[target.topics.Outcomes] = aggregate
 		topics = append(topics, target.topics.Outcomes)
+	}
+
+	if p.cfg.ReplyTopic != "" {
+		topics = []string{p.cfg.ReplyTopic}
 	}
 
 	const (

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
@@ -35,6 +36,8 @@ type Config struct {
 	// Aggregates are the names of the aggregate types to publish to. For a type in a consistency boundary, use the name
 	// of the boundary. Required.
 	Aggregates []string
+	// ReplyTopic, if set, is read instead of the outcomes topics (see record.Reply).
+	ReplyTopic string
 	// InFlight is the maximum number of commands from Enqueue that can wait for their outcomes at once. Default 10,000.
 	InFlight int
 	// Sign sets a command's Auth just before it is published, as signature.ServiceKey does. It is not called if Auth is
@@ -156,6 +159,13 @@ func New(ctx context.Context, cfg Config) (*Publisher, error) {
 		}
 
 		t.partitions = int32(len(detail.Partitions))
+	}
+
+	if cfg.ReplyTopic != "" {
+		if _, err := foreigntopic.Describe(ctx, client, cfg.ReplyTopic, foreigntopic.Read); err != nil {
+			client.Close()
+			return nil, fmt.Errorf("publisher: ReplyTopic: %w", err)
+		}
 	}
 
 	p.lifetime, p.stop = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -359,6 +369,14 @@ func (p *Publisher) newRecord(
 
 	if err := cmd.Metadata.Check(); err != nil {
 		return nil, noSpan, err
+	}
+
+	if p.cfg.ReplyTopic != "" {
+		if cmd.Awaited {
+			return nil, noSpan, fmt.Errorf("%w: a publisher with a ReplyTopic cannot await events", event.ErrConfig)
+		}
+
+		cmd.ReturnState = false
 	}
 
 	if p.cfg.Sign != nil && cmd.Auth == "" {

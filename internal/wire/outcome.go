@@ -76,6 +76,14 @@ type Outcome struct {
 	// Received is when the broker received the command. It is zero unless the command has waited for longer than
 	// MaxClockSkew.
 	Received time.Time
+	// Service is the service whose valid service key has signed the command: "billing", or "acme/billing" for the key
+	// of one tenant.
+	Service string
+	// Reactor is the name of the reactor that has sent the command. It is set only if the command was not accepted.
+	Reactor string
+	// TenantUnverified is true if the command names a tenant, but lacks a valid signature for that tenant. Anybody can
+	// have written such a command, so the tenant must not see it.
+	TenantUnverified bool
 	// Origin is copied from Command.Origin.
 	Origin string
 

@@ -14,5 +14,10 @@
       <artifactId>kafka-clients</artifactId>
       <version>3.9.0</version>
     </dependency>
+    <dependency>
+      <groupId>com.google.code.gson</groupId>
+      <artifactId>gson</artifactId>
+      <version>2.13.2</version>
+    </dependency>
   </dependencies>
 </project>

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/testkit/dockerserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -94,7 +95,7 @@ func TestKafka(t *testing.T) {
 
 	t.Run("kill and restart keep address and data", func(t *testing.T) {
 		require.NoError(t, k.Kill(ctx))
-		require.Error(t, KafkaReady(ctx, k.hostPort))
+		require.Error(t, dockerserver.KafkaReady(ctx, k.hostPort))
 		require.NoError(t, k.Restart(ctx))
 		commit(t, k, "events", "two")
 		require.Equal(t, []string{"one", "two"}, read(t, k, "events", 2))
@@ -103,7 +104,7 @@ func TestKafka(t *testing.T) {
 		require.NoError(t, k.Pause(ctx))
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		require.ErrorIs(t, KafkaReady(short, k.hostPort), context.DeadlineExceeded)
+		require.ErrorIs(t, dockerserver.KafkaReady(short, k.hostPort), context.DeadlineExceeded)
 		require.NoError(t, k.Unpause(ctx))
 		commit(t, k, "events", "three")
 		require.Equal(t, []string{"one", "two", "three"}, read(t, k, "events", 3))
@@ -218,7 +219,7 @@ func TestProgramIsKilledForItsMemory(t *testing.T) {
 func TestServerThatEndsIsReported(t *testing.T) {
 	Require(t)
 	sp := postgresSpec()
-	sp.cmd = []string{"postgres", "-c", "shared_buffers=nonsense"}
+	sp.Cmd = []string{"postgres", "-c", "shared_buffers=nonsense"}
 	_, err := run(t.Context(), sp, t.Name())
 	require.ErrorContains(t, err, "ended with exit code")
 	require.ErrorContains(t, err, "shared_buffers", "the error contains the server's log")

@@ -16,15 +16,8 @@
 //
 // # Implementation notes
 //
-// Host ports are chosen before the container is created, and stay fixed, because Kafka must advertise its port, and a
-// server must have the same address after a restart.
-//
-// Kafka has two listeners in addition to the controller's: one for clients, and one for the broker. The broker connects
-// to itself to write transaction markers, but cannot reach the clients' address from inside the container. With one
-// listener, transactions would hang.
-//
-// A server is ready when it responds in its own protocol. Its log cannot show readiness, because after a restart the
-// log still contains the lines of the first start.
+// Package dockerserver starts the servers, as it does for the public package cqrsflowtest/containers. This package adds
+// faults, clusters and sharing.
 //
 // Labels record which process created a container. A test cannot always remove its containers (after a panic, a timeout
 // or kill -9), so the next test process on the same machine removes those of dead processes. This replaces

@@ -3,17 +3,17 @@ package containers
 import (
 	"flag"
 
+	"github.com/cqrsflow/cqrsflow/internal/testkit/dockerserver"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-// jitOptions returns JVM options, with a leading space, that turn off the optimizing compiler. A server that lives for
-// a minute spends more CPU time in that compiler than it saves. The slow suites and benchmarks keep it.
-func jitOptions() string {
+// jvmSpec returns the spec of a server in Java. Only the slow suites and benchmarks keep the optimizing compiler.
+func jvmSpec(base dockerserver.Spec) *spec {
 	bench := flag.Lookup("test.bench")
 	benchmarking := bench != nil && bench.Value.String() != ""
 	if testmode.Full || benchmarking {
-		return ""
+		return &spec{Spec: base}
 	}
 
-	return " -XX:TieredStopAtLevel=1"
+	return &spec{Spec: base.ShortLived()}
 }

@@ -1,6 +1,8 @@
 package containers
 
-import "context"
+import (
+	"context"
+)
 
 // file is copied into the container before it starts.
 type file struct {
@@ -14,9 +16,9 @@ func File(path string, content []byte) Option {
 }
 
 // Command replaces the command that the container runs.
-func Command(cmd ...string) Option { return func(s *spec) { s.cmd = cmd } }
+func Command(cmd ...string) Option { return func(s *spec) { s.Cmd = cmd } }
 
 // Ready replaces the readiness check. The check returns nil once the server is ready.
 func Ready(ready func(ctx context.Context, hostPort string) error) Option {
-	return func(s *spec) { s.ready = ready }
+	return func(s *spec) { s.Ready = ready }
 }

@@ -10,12 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
@@ -47,8 +45,8 @@ func platformOptions() (opts []Option) {
 // Kafka3 runs Kafka 3.9, which uses version 1 of the transaction protocol.
 func Kafka3() Option {
 	return func(s *spec) {
-		s.image = "apache/kafka:3.9.1"
-		s.imageEnv = "CQRSFLOW_KAFKA3_IMAGE"
+		s.Image = "apache/kafka:3.9.1"
+		s.ImageEnv = "CQRSFLOW_KAFKA3_IMAGE"
 	}
 }
 
@@ -89,9 +87,9 @@ const PermittedPrefix = "t"
 // address.
 func Authorizer(admin bool) Option {
 	return func(s *spec) {
-		s.env["KAFKA_AUTHORIZER_CLASS_NAME"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+		s.Env["KAFKA_AUTHORIZER_CLASS_NAME"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 		// This applies only until prepare has created the ACLs, which cover all resources.
-		s.env["KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND"] = "true"
+		s.Env["KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND"] = "true"
 		s.prepare = func(ctx context.Context, hostPort string) error {
 			client, err := kafkaclient.New(kgo.SeedBrokers(hostPort), kgo.DisableClientMetrics())
 			if err != nil {
@@ -154,28 +152,28 @@ func Authorizer(admin bool) Option {
 func ThreeBrokers() Option {
 	return func(s *spec) {
 		cluster := fmt.Sprintf("kafka-%08x-", rand.Uint32())
-		s.env["KAFKA_CONTROLLER_QUORUM_VOTERS"] = fmt.Sprintf("1@%[1]s1:9093,2@%[1]s2:9093,3@%[1]s3:9093", cluster)
-		for name := range s.env {
+		s.Env["KAFKA_CONTROLLER_QUORUM_VOTERS"] = fmt.Sprintf("1@%[1]s1:9093,2@%[1]s2:9093,3@%[1]s3:9093", cluster)
+		for name := range s.Env {
 			if strings.HasSuffix(name, "_REPLICATION_FACTOR") {
-				s.env[name] = "3"
+				s.Env[name] = "3"
 			} else if strings.HasSuffix(name, "_MIN_ISR") {
-				s.env[name] = "2"
+				s.Env[name] = "2"
 			}
 		}
 
-		s.env["KAFKA_MIN_INSYNC_REPLICAS"] = "2"
+		s.Env["KAFKA_MIN_INSYNC_REPLICAS"] = "2"
 		// The optimizing compilers of three JVMs would use all CPU time of the machine.
-		s.env["KAFKA_HEAP_OPTS"] = "-Xmx384m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
+		s.Env["KAFKA_HEAP_OPTS"] = "-Xmx384m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
 		for range 2 {
 			peer := *s
-			peer.env, peer.peers = maps.Clone(s.env), nil
+			peer.Env, peer.peers = maps.Clone(s.Env), nil
 			s.peers = append(s.peers, &peer)
 		}
 
 		for i, broker := range append([]*spec{s}, s.peers...) {
-			broker.env["KAFKA_NODE_ID"] = strconv.Itoa(i + 1)
-			broker.alias = cluster + broker.env["KAFKA_NODE_ID"]
-			broker.advertise = func(env map[string]string, hostPort string) {
+			broker.Env["KAFKA_NODE_ID"] = strconv.Itoa(i + 1)
+			broker.alias = cluster + broker.Env["KAFKA_NODE_ID"]
+			broker.Advertise = func(env map[string]string, hostPort string) {
 				env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + hostPort + ",BROKER://" + broker.alias + ":9094"
 			}
 		}
@@ -188,7 +186,7 @@ func ThreeBrokersBehind(proxyOf func(node int32, hostPort string) string) Option
 	return func(s *spec) {
 		ThreeBrokers()(s)
 		for i, broker := range append([]*spec{s}, s.peers...) {
-			broker.advertise = func(env map[string]string, hostPort string) {
+			broker.Advertise = func(env map[string]string, hostPort string) {
 				proxy := proxyOf(int32(i+1), hostPort)
 				env["KAFKA_ADVERTISED_LISTENERS"] = "CLIENT://" + proxy + ",BROKER://" + proxy
 			}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"github.com/cqrsflow/cqrsflow/internal/testkit/dockerserver"
 )
 
 // Program is a local binary that runs in a container, where the kernel kills it if it needs too much memory. It uses
@@ -59,7 +61,7 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 	ctx := t.Context()
 	created, err := dockerClient.ContainerCreate(ctx, client.ContainerCreateOptions{
 		Config: &container.Config{
-			Image:      postgresSpec().imageName(), // the tests need this image anyway, and it has the C library
+			Image:      postgresSpec().ImageName(), // the tests need this image anyway, and it has the C library
 			User:       fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid()),
 			Entrypoint: []string{path},
 			Cmd:        args,
@@ -80,7 +82,10 @@ func Run(t testing.TB, name string, limits Limits, path string, args ...string) 
 		t.Fatalf("run %s: %v", name, err)
 	}
 
-	program := &Program{Server: &Server{spec: &spec{name: name}, docker: dockerClient, id: created.ID}}
+	program := &Program{Server: &Server{
+		spec: &spec{Spec: dockerserver.Spec{Name: name}}, docker: dockerClient,
+		id: created.ID,
+	}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the end of the log of %s (%v):\n%s", name, program.Ended(context.Background()),

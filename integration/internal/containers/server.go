@@ -7,46 +7,28 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/netip"
-	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
-	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/ports"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/dockerserver"
 )
-
-// readyTimeout is how long a server may take until it is ready. It is long enough for a busy machine.
-const readyTimeout = 3 * time.Minute
 
 // Option configures a server. A server with options is not shared.
 type Option func(*spec)
 
 // Env sets an environment variable of the container, and overrides this package's value.
-func Env(key, value string) Option { return func(s *spec) { s.env[key] = value } }
+func Env(key, value string) Option { return func(s *spec) { s.Env[key] = value } }
 
 // spec describes a kind of server.
 type spec struct {
-	name     string // for messages
-	image    string
-	imageEnv string // the environment variable that overrides image
-	port     int    // the server's port inside the container
-	env      map[string]string
-	cmd      []string
-	files    []file
-	// advertise adds the variables that depend on the server's address on the host.
-	advertise func(env map[string]string, hostPort string)
-	// ready returns nil if the server responds.
-	ready func(ctx context.Context, hostPort string) error
+	dockerserver.Spec
+	files []file
 	// prepare, if not nil, runs once, when the server is ready.
 	prepare func(ctx context.Context, hostPort string) error
 	// peers are the other servers of the cluster. alias is the host name by which they reach this server.
@@ -61,7 +43,8 @@ type Server struct {
 	hostPort string // the address at which tests reach the server
 	id       string // the ID of the container
 	docker   *testcontainers.DockerClient
-	peers    []*Server // the other servers of the cluster
+	started  *dockerserver.Server // nil for a Program
+	peers    []*Server            // the other servers of the cluster
 }
 
 // Pause freezes all processes of the server. Connections stay open, but the server does not respond.
@@ -114,7 +97,7 @@ func (s *Server) Restart(ctx context.Context) error {
 		return s.wrapError("start", err)
 	}
 
-	return s.awaitReady(ctx)
+	return s.started.AwaitReady(ctx)
 }
 
 // Logs returns the last lines of the server's output.
@@ -162,32 +145,7 @@ func (s *Server) wrapError(action string, err error) error {
 		return nil
 	}
 
-	return fmt.Errorf("%s %s: %w", action, s.spec.name, err)
-}
-
-// awaitReady waits until the server is ready.
-func (s *Server) awaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
-	for {
-		checkCtx, done := context.WithTimeout(ctx, 5*time.Second)
-		err := s.spec.ready(checkCtx, s.hostPort)
-		done()
-		if err == nil {
-			return nil
-		}
-
-		state, inspectErr := s.docker.ContainerInspect(ctx, s.id, client.ContainerInspectOptions{})
-		if inspectErr == nil && !state.Container.State.Running {
-			return fmt.Errorf("%s ended with exit code %d:\n%s",
-				s.spec.name, state.Container.State.ExitCode, s.Logs(ctx))
-		}
-
-		if backoff.Sleep(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s does not respond at %s: %w (last: %w)\n%s",
-				s.spec.name, s.hostPort, ctx.Err(), err, s.Logs(context.WithoutCancel(ctx)))
-		}
-	}
+	return fmt.Errorf("%s %s: %w", action, s.spec.Name, err)
 }
 
 // run starts a server and its peers for the named test. If it fails, it leaves no container.
@@ -220,94 +178,29 @@ func runOne(ctx context.Context, sp *spec, testName string) (*Server, error) {
 		return nil, err
 	}
 
-	const maxAttempts = 3 // another process may take the port first
-	for attempt := 1; ; attempt++ {
-		server, err := create(ctx, dockerClient, sp, testName)
-		if err == nil {
-			if err := server.awaitReady(ctx); err != nil {
-				return nil, errors.Join(err, server.remove())
-			}
-
-			return server, nil
+	customize := testcontainers.CustomizeRequestOption(func(r *testcontainers.GenericContainerRequest) error {
+		for _, f := range sp.files {
+			content := bytes.NewReader(f.content)
+			r.Files = append(r.Files, testcontainers.ContainerFile{
+				Reader: content, ContainerFilePath: f.path,
+				FileMode: 0o644,
+			})
 		}
 
-		portTaken := strings.Contains(err.Error(), "port is already allocated") ||
-			strings.Contains(err.Error(), "address already in use")
-		if attempt == maxAttempts || !portTaken {
-			return nil, fmt.Errorf("run %s from image %s (%s sets another): %w",
-				sp.name, sp.imageName(), sp.imageEnv, err)
-		}
-	}
-}
-
-// create starts a container on a free port of the host. It does not wait until the server is ready.
-func create(
-	ctx context.Context,
-	dockerClient *testcontainers.DockerClient,
-	serverSpec *spec,
-	testName string,
-) (*Server, error) {
-	port, err := ports.Reserve()
-	if err != nil {
-		return nil, err
-	}
-
-	server := &Server{
-		spec:     serverSpec,
-		docker:   dockerClient,
-		hostPort: net.JoinHostPort(dockerHost(), strconv.Itoa(port)),
-	}
-	env := map[string]string{}
-	if serverSpec.advertise != nil {
-		serverSpec.advertise(env, server.hostPort)
-	}
-
-	for k, v := range serverSpec.env {
-		env[k] = v
-	}
-
-	files := make([]testcontainers.ContainerFile, len(serverSpec.files))
-	for i, f := range serverSpec.files {
-		files[i] = testcontainers.ContainerFile{
-			Reader:            bytes.NewReader(f.content),
-			ContainerFilePath: f.path,
-			FileMode:          0o644,
-		}
-	}
-
-	containerPort := fmt.Sprintf("%d/tcp", serverSpec.port)
-	joinNetwork := testcontainers.CustomizeRequestOption(func(r *testcontainers.GenericContainerRequest) error {
-		if serverSpec.alias == "" {
+		if sp.alias == "" {
 			return nil
 		}
 
 		r.Networks = []string{clusterNetwork}
-		r.NetworkAliases = map[string][]string{clusterNetwork: {serverSpec.alias}}
+		r.NetworkAliases = map[string][]string{clusterNetwork: {sp.alias}}
 		return ensureNetwork(ctx, dockerClient)
 	})
-	created, err := testcontainers.Run(ctx, serverSpec.imageName(), joinNetwork,
-		testcontainers.WithEnv(env),
-		testcontainers.WithLabels(labels(testName)),
-		testcontainers.WithCmd(serverSpec.cmd...),
-		testcontainers.WithFiles(files...),
-		testcontainers.WithExposedPorts(containerPort),
-		testcontainers.WithHostConfigModifier(func(hc *container.HostConfig) {
-			binding := network.PortBinding{HostPort: strconv.Itoa(port)}
-			if ip, err := netip.ParseAddr(dockerHost()); err == nil && ip.IsLoopback() {
-				binding.HostIP = ip // not reachable from other machines
-			}
-
-			hc.PortBindings = network.PortMap{network.MustParsePort(containerPort): {binding}}
-		}),
-	)
-	if created != nil {
-		server.id = created.GetContainerID()
-	}
+	started, err := dockerserver.Run(ctx, sp.Spec, customize, testcontainers.WithLabels(labels(testName)))
 	if err != nil {
-		return nil, errors.Join(err, server.remove())
+		return nil, err
 	}
 
-	return server, nil
+	return &Server{spec: sp, hostPort: started.HostPort, id: started.ID(), docker: dockerClient, started: started}, nil
 }
 
 // clusterNetwork is the Docker network of all servers that have peers. It is never removed, so that no test has to
@@ -349,15 +242,6 @@ func (s *Server) remove() (err error) {
 	return errors.Join(err, s.wrapError("remove", removeErr))
 }
 
-// imageName returns the image from the environment variable, or else the default image.
-func (sp *spec) imageName() string {
-	if image := os.Getenv(sp.imageEnv); image != "" {
-		return image
-	}
-
-	return sp.image
-}
-
 // obtain returns the shared server of this kind, or starts one for this test.
 func obtain(t testing.TB, serverSpec *spec, opts []Option) *Server {
 	t.Helper()
@@ -378,7 +262,7 @@ func obtain(t testing.TB, serverSpec *spec, opts []Option) *Server {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of the log of %s:\n%s", serverSpec.name, server.Logs(context.Background()))
+			t.Logf("the end of the log of %s:\n%s", serverSpec.Name, server.Logs(context.Background()))
 		}
 
 		if err := server.remove(); err != nil {
@@ -386,19 +270,4 @@ func obtain(t testing.TB, serverSpec *spec, opts []Option) *Server {
 		}
 	})
 	return server
-}
-
-// dockerHost returns the host on which Docker publishes the containers' ports.
-func dockerHost() string {
-	if host := os.Getenv("TESTCONTAINERS_HOST_OVERRIDE"); host != "" {
-		return host
-	}
-
-	if rest, ok := strings.CutPrefix(os.Getenv("DOCKER_HOST"), "tcp://"); ok {
-		if host, _, err := net.SplitHostPort(rest); err == nil {
-			return host
-		}
-	}
-
-	return "127.0.0.1"
 }

@@ -54,7 +54,7 @@ type sharedServer struct {
 // get returns the shared server of this kind, or nil if the kind is not shared.
 func (s *sharedServers) get(t testing.TB, serverSpec *spec) *Server {
 	t.Helper()
-	entry := s.kinds[serverSpec.name]
+	entry := s.kinds[serverSpec.Name]
 	if entry == nil {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (s *sharedServers) get(t testing.TB, serverSpec *spec) *Server {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the end of the log of the shared %s:\n%s", serverSpec.name, entry.server.Logs(context.Background()))
+			t.Logf("the end of the log of the shared %s:\n%s", serverSpec.Name, entry.server.Logs(context.Background()))
 		}
 	})
 	return entry.server

@@ -137,6 +137,12 @@ func (s *System) Serve(t testing.TB, roles string, flags ...string) *Role {
 	return r
 }
 
+// Configure adds or replaces settings, for the client commands and for the processes that Serve starts later.
+func (s *System) Configure(settings ...string) {
+	s.settings = append(s.settings, settings...)
+	s.Settings = append(s.Settings, settings...)
+}
+
 // role chooses the addresses and the data directory of a process, but starts nothing.
 func (s *System) role(t testing.TB, roles string, flags []string) *Role {
 	t.Helper()

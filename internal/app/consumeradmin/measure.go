@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
@@ -14,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -185,11 +187,30 @@ func (m *Measurement) Statuses(ctx context.Context) ([]pipelineapi.Consumer, err
 		reads.Go(func() (err error) {
 			statuses[i], err = consumer.Status(ctx, m)
 			m.complete(consumer, &statuses[i])
+			statuses[i].Refused = m.countRefused(ctx, consumer)
 			return err
 		})
 	}
 
 	return statuses, reads.Wait()
+}
+
+// countRefused returns the number of a reactor's recently refused commands. A reactor does not need PostgreSQL, so its
+// status is also shown without that number.
+func (m *Measurement) countRefused(ctx context.Context, consumer Consumer) int {
+	const period, timeout = 24 * time.Hour, 2 * time.Second
+	if consumer.Kind() != contract.Reactor || m.admin.Store == nil || m.Stream != "" {
+		return 0
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	count, err := readstore.CountReactorRefusals(ctx, m.admin.Store.Pool(), consumer.Name(), m.admin.Now().Add(-period))
+	if err != nil {
+		m.admin.Log.Debug("the status of a reactor lacks its refused commands", "error", err)
+	}
+
+	return count
 }
 
 // complete sets the parts of a status that are the same for every kind.

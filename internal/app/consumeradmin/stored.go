@@ -34,6 +34,8 @@ type Stored struct {
 	Driver *rebuild.Driver
 	// StoresPersonalData is subscriber.Spec.StoresPersonalData.
 	StoresPersonalData bool
+	// IsOptional means that a process is ready without the consumer.
+	IsOptional bool
 
 	admin *Admin
 	kind  contract.Kind

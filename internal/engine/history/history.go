@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgcopy"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -57,13 +58,14 @@ func (Model) Migrations() fs.FS {
 
 // Views returns the views history_events and history_outcomes, which contain the rows of one tenant, and the views
 // all_history_events and all_history_outcomes, which contain the rows of all tenants. These views leave out deleted
-// streams, which only the views with the suffix "_with_deleted" have.
+// streams, which only the views with the suffix "_with_deleted" and all_history_refusals have.
 func (Model) Views() map[string]string {
 	return map[string]string{
 		"history_events":       "tenant_events",
 		"history_outcomes":     "tenant_outcomes",
 		"all_history_events":   "served_events",
 		"all_history_outcomes": "served_outcomes",
+		"all_history_refusals": "refusals",
 
 		"all_history_events_with_deleted":   "complete_events",
 		"all_history_outcomes_with_deleted": "outcomes",
@@ -82,6 +84,7 @@ func (Model) Indexes() map[string]string {
 		"events_subject":     "events (subject_aggregate, subject_stream, tenant) WHERE transaction IS NOT NULL",
 		"eventless_origin":   "eventless (origin) WHERE origin IS NOT NULL AND kind > 1",
 		"eventless_command":  "eventless (aggregate, stream, tenant, command_id)",
+		"eventless_reactor":  "eventless (reactor, recorded_time) WHERE reactor IS NOT NULL",
 		"eventless_age":      "eventless (recorded_time)",
 		"eventless_id":       "eventless (command_id) WHERE kind > 1",
 		"eventless_refused":  "eventless (correlation_id COLLATE \"C\") WHERE kind > 1 AND correlation_id IS NOT NULL",
@@ -329,6 +332,7 @@ var outcomeColumns = []string{
 	"dead_lettered",
 	"tenant",
 	"boundary",
+	"reactor",
 }
 
 // fillOutcomeRow writes the values of outcomeColumns to row.
@@ -374,6 +378,11 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 		events = json.RawMessage(encoded)
 	}
 
+	tenant := outcome.Tenant
+	if outcome.TenantUnverified {
+		tenant = readstore.UnverifiedMark + tenant
+	}
+
 	copy(row, []any{
 		outcome.Aggregate,
 		projection.CleanText(string(outcome.Stream)),
@@ -396,8 +405,9 @@ func fillOutcomeRow(outcome *wire.Outcome, row []any) error {
 		nullableText(outcome.Command),
 		nullableText(outcome.Origin),
 		outcome.DeadLettered,
-		outcome.Tenant,
+		tenant,
 		outcome.Boundary,
+		nullableText(outcome.Reactor),
 	})
 	return nil
 }

@@ -49,18 +49,16 @@ type oldDatabase struct {
 func newOldDatabase(t *testing.T) *oldDatabase {
 	t.Helper()
 	files := history.Model{}.Migrations()
-	names, err := fs.Glob(files, "00001_*")
+	names, err := fs.Glob(files, "*.sql")
 	require.NoError(t, err)
-	first, err := fs.ReadFile(files, names[0])
-	require.NoError(t, err)
-
-	db := &oldDatabase{
-		config: pgstore.Config{URL: pgtest.URL(t)},
-		next: nextModel{files: fstest.MapFS{
-			names[0]:         {Data: first},
-			"00002_next.sql": {Data: []byte(nextMigration)},
-		}},
+	next := fstest.MapFS{"00099_next.sql": {Data: []byte(nextMigration)}}
+	for _, name := range names {
+		text, err := fs.ReadFile(files, name)
+		require.NoError(t, err)
+		next[name] = &fstest.MapFile{Data: text}
 	}
+
+	db := &oldDatabase{config: pgstore.Config{URL: pgtest.URL(t)}, next: nextModel{files: next}}
 	require.NoError(t, pgstore.Migrate(t.Context(), db.config, history.Model{}))
 
 	db.store, err = pgstore.Open(t.Context(), db.config)

@@ -135,12 +135,13 @@ type Retained interface {
 }
 
 // Mirror is a ReadModel that is built from the rows of other read models, as a search index is. When another version of
-// a source becomes active, a new version of the mirror is requested. The mirror's schema version must be a sum that
-// contains the schema version of each source once.
+// a source becomes active, a new version of the mirror is requested.
 type Mirror interface {
 	ReadModel
 	// Sources returns the names of these read models.
 	Sources() []string
+	// OwnSchemaVersion returns the schema version minus the sum of the sources' schema versions.
+	OwnSchemaVersion() int
 }
 
 // MirrorSuffix ends the name of a list's built-in search index: orders_search mirrors orders.

@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Projection is a read model, and the events that it reads.
@@ -16,12 +17,13 @@ type Projection struct {
 	// Aggregates are the aggregate types or whole boundaries to read. If it is empty, the projection reads all
 	// aggregates of the base configuration (see Config).
 	Aggregates []string
-	// Wants, Filter, Sources, Raw and Coalesces are copied to the fields of runner.Config with the same names.
-	Wants     map[string][]string
-	Filter    func(*event.Envelope) bool
-	Sources   []runner.Source
-	Raw       bool
-	Coalesces bool
+	// The following fields are copied to the fields of runner.Config with the same names.
+	Wants        map[string][]string
+	Filter       func(*event.Envelope) bool
+	WantsOutcome func(*wire.Outcome) bool
+	Sources      []runner.Source
+	Raw          bool
+	Coalesces    bool
 }
 
 // Config returns the configuration of the projection's runners, without Version and Sink. base contains the fields that
@@ -31,6 +33,7 @@ func (p Projection) Config(base runner.Config) (runner.Config, error) {
 	base.Name = p.Model.Name()
 	base.Wants = p.Wants
 	base.Filter = p.Filter
+	base.WantsOutcome = p.WantsOutcome
 	base.Sources = p.Sources
 	base.Raw = p.Raw
 	base.Coalesces = p.Coalesces

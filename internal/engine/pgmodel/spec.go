@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // CheckSpec verifies that the fields of a spec fit together. Errors wrap event.ErrConfig.
@@ -32,6 +33,7 @@ func ProjectionOf(spec projection.Spec) Projection {
 	p := Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
 	if spec.Outcomes {
 		p.Sources = []runner.Source{runner.Events, runner.Outcomes}
+		p.WantsOutcome = func(o *wire.Outcome) bool { return runner.IsEventless(o) && !o.TenantUnverified }
 	}
 
 	return p

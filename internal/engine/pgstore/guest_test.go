@@ -183,8 +183,8 @@ func TestRemovedReadModel(t *testing.T) {
 	}
 
 	if others, err := store.OtherVersions(t.Context(), nil); err != nil ||
-		fmt.Sprint(others) != "[{words 1 active true false}]" {
-		t.Errorf("got the other versions %+v, %v, want [{words 1 active true false}]", others, err)
+		fmt.Sprint(others) != "[{words 1 active true false false}]" {
+		t.Errorf("got the other versions %+v, %v, want [{words 1 active true false false}]", others, err)
 	}
 
 	if err := versions(t, store, words{}).Restore(t.Context()); err != nil ||

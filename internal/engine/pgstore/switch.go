@@ -149,7 +149,7 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersi
 		}
 	}
 
-	if err := v.renewMirrors(ctx, tx, oldVersion, newVersion); err != nil {
+	if err := v.renewMirrors(ctx, tx, newVersion); err != nil {
 		return err
 	}
 

@@ -86,12 +86,14 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 	err = v.change(ctx, "begin a version", func(tx pgx.Tx, versions []rebuild.Version) (err error) {
 		var isBuilding bool
 		version, isBuilding = rebuild.Of(versions, rebuild.Building)
-		if isBuilding {
+		// After a rollback, the version that a source has requested of a mirror may belong to no release.
+		_, isMirror := v.model.(pgmodel.Mirror)
+		if isBuilding && (!isMirror || version.SchemaVersion == v.model.SchemaVersion()) {
 			return nil
 		}
 
 		for _, old := range versions {
-			if old.State == rebuild.Retired {
+			if old.State != rebuild.Active {
 				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 					return err
 				}

@@ -174,7 +174,7 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 	}
 
 	if !anyFailed {
-		d.recordError(ctx, "cannot maintain the index", maintenanceErr) // nil clears the last error
+		d.recordError(ctx, "the check of the index has failed", maintenanceErr) // nil clears the last error
 	}
 
 	return switched
@@ -429,7 +429,8 @@ func (d *Driver) describeNewerVersion(active Version) string {
 	// The schema versions are omitted, because a list's schema version differs from the versions in the code.
 	return fmt.Sprintf("a later release, with a higher decider.Version, ListVersion or SchemaVersion, "+
 		"has built version %d, which this release cannot update; that is expected during a rolling update; "+
-		"after a rollback, run `cqrsflow projection rebuild %s` with this release",
+		"after a rollback, run `cqrsflow projection rebuild %s` with this release, "+
+		"or `cqrsflow projection rollback %[2]s` if the former version still exists",
 		active.Number, d.cfg.Runner.Name)
 }
 
@@ -453,6 +454,8 @@ func (d *Driver) Ready() (bool, string) {
 	case active.SchemaVersion != d.cfg.SchemaVersion && buildingRunner != nil && buildingRunner.Degraded():
 		_, reason := buildingRunner.Ready()
 		return false, fmt.Sprintf("this release needs version %d, which cannot be built: %s", building.Number, reason)
+	case active.SchemaVersion < d.cfg.SchemaVersion && buildingRunner != nil && lastError != "":
+		return false, fmt.Sprintf("this release needs version %d: %s", building.Number, lastError)
 	case active.SchemaVersion < d.cfg.SchemaVersion:
 		return false, fmt.Sprintf(
 			"readers see version %d, of schema version %d; a version with schema version %d is being built",

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -41,6 +42,8 @@ type Config struct {
 	// Filter, if set, selects among the wanted events by their envelope. Events for which it returns false are not
 	// decoded, and only move the checkpoint.
 	Filter func(*event.Envelope) bool
+	// WantsOutcome selects the outcomes to apply. The default is IsEventless.
+	WantsOutcome func(*wire.Outcome) bool
 	// Sources are the topics to read. The default is Events.
 	Sources []Source
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are

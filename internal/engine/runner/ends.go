@@ -50,13 +50,19 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 // A stored checkpoint can stay before the end for as long as the partition is idle, because transaction markers and
 // other skipped records do not cause a write. So only FirstWanted shows whether such a projection is behind.
 func (c Config) FirstWanted(ctx context.Context, client *kgo.Client, end End, from int64) (int64, error) {
-	events := newReader(&c, end.Partition)
+	records := newReader(&c, end.Partition)
 	first := end.End
 	span := partitionlog.Span{Topic: end.Partition.Topic, Partition: end.Partition.Number, From: from, To: end.End}
 	_, err := partitionlog.Find(ctx, client, span, func(rec *kgo.Record) bool {
 		// The verdict says everything that matters here.
-		verdict, _ := events.parseEnvelope(rec, new(event.Envelope))
-		if verdict == verdictSkip || verdict == verdictForeign {
+		var result verdict
+		if end.Partition.Source == Outcomes {
+			_, result, _ = records.parseOutcome(rec)
+		} else {
+			result, _ = records.parseEnvelope(rec, new(event.Envelope))
+		}
+
+		if result == verdictSkip || result == verdictForeign {
 			return false
 		}
 

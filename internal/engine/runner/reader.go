@@ -45,6 +45,8 @@ type reader struct {
 	wants map[string]bool
 	// filter is Config.Filter, and may be nil.
 	filter func(*event.Envelope) bool
+	// wantsOutcome is Config.WantsOutcome, and may be nil.
+	wantsOutcome func(*wire.Outcome) bool
 	// registered contains the event types that the aggregate type can decode.
 	registered map[string]bool
 	// names caches strings that occur in many records, to save allocations.
@@ -53,7 +55,10 @@ type reader struct {
 
 func newReader(cfg *Config, p Partition) *reader {
 	aggregate := cfg.Aggregates[p.Aggregate]
-	r := &reader{partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter, registered: map[string]bool{}}
+	r := &reader{
+		partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter,
+		wantsOutcome: cfg.WantsOutcome, registered: map[string]bool{},
+	}
 	r.canDecrypt = cfg.Cipher != nil
 	for _, typ := range aggregate.Events {
 		r.registered[typ] = true
@@ -161,8 +166,8 @@ func (r *reader) decodeBody(e *event.Recorded) error {
 func (r *reader) parseOutcome(rec *kgo.Record) (wire.Outcome, verdict, error) {
 	outcome, err := record.ParseOutcome(rec, r.partition.Aggregate, &r.names)
 	switch {
-	case err == nil && len(outcome.Events) > 0 && !outcome.Replayed:
-		return outcome, verdictSkip, nil // the outcome can be derived from its events
+	case err == nil && !r.selects(outcome):
+		return outcome, verdictSkip, nil
 	case err == nil:
 		return outcome, verdictApply, nil
 	case errors.Is(err, wire.ErrForeign):
@@ -171,3 +176,14 @@ func (r *reader) parseOutcome(rec *kgo.Record) (wire.Outcome, verdict, error) {
 
 	return outcome, verdictDeadLetter, err
 }
+
+func (r *reader) selects(outcome wire.Outcome) bool {
+	if r.wantsOutcome == nil {
+		return IsEventless(&outcome)
+	}
+
+	return r.wantsOutcome(new(outcome)) // a copy, so that the default needs no allocation
+}
+
+// IsEventless reports whether a command has appended no events. Any other outcome can be derived from its events.
+func IsEventless(outcome *wire.Outcome) bool { return len(outcome.Events) == 0 || outcome.Replayed }

@@ -19,7 +19,7 @@ import (
 // Source is a kind of topic of an aggregate type.
 type Source string
 
-// The sources that a projection can read. Outcomes delivers only the outcomes of commands that appended no events.
+// The sources that a projection can read. Config.WantsOutcome selects among the outcomes.
 const (
 	Events   Source = "events"
 	Outcomes Source = "outcomes"

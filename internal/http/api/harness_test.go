@@ -396,6 +396,10 @@ func (h *history) Outcome(context.Context, string, event.StreamID, string, strin
 	return h.outcome, h.err
 }
 
+func (h *history) Refusals(context.Context, readstore.RefusalFilter) (readstore.Refusals, error) {
+	return readstore.Refusals{}, h.err
+}
+
 func (h *history) UnsuccessfulCommands(_ context.Context, id string, _ []string) ([]wire.Outcome, error) {
 	if h.outcome.CommandID != id || h.outcome.Kind == event.Accepted {
 		return nil, nil

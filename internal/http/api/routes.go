@@ -218,6 +218,12 @@ func (a *API) addHistoryRoutes(commands *commandapi.Handler, queries *queryapi.H
 		Query:  queryapi.RelatedParams,
 		Handle: queries.ListRelated,
 	})
+	a.add(documents.DescribeRefusals, apicore.Route{
+		Method: http.MethodGet,
+		Path:   "/v1/refusals",
+		Query:  queryapi.RefusalParams,
+		Handle: queries.ListRefusals,
+	})
 	a.add(documents.DescribeEvents, apicore.Route{
 		Method: http.MethodGet,
 		Path:   "/v1/{aggregates}/{id}/events",

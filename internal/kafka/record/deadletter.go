@@ -1,7 +1,7 @@
 package record
 
 import (
-	stdjson "encoding/json"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -109,8 +109,8 @@ func (letter *DeadLetter) Record(topic string) *kgo.Record {
 		Others:     letter.Cause.Others,
 		DeadLetter: letter,
 	}
-	r.Value, _ = stdjson.Marshal(value) // only an out-of-range time could fail, and this time comes from a clock
-	r.Headers = []kgo.RecordHeader{{Key: hContentType, Value: json}}
+	r.Value, _ = json.Marshal(value) // only an out-of-range time could fail, and this time comes from a clock
+	r.Headers = []kgo.RecordHeader{{Key: hContentType, Value: jsonType}}
 	return r
 }
 
@@ -124,7 +124,7 @@ func IsDeadLetter(r *kgo.Record, reactor string) bool {
 func ParseDeadLetter(rec *kgo.Record, aggregate string) (DeadLetter, error) {
 	letter := DeadLetter{Aggregate: aggregate, Partition: rec.Partition}
 	value := deadLetterValue{DeadLetter: &letter}
-	decodeErr := stdjson.Unmarshal(rec.Value, &value)
+	decodeErr := json.Unmarshal(rec.Value, &value)
 
 	// The parts of the key are returned even if the value is corrupt.
 	reactor, rest, _ := strings.Cut(string(rec.Key), keySeparator)

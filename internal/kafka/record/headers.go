@@ -46,6 +46,8 @@ const (
 	hAwaitedEvents   = "cqrs-awaited-events"
 	hMetadata        = "cqrs-metadata"
 	hPrepared        = "cqrs-prepared"
+	hOutcome         = "cqrs-outcome"
+	hCode            = "cqrs-code"
 )
 
 // OutcomeType is the wire name of an outcome.
@@ -64,7 +66,7 @@ var (
 	returnState     = []byte("state")
 	returnAllStates = []byte("all-states")
 	protobuf        = []byte(Protobuf)
-	json            = []byte(JSON)
+	jsonType        = []byte(JSON)
 	outcomeType     = []byte(OutcomeType)
 )
 
@@ -200,7 +202,7 @@ func contentType(s string) []byte {
 	case Protobuf:
 		return protobuf
 	case JSON, "":
-		return json
+		return jsonType
 	}
 
 	return []byte(s)

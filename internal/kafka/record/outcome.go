@@ -15,26 +15,29 @@ import (
 
 // The protobuf field numbers of cqrsflow.v1.Outcome and of its nested messages.
 const (
-	outcomeKindNum         = 1
-	outcomeCodeNum         = 2
-	outcomeMessageNum      = 3
-	outcomeFieldsNum       = 4
-	outcomeVersionNum      = 5
-	outcomeEventsNum       = 6
-	outcomePositionNum     = 7
-	outcomeReplayedNum     = 8
-	outcomeStateNum        = 9
-	outcomeDigestNum       = 10
-	outcomeCommandNum      = 11
-	outcomeBodiesNum       = 12
-	outcomeSignatureNum    = 13
-	outcomeDeadLetteredNum = 14
-	outcomeStreamsNum      = 15
-	outcomeUnverifiedNum   = 16
-	outcomeHoldNum         = 17
-	outcomeCorrectionNum   = 18
-	outcomeReceivedNum     = 19
-	outcomeRestrictedNum   = 20
+	outcomeKindNum             = 1
+	outcomeCodeNum             = 2
+	outcomeMessageNum          = 3
+	outcomeFieldsNum           = 4
+	outcomeVersionNum          = 5
+	outcomeEventsNum           = 6
+	outcomePositionNum         = 7
+	outcomeReplayedNum         = 8
+	outcomeStateNum            = 9
+	outcomeDigestNum           = 10
+	outcomeCommandNum          = 11
+	outcomeBodiesNum           = 12
+	outcomeSignatureNum        = 13
+	outcomeDeadLetteredNum     = 14
+	outcomeStreamsNum          = 15
+	outcomeUnverifiedNum       = 16
+	outcomeHoldNum             = 17
+	outcomeCorrectionNum       = 18
+	outcomeReceivedNum         = 19
+	outcomeRestrictedNum       = 20
+	outcomeServiceNum          = 21
+	outcomeReactorNum          = 22
+	outcomeTenantUnverifiedNum = 23
 
 	fieldErrorFieldNum   = 1
 	fieldErrorMessageNum = 2
@@ -55,7 +58,7 @@ const (
 
 // Outcome returns the record of an outcome for the given topic.
 func (e *Encoder) Outcome(outcome *wire.Outcome, topic string) *kgo.Record {
-	const maxHeaders = 17
+	const maxHeaders = 19
 	e.reserve(maxHeaders, 4*maxNumber+maxTime)
 	firstHeader := len(e.headers.cur)
 	e.add(hSpecVersion, specVersion)
@@ -69,6 +72,8 @@ func (e *Encoder) Outcome(outcome *wire.Outcome, topic string) *kgo.Record {
 	e.addTime(hRecordedTime, outcome.RecordedTime)
 	e.addNumber(hStreamVersion, int64(outcome.Version))
 	e.addNumber(hCommandOffset, outcome.CommandOffset)
+	e.addText(hOutcome, outcome.Kind.String())
+	e.addText(hCode, outcome.Code)
 	e.addText(hCausationID, outcome.CommandID)
 	e.addText(hCorrelationID, outcome.CorrelationID)
 	e.addText(hTraceParent, outcome.TraceParent)
@@ -87,7 +92,7 @@ func (e *Encoder) Outcome(outcome *wire.Outcome, topic string) *kgo.Record {
 // lengths and numbers.
 func estimateOutcomeSize(outcome *wire.Outcome) int {
 	size := 64 + len(outcome.Code) + len(outcome.Message) + len(outcome.State) + len(outcome.Digest) +
-		len(outcome.Command) + len(outcome.Signature)
+		len(outcome.Command) + len(outcome.Signature) + len(outcome.Service) + len(outcome.Reactor)
 	for _, f := range outcome.Fields {
 		size += len(f.Field) + len(f.Message) + 12
 	}
@@ -172,6 +177,12 @@ func appendOutcome(buf []byte, outcome *wire.Outcome) []byte {
 
 	if outcome.Restricted {
 		buf = appendNumber(buf, outcomeRestrictedNum, 1)
+	}
+
+	buf = appendString(buf, outcomeServiceNum, outcome.Service)
+	buf = appendString(buf, outcomeReactorNum, outcome.Reactor)
+	if outcome.TenantUnverified {
+		buf = appendNumber(buf, outcomeTenantUnverifiedNum, 1)
 	}
 
 	return buf
@@ -339,6 +350,12 @@ func parseOutcome(data []byte, names *Names, outcome *wire.Outcome) error {
 			outcome.Correction = number != 0
 		case outcomeRestrictedNum:
 			outcome.Restricted = number != 0
+		case outcomeServiceNum:
+			outcome.Service = names.intern(value)
+		case outcomeReactorNum:
+			outcome.Reactor = names.intern(value)
+		case outcomeTenantUnverifiedNum:
+			outcome.TenantUnverified = number != 0
 		case outcomeReceivedNum:
 			outcome.Received = time.UnixMicro(int64(number)).UTC()
 		}

@@ -16,6 +16,7 @@ import (
 
 // History reads events, outcomes and states. *readstore.History implements it, and documents the methods.
 type History interface {
+	Refusals(ctx context.Context, filter readstore.RefusalFilter) (readstore.Refusals, error)
 	Events(
 		ctx context.Context,
 		aggregate string,

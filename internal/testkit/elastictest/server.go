@@ -42,6 +42,12 @@ type index struct {
 	versions  map[string]int64
 }
 
+func (x *index) visible() map[string]string {
+	documents := maps.Clone(x.documents)
+	maps.DeleteFunc(documents, func(_, document string) bool { return isTombstone(document) })
+	return documents
+}
+
 // New starts a server, which ends with the test.
 func New(t testing.TB) *Server {
 	s := &Server{t: t, indexes: map[string]*index{}}
@@ -67,7 +73,7 @@ func (s *Server) Client() *elastic.Client {
 }
 
 // Reject sets the function that chooses the result for each document in a bulk request. The function returns an HTTP
-// status, or 0 to accept the document.
+// status, or 0 to accept the document. Tombstones are always accepted.
 func (s *Server) Reject(status func(id string) int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,12 +94,12 @@ func (s *Server) Names() []string {
 	return slices.Sorted(maps.Keys(s.indexes))
 }
 
-// Documents returns the documents of an index by ID.
+// Documents returns the documents of an index by ID, without tombstones.
 func (s *Server) Documents(name string) map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if idx := s.indexes[name]; idx != nil {
-		return maps.Clone(idx.documents)
+		return idx.visible()
 	}
 
 	return nil
@@ -169,7 +175,7 @@ func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 		return s.bulk(s.indexes[strings.TrimSuffix(name, "-write")], body)
 	}
 
-	idx := s.indexes[name]
+	idx := s.indexes[strings.TrimSuffix(name, "-write")]
 	switch {
 	case r.Method == http.MethodPut && rest == "" && idx != nil:
 		return errorResponse(http.StatusBadRequest, "resource_already_exists_exception")
@@ -180,11 +186,13 @@ func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 			documents: map[string]string{},
 			versions:  map[string]int64{},
 		}
+	case rest == "_mget":
+		return s.get(idx, body)
 	case idx == nil && r.Method == http.MethodDelete: // succeeds, because the client sets ignore_unavailable
 	case idx == nil:
 		return errorResponse(http.StatusNotFound, "index_not_found_exception")
 	case r.Method == http.MethodDelete:
-		s.deleted = append(s.deleted, idx.documents)
+		s.deleted = append(s.deleted, idx.visible())
 		delete(s.indexes, name)
 	case rest == "_refresh":
 		s.refreshes++
@@ -200,6 +208,25 @@ func (s *Server) handle(r *http.Request, path string, body []byte) (int, any) {
 	}
 
 	return http.StatusOK, object{}
+}
+
+// get returns the versions of documents.
+func (s *Server) get(idx *index, body []byte) (int, any) {
+	var request struct{ IDs []string }
+	if err := json.Unmarshal(body, &request); err != nil {
+		s.t.Errorf("%v in %s", err, body)
+	}
+
+	var documents []object
+	for _, id := range request.IDs {
+		if idx == nil {
+			documents = append(documents, object{"error": object{"type": "index_not_found_exception"}})
+		} else {
+			documents = append(documents, object{"found": idx.documents[id] != "", "_version": idx.versions[id]})
+		}
+	}
+
+	return http.StatusOK, object{"docs": documents}
 }
 
 // bulk applies actions as Elasticsearch does with the version type external_gte, which also accepts an equal version.
@@ -222,7 +249,7 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 			switch {
 			case idx == nil:
 				status = http.StatusNotFound
-			case s.reject != nil && s.reject(metadata.ID) != 0:
+			case s.reject != nil && !isTombstone(string(lines[i+1])) && s.reject(metadata.ID) != 0:
 				status = s.reject(metadata.ID)
 			case metadata.Type != "external_gte" || metadata.Version < idx.versions[metadata.ID]:
 				status = http.StatusConflict
@@ -249,4 +276,8 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 	}
 
 	return http.StatusOK, object{"items": items}
+}
+
+func isTombstone(document string) bool {
+	return document == elastic.Tombstone || document == elastic.Rejected
 }

@@ -73,6 +73,10 @@ func New(t testing.TB, url string, client *elastic.Client, typ *aggregates.Type,
 	}
 
 	side.Rows = side.Open(rows)
+	if err := rows.Index(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+
 	if client != nil {
 		recorded, err := side.Store.Versions(side.Index)
 		if err != nil {
@@ -92,10 +96,6 @@ func (s *Side) Open(versions rebuild.Store) runner.Session {
 	s.t.Helper()
 	sink, err := versions.Prepare(s.t.Context(), 1)
 	if err != nil {
-		s.t.Fatal(err)
-	}
-
-	if err := versions.Index(s.t.Context(), 1); err != nil {
 		s.t.Fatal(err)
 	}
 
@@ -157,13 +157,7 @@ func (s *Side) Apply(events ...event.Recorded) {
 func (s *Side) Refresh() {
 	s.t.Helper()
 	names, err := s.Index.Client.List(s.t.Context(), s.Index.Name()+"-")
-	// Versions marks the index as filled when it has reached the list's offsets from the previous call, so two calls
-	// are needed.
-	for range 2 {
-		_, verr := s.Versions.Versions(s.t.Context())
-		err = errors.Join(err, verr)
-	}
-
+	err = errors.Join(err, s.Versions.Index(s.t.Context(), 1))
 	for _, name := range names {
 		err = errors.Join(err, s.Index.Client.Refresh(s.t.Context(), name))
 	}

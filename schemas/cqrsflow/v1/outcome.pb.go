@@ -136,9 +136,15 @@ type Outcome struct {
 	// than a minute.
 	ReceivedUnixMicro int64 `protobuf:"varint,19,opt,name=received_unix_micro,json=receivedUnixMicro,proto3" json:"received_unix_micro,omitempty"`
 	// True for the repetition of a command whose permission is missing or cannot be checked. The outcome has no state.
-	Restricted    bool `protobuf:"varint,20,opt,name=restricted,proto3" json:"restricted,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Restricted bool `protobuf:"varint,20,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	// The service whose valid service key has signed the command: "billing", or "acme/billing" for the key of one tenant.
+	Service string `protobuf:"bytes,21,opt,name=service,proto3" json:"service,omitempty"`
+	// The name of the reactor that has sent the command. It is set only if the command was not accepted.
+	Reactor string `protobuf:"bytes,22,opt,name=reactor,proto3" json:"reactor,omitempty"`
+	// True if the command names a tenant, but lacks a valid signature for that tenant.
+	TenantUnverified bool `protobuf:"varint,23,opt,name=tenant_unverified,json=tenantUnverified,proto3" json:"tenant_unverified,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
@@ -307,6 +313,27 @@ func (x *Outcome) GetReceivedUnixMicro() int64 {
 func (x *Outcome) GetRestricted() bool {
 	if x != nil {
 		return x.Restricted
+	}
+	return false
+}
+
+func (x *Outcome) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *Outcome) GetReactor() string {
+	if x != nil {
+		return x.Reactor
+	}
+	return ""
+}
+
+func (x *Outcome) GetTenantUnverified() bool {
+	if x != nil {
+		return x.TenantUnverified
 	}
 	return false
 }
@@ -571,7 +598,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\xa5\x06\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\x86\a\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -599,7 +626,10 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\x13received_unix_micro\x18\x13 \x01(\x03R\x11receivedUnixMicro\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\x14 \x01(\bR\n" +
-	"restricted\"x\n" +
+	"restricted\x12\x18\n" +
+	"\aservice\x18\x15 \x01(\tR\aservice\x12\x18\n" +
+	"\areactor\x18\x16 \x01(\tR\areactor\x12+\n" +
+	"\x11tenant_unverified\x18\x17 \x01(\bR\x10tenantUnverified\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x01\x12\x11\n" +

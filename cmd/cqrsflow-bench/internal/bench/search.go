@@ -2,20 +2,24 @@ package bench
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
 // benchSearchCmd is the subcommand "search".
 type benchSearchCmd struct {
 	OrdersFlags
+	Custom   bool                `help:"Fill an index with its own mapping and documents, instead of the built-in index."`
 	Settings subcommand.Settings `embed:""`
 }
 
@@ -36,14 +40,14 @@ func (c *benchSearchCmd) Run(env *subcommand.Env) error {
 	}
 
 	return c.Measure(env, func(run Run) (Result, error) {
-		return measureSearch(env.Ctx, SQL{Run: run, Orders: orders, URL: settings.Postgres.URL}, server)
+		return measureSearch(env.Ctx, SQL{Run: run, Orders: orders, URL: settings.Postgres.URL}, server, c.Custom)
 	})
 }
 
 // measureSearch measures how many orders per second are indexed in Elasticsearch from the log and the rows. The bare
 // loop only sends the resulting documents, in prebuilt bulk requests. measureSearch uses a unique index prefix and
 // removes its indexes afterwards.
-func measureSearch(ctx context.Context, cfg SQL, server elastic.Config) (*Report, error) {
+func measureSearch(ctx context.Context, cfg SQL, server elastic.Config, isCustom bool) (*Report, error) {
 	db, err := cfg.Open(ctx)
 	if err != nil {
 		return nil, err
@@ -66,12 +70,18 @@ func measureSearch(ctx context.Context, cfg SQL, server elastic.Config) (*Report
 		return nil, err
 	}
 	defer client.Close()
-	requests, err := documentsOf(db)
+	index := mirror.Index{List: db.List, Client: client}
+	if isCustom {
+		if index.Custom, err = customIndex(); err != nil {
+			return nil, err
+		}
+	}
+
+	requests, err := documentsOf(db, isCustom)
 	if err != nil {
 		return nil, err
 	}
 
-	index := mirror.Index{List: db.List, Client: client}
 	if err := pgstore.Migrate(ctx, pgstore.Config{URL: db.URL}, index); err != nil {
 		return nil, err
 	}
@@ -95,12 +105,12 @@ func measureSearch(ctx context.Context, cfg SQL, server elastic.Config) (*Report
 		return db.Project(ctx, sink, skipDecoding)
 	}
 	bare := func(ctx context.Context) (time.Duration, error) {
-		index := client.Name("bare")
-		if _, err := client.Create(ctx, index, db.List); err != nil {
+		name := client.Name("bare")
+		if _, err := client.Create(ctx, name, index.Layout()); err != nil {
 			return 0, err
 		}
 		defer db.RemoveIndexes(ctx, client)
-		return sendAll(ctx, client, index, requests)
+		return sendAll(ctx, client, name, requests)
 	}
 	return db.Compare(ctx, "search", ours, bare)
 }
@@ -113,7 +123,7 @@ type document struct {
 }
 
 // documentsOf returns the documents of the last row of each order, by partition and batch.
-func documentsOf(db *Database) ([][][]document, error) {
+func documentsOf(db *Database, isCustom bool) ([][][]document, error) {
 	out := make([][][]document, len(db.Written))
 	for p := range db.Written {
 		lastVersion := map[event.StreamID]event.Version{}
@@ -130,18 +140,12 @@ func documentsOf(db *Database) ([][][]document, error) {
 					continue
 				}
 
-				state, err := db.List.Type.Codec.JSON(db.List.Type.View(row.State))
+				stored := elastic.Row{ID: row.ID, Version: row.Version, Created: row.Created, Updated: row.RecordedTime}
+				body, err := documentOf(db.List, stored, db.List.Type.View(row.State), isCustom)
 				if err != nil {
 					return nil, err
 				}
 
-				body := elastic.AppendDocument(nil, db.List, elastic.Row{
-					ID:      row.ID,
-					Version: row.Version,
-					State:   string(state),
-					Created: row.Created,
-					Updated: row.RecordedTime,
-				})
 				documents = append(documents, document{row.ID, row.Version, body})
 			}
 
@@ -150,6 +154,54 @@ func documentsOf(db *Database) ([][][]document, error) {
 	}
 
 	return out, nil
+}
+
+func documentOf(list *listing.List, row elastic.Row, view any, isCustom bool) ([]byte, error) {
+	if isCustom {
+		fields, err := json.Marshal(orderDocumentOf(row, view, nil))
+		if err != nil {
+			return nil, err
+		}
+
+		return elastic.AppendCustom(nil, elastic.Metadata{ID: row.ID}, fields)
+	}
+
+	state, err := list.Type.Codec.JSON(view)
+	row.State = string(state)
+	return elastic.AppendDocument(nil, list, row), err
+}
+
+func customIndex() (*mirror.Custom, error) {
+	layout, err := elastic.ParseLayout(`{"settings": {"auto_expand_replicas": "0-1"}, "mappings": {"properties": {
+		"Customer": {"type": "keyword"}, "Status": {"type": "keyword"}, "Total": {"type": "double"},
+		"PlacedAt": {"type": "date"}, "Articles": {"type": "text"}, "Notes": {"type": "text"}}}}`)
+	return &mirror.Custom{Name: "custom", Version: 1, Layout: layout, Document: orderDocumentOf}, err
+}
+
+// orderDocument is a document of the customIndex.
+type orderDocument struct {
+	Customer, Status, Total string
+	PlacedAt                time.Time
+	Articles, Notes         []string
+}
+
+func orderDocumentOf(_ elastic.Row, view any, _ []any) any {
+	state := view.(*orderv1.OrderState)
+	result := orderDocument{
+		Customer: state.GetCustomer(),
+		Status:   state.GetStatus().String(),
+		Total:    state.GetTotal().GetAmount(),
+		PlacedAt: state.GetPlacedAt().AsTime(),
+	}
+	for _, line := range state.GetLines() {
+		result.Articles = append(result.Articles, line.GetName())
+	}
+
+	for _, note := range state.GetNotes() {
+		result.Notes = append(result.Notes, note.GetText())
+	}
+
+	return result
 }
 
 // sendAll sends one request per batch. The time to build the requests does not count.
@@ -164,7 +216,7 @@ func sendAll(
 		requests[p] = make([]elastic.Bulk, len(documents[p]))
 		for i := range documents[p] {
 			for _, d := range documents[p][i] {
-				requests[p][i].Add(event.StreamKey(d.id), d.version, d.body)
+				requests[p][i].Add(event.StreamKey(d.id), int64(d.version), d.body)
 			}
 		}
 	}

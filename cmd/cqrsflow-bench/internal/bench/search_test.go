@@ -23,8 +23,13 @@ func smallSearch(t *testing.T) SQL {
 
 // Both sides must leave the same documents. Otherwise the ratio would compare different work.
 func TestSearch(t *testing.T) {
+	t.Run("built-in", func(t *testing.T) { compareSidesOfSearch(t, false) })
+	t.Run("custom", func(t *testing.T) { compareSidesOfSearch(t, true) })
+}
+
+func compareSidesOfSearch(t *testing.T, isCustom bool) {
 	fake := elastictest.New(t)
-	r, err := measureSearch(t.Context(), smallSearch(t), elastic.Config{URLs: []string{fake.URL}})
+	r, err := measureSearch(t.Context(), smallSearch(t), elastic.Config{URLs: []string{fake.URL}}, isCustom)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +59,7 @@ func TestSearch(t *testing.T) {
 
 func TestUnreachableElasticsearch(t *testing.T) {
 	if r, err := measureSearch(t.Context(), smallSearch(t),
-		elastic.Config{URLs: []string{"http://127.0.0.1:1"}}); err == nil {
+		elastic.Config{URLs: []string{"http://127.0.0.1:1"}}, false); err == nil {
 		t.Errorf("%+v", r)
 	}
 }

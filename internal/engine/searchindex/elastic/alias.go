@@ -20,14 +20,15 @@ func writeAlias(name string) string { return name + "-write" }
 // Aliases contains the aliases of indexes, by the names of the indexes.
 type Aliases map[string]struct{ Aliases map[string]any }
 
-func (a Aliases) has(index, alias string) bool {
+// Has reports whether an index has an alias.
+func (a Aliases) Has(index, alias string) bool {
 	_, found := a[index].Aliases[alias]
 	return found
 }
 
 // Created returns the indexes that Client.Create has created, sorted. It ignores a manual copy with a similar name.
 func (a Aliases) Created() []string {
-	isForeign := func(index string) bool { return !a.has(index, writeAlias(index)) }
+	isForeign := func(index string) bool { return !a.Has(index, writeAlias(index)) }
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a)), isForeign)
 }
 
@@ -49,7 +50,7 @@ func (c *Client) List(ctx context.Context, suffix string) ([]string, error) {
 
 // RestoreWriteAlias adds the write alias of an index again, if it has been removed.
 func (c *Client) RestoreWriteAlias(ctx context.Context, current Aliases, index string) error {
-	if _, exists := current[index]; !exists || current.has(index, writeAlias(index)) {
+	if _, exists := current[index]; !exists || current.Has(index, writeAlias(index)) {
 		return nil
 	}
 
@@ -61,12 +62,12 @@ func (c *Client) RestoreWriteAlias(ctx context.Context, current Aliases, index s
 func (c *Client) MoveAlias(ctx context.Context, current Aliases, alias, target string) error {
 	var actions []object
 	for _, index := range current.Created() {
-		if index != target && current.has(index, alias) {
+		if index != target && current.Has(index, alias) {
 			actions = append(actions, object{"remove": object{"index": index, "alias": alias}})
 		}
 	}
 
-	if target != "" && !current.has(target, alias) {
+	if target != "" && !current.Has(target, alias) {
 		if err := c.CheckAliasUnused(ctx, alias); err != nil {
 			return err
 		}
@@ -86,7 +87,7 @@ func (c *Client) CheckAliasUnused(ctx context.Context, alias string) error {
 	}
 
 	for index := range found {
-		if !strings.HasPrefix(index, alias+"-") || !found.has(index, writeAlias(index)) {
+		if !strings.HasPrefix(index, alias+"-") || !found.Has(index, writeAlias(index)) {
 			return fmt.Errorf("%w: the name of the alias %s is in use for the index %s, which cqrsflow has not "+
 				"created; free the name, or choose another Name", event.ErrConfig, alias, index)
 		}
@@ -95,12 +96,16 @@ func (c *Client) CheckAliasUnused(ctx context.Context, alias string) error {
 	return nil
 }
 
-func addAlias(index, alias string) object {
-	action := object{"index": index, "alias": alias, "filter": visibleDocuments}
-	if alias != writeAlias(index) {
-		action["is_write_index"] = false
-	}
+// aliasDefinition is explicit about the write index, of which an alias can only have one. The server thus refuses to
+// restore a snapshot under another name with its aliases, which would make erased documents searchable again.
+func aliasDefinition(isForWrites bool) object {
+	return object{"filter": visibleDocuments, "is_write_index": isForWrites}
+}
 
+func addAlias(index, alias string) object {
+	action := aliasDefinition(alias == writeAlias(index))
+	action["index"] = index
+	action["alias"] = alias
 	return object{"add": action}
 }
 

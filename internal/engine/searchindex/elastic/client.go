@@ -17,6 +17,7 @@ import (
 
 	"github.com/elastic/elastic-transport-go/v8/elastictransport"
 	"github.com/elastic/go-elasticsearch/v8/esapi"
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -236,6 +237,12 @@ func (c *Client) responseError(status int, response []byte) error {
 		if json.Unmarshal(body.Error, &item) == nil {
 			responseErr.Type = item.Type
 			responseErr.Reason = item.reason()
+		}
+
+		// The reason of a failed search is only "all shards failed".
+		cause := gjson.GetBytes(body.Error, "root_cause.0.reason").Str
+		if !strings.Contains(responseErr.Reason, cause) {
+			responseErr.Reason += ": " + cause
 		}
 	}
 

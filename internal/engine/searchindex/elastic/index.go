@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/elastic/go-elasticsearch/v8/esapi"
 
@@ -94,16 +95,19 @@ func (c *Client) Create(ctx context.Context, name string, layout Layout) (identi
 	return identity, err
 }
 
+// shardLimitReason identifies the error of a full cluster, whose type depends on the node that responds.
+const shardLimitReason = "this action would add"
+
 func (c *Client) create(ctx context.Context, request esapi.IndicesCreateRequest, layout Layout) error {
 	request.Body = jsonBody(object{
 		"settings": layout.Settings,
 		"mappings": layout.Mappings,
-		"aliases":  object{writeAlias(request.Index): object{"filter": visibleDocuments}},
+		"aliases":  object{writeAlias(request.Index): aliasDefinition(true)},
 	})
 	switch err := c.Do(ctx, request, nil); {
 	case IsType(err, "resource_already_exists_exception"):
 		return nil
-	case IsStatus(err, http.StatusBadRequest) && !IsType(err, "validation_exception"): // such as too many shards
+	case IsStatus(err, http.StatusBadRequest) && !strings.Contains(err.Error(), shardLimitReason):
 		return fmt.Errorf("%w: its Definition is wrong: %w", event.ErrConfig, err)
 	default:
 		return err

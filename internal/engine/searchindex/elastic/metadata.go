@@ -2,11 +2,13 @@ package elastic
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/elastic/go-elasticsearch/v8/esapi"
 	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -25,10 +27,11 @@ type Metadata struct {
 
 var (
 	metadataMapping = object{"properties": object{
-		"id":     object{"type": "keyword"},
-		"tenant": object{"type": "keyword"},
-		"joined": object{"type": "keyword"},
-		"hidden": object{"type": "boolean"},
+		"id":       object{"type": "keyword"},
+		"tenant":   object{"type": "keyword"},
+		"joined":   object{"type": "keyword"},
+		"hidden":   object{"type": "boolean"},
+		"rejected": object{"type": "boolean"},
 	}}
 	// visibleDocuments is the filter of all aliases.
 	visibleDocuments = object{"bool": object{"must_not": object{"term": object{metadataField + ".hidden": true}}}}
@@ -38,6 +41,20 @@ var (
 // Elasticsearch forgets the version of a deleted document after index.gc_deletes. A late write would then restore the
 // document.
 const Tombstone = `{"cqrsflow":{"hidden":true}}`
+
+// Rejected is the Tombstone for a document that cannot be built, or that the index has rejected.
+const Rejected = `{"cqrsflow":{"hidden":true,"rejected":true}}`
+
+// CountRejected returns the number of Rejected documents that an index had at its last refresh.
+func (c *Client) CountRejected(ctx context.Context, name string) (int, error) {
+	var response struct{ Count int }
+	request := esapi.CountRequest{Index: []string{name}, Query: metadataField + ".rejected:true"}
+	if err := c.Do(ctx, request, &response); err != nil {
+		return 0, fmt.Errorf("count the rejected documents of %s: %w", name, err)
+	}
+
+	return response.Count, nil
+}
 
 func isMetadata(field string) bool {
 	return field == metadataField || strings.HasPrefix(field, metadataField+".")

@@ -14,25 +14,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// A built-in index may lag behind its list by maxLag records in a partition, and by maxDelay.
+// A built-in index may lag behind its list by maxLag records in a partition, and by maxDelay. If it has not advanced
+// for maxDelay, the limit is maxStalledLag, which allows for the first events after an idle time.
 const (
-	maxLag   = 10_000
-	maxDelay = 3 * time.Second
+	maxStalledLag = 20
+	maxLag        = 10_000
+	maxDelay      = 3 * time.Second
 )
 
 // The reasons why an index cannot be searched.
 const (
-	errFilling     = readstore.IndexError("The search index is being filled.")
-	errFailing     = readstore.IndexError("The search index is out of date, because it does not accept changes.")
-	errBehind      = readstore.IndexError("The search index is behind.")
-	errUnreachable = readstore.IndexError("The search index is closed, or cannot be reached.")
+	errFilling      = readstore.IndexError("The search index is being filled.")
+	errFailing      = readstore.IndexError("The search index is out of date, because it does not accept changes.")
+	errOtherRelease = readstore.IndexError("Another release has built the search index.")
+	errBehind       = readstore.IndexError("The search index is behind.")
+	errUnreachable  = readstore.IndexError("The search index is closed, or cannot be reached.")
 )
 
 // checkUsable returns the reason why searches must not use an index. A custom index may lag like any read model.
 // A built-in index must be current, because PostgreSQL can search instead.
 func (x Index) checkUsable(current status) error {
 	isTooLate := func(list, index checkpoint) bool {
-		return list.Next > index.Next+maxLag || current.now.Sub(list.UpdatedAt) > maxDelay
+		lag := list.Next - index.Next
+		isStalled := lag > maxStalledLag && current.now.Sub(index.UpdatedAt) > maxDelay
+		return lag > maxLag || isStalled || current.now.Sub(list.UpdatedAt) > maxDelay
 	}
 	switch {
 	case !current.isFilled:
@@ -99,6 +104,28 @@ func (a *activeIndex) refresh(ctx context.Context) error {
 
 		return active, nil
 	})
+}
+
+// Refresh makes all documents of the active version visible. It fails unless searches can use that version, also
+// through the alias of a custom index.
+func (x Index) Refresh(ctx context.Context, db pgschema.DB) error {
+	active := activeIndex{db: db, index: x}
+	if err := active.refresh(ctx); err != nil || x.Custom == nil {
+		return err
+	}
+
+	aliases, err := x.Client.Aliases(ctx, x.Name()+"-")
+	if err == nil && !aliases.Has(active.refresher.last.Load().name, x.Client.Name(x.Name())) {
+		return fmt.Errorf("%w: the alias does not show the active version yet", event.ErrUnavailable)
+	}
+
+	return err
+}
+
+// IsBuilt reports whether the active version is known to have been created with this release's schema version.
+func (x Index) IsBuilt(ctx context.Context, db pgschema.DB) bool {
+	current, err := x.readStatus(ctx, db, activeVersion)
+	return err == nil && current.identity != "" && current.own.schemaVersion == x.SchemaVersion()
 }
 
 // refresher lets concurrent callers share one refresh.

@@ -50,7 +50,7 @@ func (x Index) appendDocument(buf []byte, source *row) ([]byte, error) {
 
 	document, err := usercode.CatchResult(func() ([]byte, error) { return x.appendCustom(buf, source) })
 	if err != nil {
-		return append(buf, elastic.Tombstone...), fmt.Errorf("the document cannot be built: %w", err)
+		return append(buf, elastic.Rejected...), fmt.Errorf("the document cannot be built: %w", err)
 	}
 
 	return document, nil

@@ -110,18 +110,23 @@ func (x Index) Layout() elastic.Layout {
 	return elastic.LayoutOf(x.List)
 }
 
-// SchemaVersion returns the sum of the lists' schema versions, the version of the format, and Custom.Version.
+// SchemaVersion returns the sum of the lists' schema versions and OwnSchemaVersion.
 func (x Index) SchemaVersion() int {
-	sum := elastic.Definition
+	sum := x.OwnSchemaVersion()
 	for _, list := range x.lists() {
 		sum += list.SchemaVersion()
 	}
 
-	if x.Custom != nil {
-		sum += x.Custom.Version * customVersionUnit
+	return sum
+}
+
+// OwnSchemaVersion implements pgmodel.Mirror. It combines the version of the format and Custom.Version.
+func (x Index) OwnSchemaVersion() int {
+	if x.Custom == nil {
+		return elastic.Definition
 	}
 
-	return sum
+	return elastic.Definition + x.Custom.Version*customVersionUnit
 }
 
 // Declares implements pgmodel.Declared. It describes the fields that the documents contain.

@@ -19,8 +19,8 @@ func (s *States) SearchProgress(w *readstore.Waiter) readstore.Progress {
 	return searchProgress{index: w.Of(s.SearchModel()), rows: w.Of(s.Model()), states: s}
 }
 
-// Wait waits for the index, or for the list if the index is unusable or slow. If a later search passes the same positions in
-// StateFilter.After, its result includes all events up to these positions.
+// Wait waits for the index, or for the list if the index is unusable or slow. If a later search passes the same
+// positions in StateFilter.After, its result includes all events up to these positions.
 func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
 	if len(after) == 0 {
 		return s.index.Wait(ctx, after)

@@ -100,7 +100,9 @@ func Search(ctx context.Context, body []byte) (response json.RawMessage, err err
 	switch {
 	case errors.Is(err, event.ErrUnavailable):
 		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
-	case elastic.IsStatus(err, http.StatusNotFound), err != nil && !bound.active.isOfThisRelease:
+	case err != nil && !bound.active.isOfThisRelease:
+		return nil, fmt.Errorf("%w: %w", errOtherRelease, err)
+	case elastic.IsStatus(err, http.StatusNotFound):
 		return nil, fmt.Errorf("%w: %w", errFilling, err)
 	default:
 		return response, err

@@ -70,8 +70,12 @@ func (s *States) comparesAsPostgres(filter readstore.StateFilter) bool {
 		isUnsigned := kind == protoreflect.Uint64Kind || kind == protoreflect.Fixed64Kind
 		return isUnsigned || (isOrdered && field.Kind == listing.Text)
 	}
-	conditionDiffers := func(c readstore.Condition) bool { return c.Field.IgnoreCase || differs(c.Field, c.Compare != "=") }
-	orderDiffers := func(f listing.Field) bool { return f.Name == strings.TrimPrefix(filter.Sort, "-") && differs(f, true) }
+	conditionDiffers := func(c readstore.Condition) bool {
+		return c.Field.IgnoreCase || differs(c.Field, c.Compare != "=")
+	}
+	orderDiffers := func(f listing.Field) bool {
+		return f.Name == strings.TrimPrefix(filter.Sort, "-") && differs(f, true)
+	}
 	return !slices.ContainsFunc(filter.Where, conditionDiffers) && !slices.ContainsFunc(s.list.Fields, orderDiffers)
 }
 

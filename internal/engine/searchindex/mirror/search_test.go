@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
@@ -111,8 +113,10 @@ func TestSearchWithoutTheIndex(t *testing.T) {
 	}{
 		{
 			"it is far behind",
-			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000 WHERE consumer = 'lab_tests'`),
-			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000 WHERE consumer = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset + 20000,
+				command_offset = command_offset + 20000 WHERE consumer = 'lab_tests'`),
+			set(`UPDATE cqrsflow_meta.checkpoints SET next_offset = next_offset - 20000,
+				command_offset = command_offset - 20000 WHERE consumer = 'lab_tests'`),
 		},
 		{
 			"it has documents of other rows",
@@ -216,7 +220,7 @@ func TestIndexComesBackAfterTheWait(t *testing.T) {
 	server.FailRefresh(2) // which does not fail the wait
 	wait(after...)
 	finds("after it was waited for", byIndex)
-	_, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name("lab_tests_search-next"), s.List)
+	_, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name("lab_tests_search-next"), s.Index.Layout())
 	must(t, err)
 	set("suffix = 'next'")
 	finds("after a switch to another one", byRows)
@@ -251,4 +255,17 @@ func waiter(t *testing.T, cfg readstore.WaiterConfig) *readstore.Waiter {
 	running.Go(func() { _ = w.Run(t.Context()) })
 	t.Cleanup(running.Wait)
 	return w
+}
+
+// The index finds both orders, as if it lagged behind a change of the customer.
+func TestRowThatNoLongerMatchesIsNotReturned(t *testing.T) {
+	s, _, _ := indexed(t)
+	isAda := readstore.Condition{Field: s.List.Fields[0], Compare: "=", Values: []any{"ada"}}
+	filter := readstore.StateFilter{Limit: 5, Count: true, Where: []readstore.Condition{isAda}}
+
+	page, err := s.States.List(t.Context(), forBlue(t, filter))
+
+	require.NoError(t, err)
+	assert.Equal(t, "a", listed(page.Items))
+	assert.Equal(t, 1, page.Total)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -34,7 +35,7 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 		return nil, err
 	}
 
-	return session{Session: stored, sink: s, partition: p}, nil
+	return session{Session: stored, sink: s, partition: p, rejectedAt: map[event.StreamKey]int64{}}, nil
 }
 
 // session is the sink's runner.Session for one partition.
@@ -42,6 +43,8 @@ type session struct {
 	runner.Session
 	sink
 	partition runner.Partition
+	// rejectedAt contains, for each stream whose document was rejected, the offset that the list had reached by then.
+	rejectedAt map[event.StreamKey]int64
 }
 
 // DeadLetters implements runner.Session. Streams that were dead-lettered because of their rows are retried once the
@@ -51,6 +54,8 @@ func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	s.markChanged(letters)
 
 	var waiting []string
 	for _, letter := range letters {
@@ -72,6 +77,23 @@ func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 	}
 
 	return letters, err
+}
+
+// markChanged marks the streams for a retry that have had an event since their documents were rejected. The event may
+// correct the document or delete it, and a document does not depend on the order of events.
+func (s session) markChanged(letters []runner.DeadLetter) {
+	first := map[event.StreamKey]*runner.DeadLetter{}
+	for i, letter := range letters {
+		switch head := first[letter.Stream]; {
+		case letter.Dropped:
+		case head == nil:
+			first[letter.Stream] = &letters[i]
+		case !head.IsDependent && letter.Offset >= s.rejectedAt[letter.Stream]:
+			head.Retry = true
+		}
+	}
+
+	maps.DeleteFunc(s.rejectedAt, func(stream event.StreamKey, _ int64) bool { return first[stream] == nil })
 }
 
 // rejectStale rejects the events that a list has dead-lettered, because the rows do not include these events.
@@ -162,6 +184,11 @@ func (s session) mirror(ctx context.Context, batch *runner.Batch) error {
 		s.log.Error("documents were rejected after a change of a joined stream, and are missing until their rows "+
 			"change again; `cqrsflow verify "+s.index.Name()+"` lists them",
 			"documents", w.rejectedReferrers, "example", w.referrerReason, usercode.Stack(w.referrerReason))
+	}
+
+	list := current.lists[s.index.List.Name()]
+	for address := range w.rejected {
+		s.rejectedAt[address.Key()] = list.at(s.partition.Aggregate, s.partition.Number).Next
 	}
 
 	if err := w.rejections(); err != nil {

@@ -46,6 +46,12 @@ type checkpoint struct {
 	UpdatedAt     time.Time
 }
 
+// isAheadOf reports whether a checkpoint includes events that another one lacks. Next alone also counts transaction
+// markers, and Command alone starts again if the commands topic is recreated.
+func (c checkpoint) isAheadOf(other checkpoint) bool {
+	return c.Next > other.Next && c.Command != other.Command
+}
+
 // at returns the checkpoint of a partition, which is the start if none is stored.
 func (v versionStatus) at(log string, partition int32) checkpoint {
 	for _, stored := range v.checkpoints {
@@ -179,10 +185,14 @@ func (v versionStatus) includesEvents(list *listing.List, batch *runner.Batch) b
 // wouldBeOvertaken reports whether an index would be ahead of a list in any partition after a batch.
 func (v versionStatus) wouldBeOvertaken(list *listing.List, index versionStatus, batch *runner.Batch) bool {
 	isAhead := func(c checkpoint) bool {
-		return c.Log == list.Type.Log() && c.Command > v.at(c.Log, c.Partition).Command
+		return c.Log == list.Type.Log() && c.isAheadOf(v.at(c.Log, c.Partition))
 	}
-	partition := batch.Partition
-	next := checkpoint{Log: partition.Aggregate, Partition: partition.Number, Command: batch.To.CommandOffset}
+	next := checkpoint{
+		Log:       batch.Partition.Aggregate,
+		Partition: batch.Partition.Number,
+		Next:      batch.To.Next,
+		Command:   batch.To.CommandOffset,
+	}
 	return isAhead(next) || slices.ContainsFunc(index.checkpoints, isAhead)
 }
 
@@ -201,7 +211,7 @@ func (s status) lags(condition func(list, index checkpoint) bool) bool {
 	for _, list := range s.lists {
 		for _, ahead := range list.checkpoints {
 			own := s.own.at(ahead.Log, ahead.Partition)
-			if own.Command < ahead.Command && condition(ahead, own) {
+			if ahead.isAheadOf(own) && condition(ahead, own) {
 				return true
 			}
 		}
@@ -221,7 +231,7 @@ func (s status) isFailing() bool {
 func (s status) hasReached(earlier status) bool {
 	return !s.lags(func(_, index checkpoint) bool {
 		for _, list := range earlier.lists {
-			if index.Command < list.at(index.Log, index.Partition).Command {
+			if list.at(index.Log, index.Partition).isAheadOf(index) {
 				return true
 			}
 		}

@@ -19,7 +19,9 @@ const catchUpTimeout = time.Minute
 
 // Verify compares the active version of an index with the rows of its lists, while both keep changing. A built-in index
 // has no sources, so only the versions of its documents are compared. progress gets the number of compared rows.
-func (x Index) Verify(ctx context.Context, db pgschema.DB, progress func(done, total int64)) (pgstore.Comparison, error) {
+func (x Index) Verify(ctx context.Context, db pgschema.DB, progress func(done, total int64)) (pgstore.Comparison,
+	error,
+) {
 	result := pgstore.Comparison{Projection: x.Name(), Differences: []pgstore.Difference{}}
 	current, err := x.readStatus(ctx, db, activeVersion)
 	isMissing := pgerror.Missing(pgerror.Code(err))
@@ -160,7 +162,7 @@ func (x Index) compare(source *row, stored elastic.Stored) (comparison, error) {
 	}
 
 	wanted, buildErr := x.appendDocument(nil, source)
-	result := comparison{version: version, isHidden: string(wanted) == elastic.Tombstone}
+	result := comparison{version: version, isHidden: buildErr != nil || string(wanted) == elastic.Tombstone}
 	switch {
 	case buildErr != nil:
 		result.difference = buildErr.Error()
@@ -169,7 +171,7 @@ func (x Index) compare(source *row, stored elastic.Stored) (comparison, error) {
 	case stored.Version != version:
 		result.difference = fmt.Sprintf("it has the version %d instead of %d", stored.Version, version)
 	case x.Custom == nil, bytes.Equal(stored.Source, wanted):
-	case string(stored.Source) == elastic.Tombstone:
+	case string(stored.Source) == elastic.Rejected:
 		result.difference = "it was rejected; the dead letters or the log of the role project have the reason"
 	default:
 		result.difference = "it is not the result of the function for its rows"

@@ -27,7 +27,8 @@ type Versions struct {
 	log   *slog.Logger
 
 	// filled is the name of the last index that this process has seen filled.
-	filled atomic.Value
+	filled    atomic.Value
+	lastCheck rejectionCheck
 
 	mu sync.Mutex
 	// lastSweep is the time of the last search for indexes of former versions.
@@ -109,6 +110,10 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 		return err
 	}
 
+	if err := v.checkReplacement(ctx, current); err != nil {
+		return err
+	}
+
 	v.filled.Store(current.name)
 	return v.index.update(ctx, v.db, version, current.name, "filled = true")
 }
@@ -144,7 +149,11 @@ func (v *Versions) Maintain(ctx context.Context) error {
 	}
 
 	v.sweep(ctx, versions)
-	return err
+	if err != nil || shown == "" || len(v.index.joins()) == 0 {
+		return err
+	}
+
+	return v.checkRejected(ctx, shown)
 }
 
 // maintainVersion returns the name of a version's index if searches can use it. If the index is lost, it deletes the

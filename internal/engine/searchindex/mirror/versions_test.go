@@ -3,10 +3,12 @@
 package mirror_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -18,6 +20,10 @@ import (
 // active returns the version that readers see.
 func active(t *testing.T, v *mirror.Versions) rebuild.Version {
 	t.Helper()
+	if err := v.Maintain(t.Context()); err != nil {
+		t.Log(err) // The driver continues, too.
+	}
+
 	all, err := v.Versions(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +58,7 @@ func TestLostIndex(t *testing.T) {
 		}
 
 		if replaced {
-			if _, err := s.Index.Client.Create(t.Context(), lost, s.List); err != nil {
+			if _, err := s.Index.Client.Create(t.Context(), lost, s.Index.Layout()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -101,8 +107,6 @@ func TestFilled(t *testing.T) {
 	apply(s.Rows, second)
 	filled := func() (is bool) {
 		t.Helper()
-		active(t, s.Versions)
-		active(t, s.Versions)
 		if err := s.Store.Pool().QueryRow(t.Context(), "SELECT filled FROM cqrsflow_views.lab_tests_search").
 			Scan(&is); err != nil {
 			t.Fatal(err)
@@ -110,17 +114,23 @@ func TestFilled(t *testing.T) {
 
 		return is
 	}
-	if filled() {
+	waits := func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		return errors.Is(s.Versions.Index(ctx, 1), context.DeadlineExceeded)
+	}
+	if !waits() || filled() {
 		t.Error("it counts as filled although a document is missing")
 	}
 
 	apply(s.Rows, third)
 	apply(s.Mirror, second)
-	if filled() {
+	if !waits() || filled() {
 		t.Error("it counts as filled once it has what the rows had, although they are ahead by now")
 	}
 
 	apply(s.Mirror, third)
+	must(t, s.Versions.Index(t.Context(), 1))
 	if !filled() {
 		t.Error("it does not count as filled")
 	}
@@ -148,7 +158,7 @@ func TestUnusedIndexes(t *testing.T) {
 	owner := strings.TrimPrefix(used[0][:strings.LastIndexByte(used[0], '-')], "cqrsflow-")
 	// The second is that of another system with the same prefix.
 	for _, name := range []string{owner + "-old", s.Index.Name() + "-ffffffff-theirs", "other"} {
-		if _, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name(name), s.List); err != nil {
+		if _, err := s.Index.Client.Create(t.Context(), s.Index.Client.Name(name), s.Index.Layout()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -87,12 +87,12 @@ func (w *writer) write(ctx context.Context) error {
 
 	partition := w.batch.Partition
 	w.bulk.Add(checkpointID(partition.Aggregate, partition.Number), w.batch.To.Next, []byte(elastic.Tombstone))
-	if err := w.flush(ctx); err != nil || len(w.erased) == 0 {
+	if err := w.flush(ctx); err != nil || len(w.erased)+w.rejectedReferrers == 0 {
 		return err
 	}
 
 	// Searches find replaced documents until the next refresh. The receipt of an erasure relies on the checkpoint, so
-	// erased data must be gone before the checkpoint moves.
+	// erased data must be gone before the checkpoint moves. Rejected documents are counted with a search.
 	return w.index.Client.Refresh(ctx, w.status.name)
 }
 
@@ -186,7 +186,7 @@ func (w *writer) flush(ctx context.Context) error {
 
 		address := failure.ID.In(w.index.List.Type.Log())
 		w.reject(address, fmt.Errorf("the search index rejected the document: %w", reason))
-		w.bulk.Add(failure.ID, failure.Version, []byte(elastic.Tombstone))
+		w.bulk.Add(failure.ID, failure.Version, []byte(elastic.Rejected))
 	}
 
 	failures, err = w.bulk.Send(ctx, w.index.Client, w.status.name)

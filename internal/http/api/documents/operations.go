@@ -29,6 +29,15 @@ func DescribeRelated(builder *Builder, route *apicore.Route) {
 		dtoOf[queryapi.RelatedList](builder), nil)
 }
 
+// DescribeRefusals describes the operation that lists the commands that were not accepted.
+func DescribeRefusals(builder *Builder, route *apicore.Route) {
+	builder.addQuery(route, route.Path, "listRefusals", "events", "List refused commands",
+		"The commands that were rejected, denied, invalid or in conflict, also those of streams that do not exist. "+
+			"Aggregates whose history the caller may not see are omitted. A service that has chosen no tenant sees "+
+			"all tenants.",
+		dtoOf[queryapi.RefusalList](builder), nil)
+}
+
 // DescribePreview describes, for each aggregate type, the operation that previews its commands.
 func DescribePreview(builder *Builder, route *apicore.Route) {
 	for _, t := range builder.cfg.Aggregates {

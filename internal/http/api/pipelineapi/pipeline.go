@@ -103,6 +103,7 @@ type Consumer struct {
 	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
 	Waiting      int                  `json:"waiting" doc:"Number of events, foreign records, due streams or occurrences that wait for a call or a retry."`
 	DeadLettered int                  `json:"deadLetters" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
+	Refused      int                  `json:"refused,omitempty" doc:"Number of a reactor's commands that were refused in the last 24 hours, without dead letters."`
 	Streams      []BlockedStream      `json:"streams" doc:"The first streams that are dead-lettered, and the first that wait for a retry." nullable:"false"`
 	FailingKeys  []FailingKey         `json:"failingKeys,omitempty" doc:"The first retry keys of a subscriber that get only probes, once for each partition in which they fail."`
 	HiddenKeys   int                  `json:"hiddenKeys,omitempty" doc:"Number of further failing keys, whose streams the caller may not see."`

@@ -132,6 +132,7 @@ func (c *Console) routes() http.Handler {
 	private("POST "+Root+"/schedules/{name}/{action}", withForm((*call).changeSchedule))
 	private("GET "+Root+"/streams/{aggregate}/{id}", (*call).stream)
 	private("GET "+Root+"/outcomes/{aggregate}/{id}", (*call).outcome)
+	private("GET "+Root+"/refusals", (*call).refusals)
 	private("GET "+Root+"/related", (*call).related)
 	private("GET "+Root+"/send", (*call).sendPage)
 	private("POST "+Root+"/send", withForm((*call).send))

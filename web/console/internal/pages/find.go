@@ -103,6 +103,11 @@ func (c *call) find() error {
 		return c.redirect(Root + "/streams/" + data.Streams[0])
 	case len(data.Streams) == 0 && data.Related:
 		return c.redirect(Root + "/related?" + url.Values{"id": {text}}.Encode())
+	case len(data.Streams) == 0 && len(data.Lists) == 0 && c.session.SeesRefusals():
+		refused := &refusalsData{Filter: url.Values{"stream": {text}}}
+		if c.loadRefusals(refused) == nil && len(refused.Items) > 0 {
+			return c.redirect(refused.Link())
+		}
 	}
 
 	return c.render("find", page{Title: fmt.Sprintf("“%s”", text), Data: data})

@@ -575,11 +575,11 @@ func TestAMistypedCodeIsTypedAgain(t *testing.T) {
 // The menu shows what the built-in policies permit the user's roles to see.
 func TestMenu(t *testing.T) {
 	for roles, want := range map[string]string{
-		`"admin"`:              "Pipeline Orders Customers Consumers Experiments Users",
-		`"auditor"`:            "Pipeline Orders Customers Consumers Experiments",
+		`"admin"`:              "Pipeline Orders Customers Consumers Refusals Experiments Users",
+		`"auditor"`:            "Pipeline Orders Customers Consumers Refusals Experiments",
 		`"clerk"`:              "Overview Orders Customers",
 		`"customer"`:           "Overview Orders Customers",
-		`"customer","auditor"`: "Pipeline Orders Customers Consumers Experiments",
+		`"customer","auditor"`: "Pipeline Orders Customers Consumers Refusals Experiments",
 		``:                     "Overview Orders Customers",
 	} {
 		if got := strings.Join(menuOf(t, roles), " "); got != want {
@@ -874,7 +874,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 	for _, name := range []string{
 		"login.go", "provider.go", "links.go", "home.go", "find.go", "commands.go",
 		"streams.go", "related.go", "send.go", "queries.go", "lists.go", "experiments.go", "users.go", "account.go",
-		"schedules.go", "consumers.go", "view.go",
+		"schedules.go", "consumers.go", "refusals.go", "view.go",
 	} {
 		b, err := os.ReadFile(name)
 		if err != nil {

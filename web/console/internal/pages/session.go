@@ -57,6 +57,9 @@ func (s *session) Sees(section string) bool {
 	return !restricted || (s.Tenant == "" && slices.ContainsFunc(roles, s.Has))
 }
 
+// SeesRefusals is like Sees for the refused commands, which the operators of a tenant see, too.
+func (s *session) SeesRefusals() bool { return slices.ContainsFunc(sectionRoles["pipeline"], s.Has) }
+
 // MayReadHistory reports whether the console should request the history of an aggregate type. The console can find out
 // whether the user may read the history only by trying. Each denied request adds a line to the audit log, so the
 // console does not try again after the first denial.

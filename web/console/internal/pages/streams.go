@@ -221,6 +221,9 @@ func (c *call) stream() error {
 		return c.renderCurrentState(agg, id, path)
 	}
 
+	if isProblem && rejection.Status == http.StatusNotFound {
+		return c.missingStream(agg, id, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ routes:
 
   # Queries. Lists have routes of their own. Only the ID of a command may contain a slash.
   - {get: /v1/events, backend: api, limits: [requests], waits: true}
+  - {get: /v1/refusals, backend: api, limits: [requests], waits: true}
   - {get: "/v1/{aggregates}/{id}/events", backend: api, limits: [requests], waits: true}
   - {get: "/v1/{aggregates}/{id}/preview", backend: api, limits: [requests], waits: true}
   - {get: "/v1/{aggregates}/{id}/state", backend: api, limits: [requests], waits: true}

@@ -1,5 +1,7 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.gson.JsonObject;
+import com.google.gson.JsonParser;
 import java.nio.ByteBuffer;
 import java.security.GeneralSecurityException;
 import java.time.Duration;
@@ -10,13 +12,21 @@ import java.util.List;
 import java.util.Map;
 import javax.crypto.Mac;
 import javax.crypto.spec.SecretKeySpec;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Publishes one command, signed with the service key in the variable SERVICE_KEY. */
+/**
+ * Publishes one command, signed with the service key in the variable SERVICE_KEY. If the variable REPLY_TOPIC is set,
+ * the program prints the command's outcome, and fails unless the command was accepted.
+ */
 public class Publish {
   private static final Duration VALID = Duration.ofMinutes(5);
+  private static final Duration WAIT = Duration.ofSeconds(30);
 
   public static void main(String[] args) throws Exception {
     String serviceKey = System.getenv("SERVICE_KEY");
@@ -58,9 +68,59 @@ public class Publish {
     record.headers().add("cqrs-auth", sign(serviceKey, topic, stream, type, commandId, body).getBytes(UTF_8));
 
     Map<String, Object> settings = Map.of("bootstrap.servers", brokers);
-    try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-      producer.send(record).get();
+    String replyTopic = System.getenv().getOrDefault("REPLY_TOPIC", "");
+    JsonObject reply;
+    // The replies are opened first, so that none is missed.
+    try (var replies = replyTopic.isEmpty() ? null : openReplies(brokers, replyTopic);
+        var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+      RecordMetadata sent = producer.send(record).get();
+      if (replies == null) {
+        return;
+      }
+
+      reply = awaitReply(replies, commandId, sent);
     }
+
+    if (reply == null) {
+      System.err.println(
+          "no reply, so the outcome is unknown: check the key, and send the command again with the same ID");
+      System.exit(1);
+    }
+
+    System.out.println(reply);
+    System.exit(reply.get("outcome").getAsString().equals("accepted") ? 0 : 1);
+  }
+
+  /** Returns a consumer at the end of the reply topic. It joins no group, and commits nothing. */
+  static KafkaConsumer<String, String> openReplies(String brokers, String topic) {
+    Map<String, Object> settings = Map.of("bootstrap.servers", brokers, "allow.auto.create.topics", false);
+    var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
+    var partitions = consumer.partitionsFor(topic).stream().map(p -> new TopicPartition(topic, p.partition())).toList();
+    if (partitions.isEmpty()) {
+      consumer.close();
+      throw new IllegalArgumentException("the topic " + topic + " does not exist");
+    }
+
+    consumer.assign(partitions);
+    consumer.endOffsets(partitions).forEach(consumer::seek);
+    return consumer;
+  }
+
+  /** Returns the reply to a record, or null. The offset tells this attempt from earlier ones with the same ID. */
+  static JsonObject awaitReply(KafkaConsumer<String, String> consumer, String commandId, RecordMetadata sent) {
+    Instant deadline = Instant.now().plus(WAIT);
+    while (Instant.now().isBefore(deadline)) {
+      for (var record : consumer.poll(Duration.ofSeconds(1))) {
+        JsonObject reply = JsonParser.parseString(record.value()).getAsJsonObject();
+        if (reply.get("commandId").getAsString().equals(commandId)
+            && reply.get("partition").getAsInt() == sent.partition()
+            && reply.get("offset").getAsLong() == sent.offset()) {
+          return reply;
+        }
+      }
+    }
+
+    return null;
   }
 
   /** Returns the header cqrs-auth, as docs/format/principal.md specifies it. */

@@ -1,0 +1,131 @@
+// Package replies tells the services that publish commands to Kafka what has become of them. It copies the outcomes of
+// a service's commands to that service's own topic, as JSON and without any state. So the service need not read the
+// outcomes topics, which show the data of all senders.
+//
+// A reply is delivered at least once. A command without a valid signature gets no reply, because its sender is not
+// known. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/service-keys.md.
+package replies
+
+import (
+	"context"
+	"errors"
+
+	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// Config configures the reply topics. If a field is not set, its value comes from its environment variable or from the
+// configuration file.
+type Config struct {
+	// Topics contains an entry "SERVICE=TOPIC" for each service that gets replies. Write "TENANT/SERVICE=TOPIC" for a
+	// service whose key belongs to one tenant. On real servers, cqrsflow does not create these topics.
+	Topics []string `key:"replies.topics" help:"Reply topics of services, as SERVICE=TOPIC, or TENANT/SERVICE=TOPIC for the key of one tenant. All processes with the role project or api need the same value."`
+}
+
+// Part adds the replies feature, with the default configuration. It does nothing until a topic is set.
+func Part() cqrsflow.Part { return Config{}.Part() }
+
+// Part is like the function [Part], but uses this configuration.
+func (c Config) Part() cqrsflow.Part {
+	return app.FeaturePart(app.Feature{
+		Name:      "replies",
+		Consumers: consumersOf,
+		Check:     check,
+		Start:     start,
+		Doctor:    doctor,
+		Settings: config.Section{
+			Title:  "Replies",
+			About:  "The outcomes for services that publish commands to Kafka (replies.Part).",
+			Struct: c,
+		},
+	})
+}
+
+func check(settings *config.Settings, _ bool) error {
+	if _, err := parseRoutes(settings.General.Prefix, config.Of[Config](settings).Topics); err != nil {
+		return settings.InvalidValue("replies.topics", err)
+	}
+
+	return nil
+}
+
+// routesOf returns no routes if the setting is invalid, which check reports.
+func routesOf(settings *config.Settings) []route {
+	routes, _ := parseRoutes(settings.General.Prefix, config.Of[Config](settings).Topics)
+	return routes
+}
+
+// consumersOf returns a consumer for each service, so that one missing topic delays no other service. The consumers are
+// projections, because repeating their work is harmless.
+func consumersOf(p *app.Program, settings *config.Settings) (all []app.Consumer) {
+	for _, to := range routesOf(settings) {
+		all = append(all, app.Consumer{
+			Projection: pgmodel.Projection{
+				Model:        model{to.consumerName()},
+				Sources:      []runner.Source{runner.Outcomes},
+				WantsOutcome: func(outcome *wire.Outcome) bool { return outcome.Service == to.service },
+				Raw:          true,
+			},
+			Kind:         contract.Projection,
+			Unverifiable: true,
+			IsOptional:   true,
+			Sink: func(process *app.Process, stored *pgstore.Versions, _ *runner.Config) rebuild.Store {
+				out := &writer{kafka: process.Kafka, topic: to.topic, personalLogs: p.PersonalLogs()}
+				process.Group.Defer("producer of "+to.topic, out.close)
+				return versions{Store: stored, writer: out}
+			},
+		})
+	}
+
+	return all
+}
+
+// start creates the topics in the embedded Kafka.
+func start(process *app.Process) error {
+	if !process.Local || !process.Has(config.RoleProject) {
+		return nil
+	}
+
+	for _, to := range routesOf(process.Settings) {
+		process.At(app.Connect, func(ctx context.Context) error { return process.CreateForeignTopic(ctx, to.topic, 1) })
+	}
+
+	return nil
+}
+
+// doctor checks that the topics exist, and that the role "project" may write to them.
+func doctor(ctx context.Context, process *app.Process) (string, error) {
+	const subject = "replies"
+	routes := routesOf(process.Settings)
+	if len(routes) == 0 || !process.Has(config.RoleProject) {
+		return "", nil
+	}
+
+	options, err := process.Settings.Kafka.Options()
+	if err != nil {
+		return subject, err
+	}
+
+	client, err := kafkaclient.New(options...)
+	if err != nil {
+		return subject, err
+	}
+	defer client.Close()
+
+	var problems []error
+	for _, to := range routes {
+		_, err := foreigntopic.Describe(ctx, client, to.topic, foreigntopic.Write)
+		problems = append(problems, err)
+	}
+
+	return subject, errors.Join(problems...)
+}

@@ -1,0 +1,144 @@
+package replies
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"testing/fstest"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+)
+
+// model is a read model without tables, under whose name the progress is stored.
+type model struct{ name string }
+
+func (m model) Name() string                                     { return m.name }
+func (model) SchemaVersion() int                                 { return 1 }
+func (model) Views() map[string]string                           { return nil }
+func (model) Parallel() bool                                     { return true }
+func (model) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
+
+func (model) Migrations() fs.FS {
+	return fstest.MapFS{"00001_none.sql": {Data: []byte("-- +goose Up\nSELECT 1;\n")}}
+}
+
+// versions, sink and session write the replies of a batch before its checkpoint is stored.
+type (
+	versions struct {
+		rebuild.Store
+		writer *writer
+	}
+	sink struct {
+		runner.Sink
+		writer *writer
+	}
+	session struct {
+		runner.Session
+		writer *writer
+	}
+)
+
+func (v versions) Prepare(ctx context.Context, version int) (runner.Sink, error) {
+	stored, err := v.Store.Prepare(ctx, version)
+	return sink{stored, v.writer}, err
+}
+
+func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+	stored, err := s.Sink.Open(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+
+	return session{stored, s.writer}, nil
+}
+
+func (s session) Apply(ctx context.Context, batch *runner.Batch) error {
+	if len(batch.Outcomes) > 0 {
+		if err := s.writer.write(ctx, batch); err != nil {
+			return fmt.Errorf("%w: write replies to %s: %w", event.ErrUnavailable, s.writer.topic, err)
+		}
+	}
+
+	return s.Session.Apply(ctx, batch)
+}
+
+// writeTimeout limits one attempt to write a batch.
+const writeTimeout = 15 * time.Second
+
+// writer writes to one reply topic. It is safe for concurrent use.
+type writer struct {
+	kafka        []kgo.Opt
+	topic        string
+	personalLogs []string
+
+	mu sync.Mutex
+	// client is nil before the first write and after a failure. A new client also recognizes a recreated topic.
+	client *kgo.Client
+}
+
+func (w *writer) write(ctx context.Context, batch *runner.Batch) error {
+	records := make([]*kgo.Record, len(batch.Outcomes))
+	for i := range batch.Outcomes {
+		outcome := batch.Outcomes[i]
+		if slices.Contains(w.personalLogs, batch.Partition.Aggregate) { // No erasure reaches the reply topic.
+			outcome.Message = ""
+			outcome.Fields = nil
+		}
+
+		records[i] = record.Reply(&outcome, w.topic)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := w.connectLocked(ctx)
+	if err == nil {
+		err = w.client.ProduceSync(ctx, records...).FirstErr()
+	}
+	if err != nil {
+		w.closeLocked()
+	}
+
+	return err
+}
+
+// connectLocked also checks the topic, so that a missing topic or ACL gets an error that says what to do.
+func (w *writer) connectLocked(ctx context.Context) (err error) {
+	if w.client != nil {
+		return nil
+	}
+
+	// An idempotent producer would ignore the timeout once it has sent a record.
+	options := []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.ProducerLinger(0)}
+	if w.client, err = kafkaclient.New(slices.Concat(w.kafka, options)...); err != nil {
+		return err
+	}
+
+	_, err = foreigntopic.Describe(ctx, w.client, w.topic, foreigntopic.Write)
+	return err
+}
+
+func (w *writer) close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closeLocked()
+}
+
+func (w *writer) closeLocked() {
+	if w.client != nil {
+		w.client.Close()
+		w.client = nil
+	}
+}

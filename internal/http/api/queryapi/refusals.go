@@ -1,0 +1,100 @@
+package queryapi
+
+import (
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+)
+
+// RefusalParams are the parameters of ListRefusals.
+var RefusalParams = []apicore.QueryParam{
+	apicore.TextParam("sender", "Such as `service:billing`, `user:u-1`, `reactor:purchases` or `anonymous`."),
+	apicore.TextParam("code", "The code of the outcome, such as `permission_denied`."),
+	apicore.TextParam("aggregate", "The type of the stream."),
+	apicore.TextParam("stream", "The ID of the stream."),
+	apicore.FormattedParam("from", "The earliest time.", "date-time"),
+	apicore.FormattedParam("to", "The time before which the commands were refused.", "date-time"),
+	apicore.LimitParam,
+	apicore.CursorParam,
+}
+
+// Refusal is a command that was not accepted.
+type Refusal struct {
+	RelatedCommand
+	Outcome       string `json:"outcome" enum:"rejected,conflict,denied,invalid"`
+	Sender        string `json:"sender" example:"service:billing"`
+	Tenant        string `json:"tenant,omitempty"`
+	ClaimedTenant string `json:"claimedTenant,omitempty" doc:"The tenant that a command names without a valid signature."`
+}
+
+// RefusalGroup counts the refusals of one sender with one code.
+type RefusalGroup struct {
+	Sender string    `json:"sender" example:"service:billing"`
+	Code   string    `json:"code" example:"order_not_paid"`
+	Count  int64     `json:"count"`
+	Last   time.Time `json:"last"`
+}
+
+// RefusalList is a page of refusals.
+type RefusalList struct {
+	Groups []RefusalGroup `json:"groups,omitempty" doc:"The 50 largest groups among the latest 100,000 matches. Present only on the first page."`
+	Items  []Refusal      `json:"items" doc:"The latest first." nullable:"false"`
+	Cursor string         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
+}
+
+// ListRefusals is GET /v1/refusals: the commands that were not accepted, of all streams.
+func (h *Handler) ListRefusals(call *apicore.Call) error {
+	aggregate := call.Params.Text("aggregate")
+	filter := readstore.RefusalFilter{
+		Sender: call.Params.Text("sender"),
+		Code:   call.Params.Text("code"),
+		Stream: call.Params.Text("stream"),
+		From:   call.Params.Time("from"),
+		To:     call.Params.Time("to"),
+		Limit:  call.Params.Limit(),
+		Cursor: call.Params.Text("cursor"),
+	}
+	req, err := apicore.QueryRequest(call)
+	if err != nil {
+		return err
+	}
+
+	found, err := h.service.Refusals(call.Request.Context(), req, aggregate, filter)
+	if err != nil {
+		return err
+	}
+
+	list := RefusalList{Items: make([]Refusal, len(found.Items)), Cursor: found.Cursor}
+	for i := range found.Items {
+		list.Items[i] = refusalOf(&found.Items[i])
+	}
+
+	for _, group := range found.Groups {
+		group.Last = group.Last.UTC()
+		list.Groups = append(list.Groups, RefusalGroup(group))
+	}
+
+	return call.WriteTagged("", list)
+}
+
+func refusalOf(stored *readstore.Refusal) Refusal {
+	refusal := Refusal{Outcome: stored.Kind.String(), Sender: stored.Sender}
+	refusal.Aggregate = stored.Aggregate
+	refusal.UnsuccessfulCommand = apicore.UnsuccessfulCommand{
+		Stream:    stored.Stream,
+		CommandID: stored.CommandID,
+		Command:   stored.Command,
+		Code:      stored.Code,
+		Detail:    stored.Message,
+		Time:      stored.Time.UTC(),
+	}
+	if claimed, isUnverified := strings.CutPrefix(stored.Tenant, readstore.UnverifiedMark); isUnverified {
+		refusal.ClaimedTenant = claimed
+	} else {
+		refusal.Tenant = stored.Tenant
+	}
+
+	return refusal
+}
