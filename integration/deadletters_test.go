@@ -48,7 +48,7 @@ func TestUndecodableEvent(t *testing.T) {
 
 		wanted := []string{"orders"}
 		if strings.Contains(f.Must(t, "projection", "list").Stdout, "orders_search") { // dev has no Elasticsearch
-			wanted = append(wanted, "orders_search")
+			wanted = []string{"baskets", "orders", "orders_search"}
 		}
 
 		poll.Eventually(t, harness.Timeout, "the event is dead-lettered", func() error {

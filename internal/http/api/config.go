@@ -167,8 +167,8 @@ func (c *Config) defaultWaitFor() map[string][]string {
 		}
 	}
 
-	for _, index := range c.Indexes {
-		waitFor["search"] = append(waitFor["search"], index)
+	if len(c.Indexes) > 0 {
+		waitFor["search"] = append(waitFor["search"], c.Indexes...)
 	}
 
 	return waitFor

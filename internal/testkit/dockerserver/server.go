@@ -112,7 +112,7 @@ func Host(ctx context.Context) (host string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer provider.Close()
+	defer func() { _ = provider.Close() }()
 
 	if host, err = provider.DaemonHost(ctx); host == "localhost" {
 		host = "127.0.0.1"
