@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -18,20 +17,22 @@ func TestAdvance(t *testing.T) {
 	before := Now(t)
 	Advance(t, year)
 
-	orders := Client(t, order.Aggregate)
+	orders := Client(t, selfShipping)
 	line := &orderv1.Line{Sku: "cd-1", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}
 	place := &orderv1.PlaceOrder{Customer: "bea", Lines: []*orderv1.Line{line}}
 	if _, err := orders.Do(t.Context(), "next-year", place); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := orders.Do(t.Context(), "next-year", &orderv1.PayOrder{}); err != nil {
+
+	paid, err := orders.Do(t.Context(), "next-year", &orderv1.PayOrder{})
+	if err != nil {
 		t.Fatal(err)
 	}
 
-	shipped := Await(t, order.Aggregate, "next-year", func(s *orderv1.OrderState) bool {
+	Await(t, selfShipping, "next-year", func(s *orderv1.OrderState) bool {
 		return s.Status == orderv1.OrderStatus_ORDER_STATUS_SHIPPED
 	})
-	if paidAt := shipped.PaidAt.AsTime(); paidAt.Before(before.Add(year)) || paidAt.After(Now(t)) {
+	if paidAt := paid.State.PaidAt.AsTime(); paidAt.Before(before.Add(year)) || paidAt.After(Now(t)) {
 		t.Errorf("the order was paid at %v, want a time between %v and %v", paidAt, before.Add(year), Now(t))
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/consumers/replies"
+	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -32,11 +33,17 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
+// selfShipping clears the field of its deadline when an order is shipped. Otherwise the system would never be idle.
+var selfShipping = order.Aggregate.With(decider.Apply(func(s *orderv1.OrderState, _ *orderv1.OrderShipped) {
+	s.Status = orderv1.OrderStatus_ORDER_STATUS_SHIPPED
+	s.PaidAt = nil
+}))
+
 var offIndex = elasticsearch.Index{
 	Name:       baskets.Index.Name,
 	Version:    1,
 	Definition: baskets.Index.Definition,
-	Documents: elasticsearch.From(order.Aggregate,
+	Documents: elasticsearch.From(selfShipping,
 		func(*elasticsearch.Source, *orderv1.OrderState) any { return nil }),
 }
 
@@ -49,7 +56,7 @@ func TestMain(m *testing.M) {
 			return principal.Principal{Kind: principal.User, ID: r.Header.Get("User"), Roles: []string{"customer"}}, nil
 		},
 	},
-		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status", "paid_at"),
+		cqrsflow.Aggregate(selfShipping, cqrsflow.List("status", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Policies(order.Policies),
 		elasticsearch.Config{URL: []string{"a URL that would fail the start"}}.Part(offIndex),
@@ -60,7 +67,7 @@ func TestMain(m *testing.M) {
 // A query that waits for the position of a command sees its effect.
 func TestSystem(t *testing.T) {
 	testmode.RequireServers(t)
-	orders := Client(t, order.Aggregate)
+	orders := Client(t, selfShipping)
 	if _, err := orders.Do(t.Context(), "o-1", &orderv1.PayOrder{}); !errors.As(err, new(*event.Rejection)) {
 		t.Errorf("paid an order that does not exist: %v", err)
 	}
@@ -72,12 +79,12 @@ func TestSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if got, err := Read(t, order.Aggregate).State(AsUser(t, "ada", "customer"), "o-1",
+	if got, err := Read(t, selfShipping).State(AsUser(t, "ada", "customer"), "o-1",
 		query.After(placed.Position)); err != nil || got.State.Customer != "ada" {
 		t.Errorf("the order is %+v, %v", got, err)
 	}
 
-	Await(t, order.Aggregate, "o-1", func(s *orderv1.OrderState) bool { return s.Customer == "ada" })
+	Await(t, selfShipping, "o-1", func(s *orderv1.OrderState) bool { return s.Customer == "ada" })
 
 	// The application's authentication, policies and prefix apply.
 	for user, want := range map[string]int{"ada": http.StatusOK, "eve": http.StatusNotFound} {
@@ -147,7 +154,7 @@ func TestGivenServersKeepEverythingElse(t *testing.T) {
 		return all
 	}
 	before := names()
-	orders := cqrsflow.Aggregate(order.Aggregate, cqrsflow.List())
+	orders := cqrsflow.Aggregate(selfShipping, cqrsflow.List())
 
 	guest, err := start(given, cqrsflow.Config{Prefix: host.Prefix}, []cqrsflow.Part{orders})
 	require.NoError(t, err)
@@ -165,7 +172,7 @@ func TestGivenServersKeepEverythingElse(t *testing.T) {
 
 func TestAwaitIdleWaitsForDeadlinesAndLists(t *testing.T) {
 	testmode.RequireServers(t)
-	orders := Client(t, order.Aggregate)
+	orders := Client(t, selfShipping)
 	line := &orderv1.Line{Sku: "cd-1", Quantity: 1, Price: &typev1.Money{Amount: "1.00", Currency: "USD"}}
 	_, err := orders.Do(t.Context(), "idle", &orderv1.PlaceOrder{Customer: "ida", Lines: []*orderv1.Line{line}})
 	require.NoError(t, err)
@@ -174,7 +181,7 @@ func TestAwaitIdleWaitsForDeadlinesAndLists(t *testing.T) {
 
 	AwaitIdle(t)
 
-	got, err := Read(t, order.Aggregate).State(t.Context(), "idle")
+	got, err := Read(t, selfShipping).State(t.Context(), "idle")
 	require.NoError(t, err)
 	assert.Equal(t, orderv1.OrderStatus_ORDER_STATUS_SHIPPED, got.State.GetStatus())
 }

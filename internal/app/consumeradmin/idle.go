@@ -50,6 +50,10 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []pipelineapi.Cons
 		}
 	}
 
+	if err := a.checkNoneDue(ctx); err != nil {
+		return nil, nil, err
+	}
+
 	processorGroup := topology.ProcessorGroup(a.Prefix)
 	m, err := a.Measure(ctx, Scope{Consumers: a.Consumers, Groups: []string{processorGroup}, IsFresh: true})
 	if err != nil {
@@ -76,6 +80,27 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []pipelineapi.Cons
 	}
 
 	return m, statuses, err
+}
+
+// checkNoneDue returns an error if a deadline has yet to send a command.
+func (a *Admin) checkNoneDue(ctx context.Context) error {
+	for _, consumer := range a.Consumers {
+		deadline, ok := consumer.(Due)
+		if !ok {
+			continue
+		}
+
+		hasDue, err := deadline.Scheduler.HasDue(ctx)
+		if err != nil {
+			return fmt.Errorf("%s: %w", deadline.Name(), err)
+		}
+		if hasDue {
+			problem := cmp.Or(deadline.Report().Problem, "it reports no problem")
+			return fmt.Errorf("%s has streams that are due; %s", deadline.Name(), problem)
+		}
+	}
+
+	return nil
 }
 
 // checkStable returns an error if a topic has records beyond the measured ends, as it has during a transaction.

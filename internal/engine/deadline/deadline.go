@@ -53,7 +53,7 @@ type Scheduler struct {
 	}
 	// Do signs a command, publishes it, and waits for its outcome.
 	Do func(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
-	// Now returns the time up to which deadlines are due. Only Run needs it.
+	// Now returns the time up to which deadlines are due. Sweep does not need it.
 	Now    func(context.Context) (time.Time, error)
 	Logger *slog.Logger
 
@@ -78,6 +78,18 @@ func (s *Scheduler) Status() Status {
 	}
 
 	return Status{}
+}
+
+// HasDue reports whether a stream is due now, which Status shows only after the next sweep. It is safe for concurrent
+// use.
+func (s *Scheduler) HasDue(ctx context.Context) (bool, error) {
+	now, err := s.Now(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	page, err := s.States.Due(ctx, s.Deadline.Field, now, "", 1)
+	return len(page.Items) > 0, err
 }
 
 // publishStatus sets the status after a sweep, whose error may be nil.
