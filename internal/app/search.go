@@ -49,7 +49,6 @@ func (p *Process) addCustomQueries(cfg *api.Config, waiter *readstore.Waiter) {
 		var index SearchIndex = disabledIndex{}
 		if p.Searcher != nil {
 			index = p.Searcher.Index(model, waiter)
-			cfg.Indexes = append(cfg.Indexes, model.Name)
 		}
 
 		indexes[model.Name] = index

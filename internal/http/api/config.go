@@ -97,8 +97,6 @@ type Config struct {
 	// Comments contains the comments of the application's schemas, by the full name of the message or field. The
 	// documents show them.
 	Comments map[string]string
-	// Indexes contains the names of the custom search indexes that are turned on. Each needs a Progress.
-	Indexes []string
 	// MaxBody limits the body of a command, in bytes. The default is 1 MiB.
 	MaxBody int64
 	// MaxBatchBody limits the body of a batch, in bytes. The default is 16 MiB.
@@ -165,10 +163,6 @@ func (c *Config) defaultWaitFor() map[string][]string {
 		if len(list.SearchFields) > 0 {
 			waitFor["search"] = append(waitFor["search"], list.States.SearchModel().Name)
 		}
-	}
-
-	if len(c.Indexes) > 0 {
-		waitFor["search"] = append(waitFor["search"], c.Indexes...)
 	}
 
 	return waitFor
