@@ -250,15 +250,12 @@ func (v *verifier) verifyProjections() error {
 			continue // the audit has the result
 		}
 
-		bar := v.display.Bar(name, 0)
-		comparison, err := v.store.Verify(v.env.Ctx, projection, runnerConfig, bar.Set)
+		err := v.addComparison(name, func(show func(done, total int64)) (pgstore.Comparison, error) {
+			return v.store.Verify(v.env.Ctx, projection, runnerConfig, show)
+		})
 		if err != nil {
-			bar.Abandon()
-			return fmt.Errorf("verify %s: %w", name, err)
+			return err
 		}
-
-		bar.Done()
-		v.result.Projections = append(v.result.Projections, comparison)
 	}
 
 	return nil
@@ -285,20 +282,35 @@ func (v *verifier) verifyIndexes() error {
 			continue
 		}
 
-		bar := v.display.Bar(name, 0)
-		comparison, err := consumer.Verify(v.env.Ctx, v.store, bar.Set)
-		if isNamed && comparison.Skipped != "" {
-			err = errors.New(comparison.Skipped)
-		}
-		if err != nil {
-			bar.Abandon()
-			return fmt.Errorf("verify %s: %w", name, err)
-		}
+		err := v.addComparison(name, func(show func(done, total int64)) (pgstore.Comparison, error) {
+			comparison, err := consumer.Verify(v.env.Ctx, v.store, show)
+			if isNamed && comparison.Skipped != "" {
+				return comparison, errors.New(comparison.Skipped)
+			}
 
-		bar.Done()
-		v.result.Projections = append(v.result.Projections, comparison)
+			return comparison, err
+		})
+		if err != nil {
+			return err
+		}
 	}
 
+	return nil
+}
+
+// addComparison calls compare with a progress bar, and adds the comparison to the result.
+func (v *verifier) addComparison(
+	name string, compare func(show func(done, total int64)) (pgstore.Comparison, error),
+) error {
+	bar := v.display.Bar(name, 0)
+	comparison, err := compare(bar.Set)
+	if err != nil {
+		bar.Abandon()
+		return fmt.Errorf("verify %s: %w", name, err)
+	}
+
+	bar.Done()
+	v.result.Projections = append(v.result.Projections, comparison)
 	return nil
 }
 

@@ -182,7 +182,8 @@ func (s system) consumers(t *testing.T, name ...string) (all []pipelineapi.Consu
 func (s system) awaitOutput(t *testing.T, text string, args ...string) (output string) {
 	t.Helper()
 	poll.Eventually(t, harness.Timeout, fmt.Sprintf("%v prints %q", args, text), func() error {
-		if output = s.CLI(t, args...).String(); !strings.Contains(output, text) {
+		output = s.CLI(t, args...).String()
+		if !strings.Contains(output, text) {
 			return errors.New(output)
 		}
 

@@ -93,8 +93,9 @@ func ParseReply(rec *kgo.Record) (wire.Outcome, error) {
 		}
 	}
 
-	for outcome.Kind = event.Accepted; outcome.Kind <= event.Invalid; outcome.Kind++ {
-		if outcome.Kind.String() == value.Outcome {
+	for kind := event.Accepted; kind <= event.Invalid; kind++ {
+		if kind.String() == value.Outcome {
+			outcome.Kind = kind
 			return outcome, nil
 		}
 	}

@@ -16,9 +16,12 @@ func (s *Service) Refusals(
 ) (_ readstore.Refusals, err error) {
 	types := s.cfg.Aggregates
 	if aggregate != "" {
-		if types = []*aggregates.Type{s.Aggregate(aggregate)}; types[0] == nil {
+		selected := s.Aggregate(aggregate)
+		if selected == nil {
 			return readstore.Refusals{}, invalidArgument("aggregate", "there is no aggregate type %s", Quote(aggregate))
 		}
+
+		types = []*aggregates.Type{selected}
 	}
 
 	filter.Tenant = principal.Tenant(ctx)
