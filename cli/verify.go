@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
@@ -45,8 +46,7 @@ type verifier struct {
 	env         *subcommand.Env
 	streams     []verifiedStream
 	projections []pgmodel.Projection
-	// indexes contains the names of the selected search indexes.
-	indexes []string
+	indexes     []app.Consumer
 
 	settings *config.Settings
 	kafka    []kgo.Opt
@@ -88,10 +88,12 @@ func (v *verifier) parseArguments() error {
 	}
 
 	all := v.env.Program.Verifiable(settings)
-	var indexes []string
+	var indexes []app.Consumer
+	var indexNames []string
 	for _, consumer := range v.env.Program.Consumers(settings) {
 		if consumer.IsIndex() {
-			indexes = append(indexes, consumer.Model.Name())
+			indexes = append(indexes, consumer)
+			indexNames = append(indexNames, consumer.Model.Name())
 		}
 	}
 
@@ -112,11 +114,11 @@ func (v *verifier) parseArguments() error {
 			v.streams = append(v.streams, verifiedStream{aggregate, address})
 		case slices.Contains(names, name):
 			v.projections = append(v.projections, all[slices.Index(names, name)])
-		case slices.Contains(indexes, name):
-			v.indexes = append(v.indexes, name)
+		case slices.Contains(indexNames, name):
+			v.indexes = append(v.indexes, indexes[slices.Index(indexNames, name)])
 		default:
 			return subcommand.UsageErrorf("unknown projection %q; there are %s; write a stream as TYPE/ID",
-				name, strings.Join(slices.Concat(names, indexes), ", "))
+				name, strings.Join(slices.Concat(names, indexNames), ", "))
 		}
 	}
 
@@ -272,13 +274,13 @@ func (v *verifier) verifyIndexes() error {
 		return err
 	}
 
-	for _, consumer := range v.env.Program.Consumers(v.settings) {
+	for _, consumer := range v.indexes {
 		name := consumer.Model.Name()
 		isNamed := slices.Contains(v.Only, name)
 		exists := slices.ContainsFunc(stored, func(version pgstore.StoredVersion) bool {
 			return version.Consumer == name
 		})
-		if !slices.Contains(v.indexes, name) || (!exists && !isNamed) {
+		if !exists && !isNamed {
 			continue
 		}
 

@@ -133,9 +133,12 @@ func checkLayouts(ctx context.Context, process *app.Process, client *elastic.Cli
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	for _, index := range customIndexes(process.Program, client) {
+		if isBuilt(ctx, process, index) {
+			continue // The definition has worked before.
+		}
+
 		err := client.CheckLayout(ctx, index.Name(), index.Layout())
-		// If the definition has worked before, the cluster is at fault, for example with a conflicting template.
-		if errors.Is(err, event.ErrConfig) && !isBuilt(ctx, process, index) {
+		if errors.Is(err, event.ErrConfig) {
 			return fmt.Errorf("the index %s: %w", index.Name(), err)
 		}
 	}

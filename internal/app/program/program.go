@@ -95,9 +95,7 @@ func (s *Set) modelsOf(projections []pgmodel.Projection) []readstore.Model {
 	var out []readstore.Model
 	for _, p := range projections {
 		m := readstore.Model{Name: p.Model.Name(), Tenanted: s.hasTenants(p.Aggregates)}
-		if _, isIndex := p.Model.(pgmodel.Mirror); isIndex {
-			m.Mirrors = m.Name
-		}
+		_, m.IsIndex = p.Model.(pgmodel.Mirror)
 
 		for _, name := range p.Aggregates {
 			m.Aggregates = append(m.Aggregates, aggregates.LogOf(s.Logs, name).Name)

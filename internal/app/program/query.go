@@ -62,7 +62,7 @@ func (r *resolver) addQuery(part Part) error {
 			resolved.Path, resolved.Model, cmp.Or(strings.Join(modelNames, ", "), "none"))
 	}
 
-	if resolved.Reads.Mirrors != "" && len(resolved.RelationNames()) > 0 {
+	if resolved.Reads.IsIndex && len(resolved.RelationNames()) > 0 {
 		return configErrorf("the query %s reads a search index, so it cannot have Owned or Relations: an index lags "+
 			"behind the relations", resolved.Path)
 	}

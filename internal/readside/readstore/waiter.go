@@ -31,8 +31,9 @@ type Model struct {
 	Aggregates []string
 	// Tenanted reports whether its rows belong to tenants.
 	Tenanted bool
-	// Mirrors is set for a search index. It is the name of the read model that live queries watch: the list of a
-	// built-in index, or a custom index itself.
+	// IsIndex is true for a search index.
+	IsIndex bool
+	// Mirrors is the list of a built-in search index. Live queries watch that list instead of the index.
 	Mirrors string
 }
 

@@ -40,6 +40,7 @@ func NewStates(rows *readstore.States, client *elastic.Client) *States {
 // SearchModel returns the read model that a full-text search must wait for, which is the index.
 func (s *States) SearchModel() readstore.Model {
 	model := s.Model()
+	model.IsIndex = true
 	model.Mirrors = model.Name
 	model.Name += pgmodel.MirrorSuffix
 	return model

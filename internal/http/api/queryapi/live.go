@@ -159,7 +159,7 @@ func (q *liveQuery) rerun(ctx context.Context) (result *httpwriter.Buffer, moved
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,
 	})
-	if q.model.Mirrors != "" {
+	if q.model.IsIndex {
 		// The model is a search index that mirrors the rows of a list. The index shows changes only after a refresh,
 		// and a query with Cqrs-After causes that refresh.
 		result, err = q.run(ctx, wire.FormatPositions(positions))
@@ -249,7 +249,7 @@ func (q *liveQuery) heartbeat() {
 // for a change of the read model.
 func (q *liveQuery) waitForNextRun(ctx context.Context, moved <-chan struct{}) error {
 	pause := livePause
-	if q.model.Mirrors != "" {
+	if q.model.IsIndex {
 		pause = searchPause
 	}
 
