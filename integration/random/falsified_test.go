@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
-
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
 // These tests give falsified results to the laws, to show that the laws can fail.
@@ -77,31 +76,10 @@ func TestTheLawOfEffectsCanFail(t *testing.T) {
 }
 
 func TestTheCheckOfRepetitionsCanFail(t *testing.T) {
-	const late = "after the deduplication window"
-	afterSeek := []string{shortWindowAction, "seek"}
-	afterRestore := []string{shortWindowAction, "restore"}
-	for name, test := range map[string]struct {
-		actions   []string
-		principal string
-		after     time.Duration
-		want      string
-	}{
-		"a long window":               {[]string{"restore"}, inboundPrincipal, time.Minute, "twice"},
-		"within a short window":       {afterRestore, inboundPrincipal, shortWindowAge / 2, "twice"},
-		"a late seek":                 {afterSeek, inboundPrincipal, shortWindowAge, late},
-		"interrupted inbound records": {afterRestore, inboundPrincipal, shortWindowAge, ""},
-		"an interrupted reactor":      {afterRestore, reactorPrincipal, shortWindowAge, late},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := facts{performed: map[string]bool{}}
-			for _, action := range test.actions {
-				f.performed[action] = true
-			}
-
-			now := time.Now()
-			events := []message{creditAt(now, test.principal), creditAt(now.Add(test.after), test.principal)}
-			assertVerdict(t, test.want, checkRepetitions(f, events))
-		})
+	for _, principal := range []string{inboundPrincipal, reactorPrincipal, applicationPrincipal} {
+		first := creditAt(time.Now().Add(-time.Hour), principal)
+		assertVerdict(t, "", checkRepetitions([]message{first}))
+		assertVerdict(t, "twice", checkRepetitions([]message{first, creditAt(time.Now(), principal)}))
 	}
 }
 

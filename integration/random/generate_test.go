@@ -128,8 +128,9 @@ func focuses() []focus {
 		"kill", "kill-in-commit", "freeze-in-commit", "kill-in-handover", "freeze-in-handover", "broker",
 	}}
 	repairs := focus{disturbances: append(namesOf(operations), "endpoint")}
-	// Without interruptions, few repetitions are legitimate, so the laws stay strict although the window is short.
-	lateRepairs := focus{disturbances: []string{"seek", "restore", "settle", "drop"}, shortWindow: true}
+	lateRepairs := focus{shortWindow: true, disturbances: []string{
+		"seek", "restore", "settle", "drop", "retry", "defect", "kill", "failover", "lose-database", "update",
+	}}
 	return []focus{everything, everything, takeovers, repairs, lateRepairs}
 }
 
@@ -163,8 +164,7 @@ func plans(on platform) *rapid.Generator[plan] {
 			p = slices.Insert(p, 0, step{action: followersAction})
 		}
 
-		// A tear delays commands, which a short window would turn into legitimate repetitions.
-		if !chosen.shortWindow && uniform(4).Draw(t, "tears") > 0 {
+		if uniform(4).Draw(t, "tears") > 0 {
 			i := uniform(len(p)).Draw(t, "place of the tears")
 			torn := steps([]action{tears}).Draw(t, "step with tears")
 			torn.at = p[i].at

@@ -112,10 +112,11 @@ func checkAllWereGivenUp(missing []effect, drops map[queue]int, skips map[string
 	return errors.Join(errs...)
 }
 
-// checkRepetitions requires that no cause has an effect twice.
-func checkRepetitions(f facts, events []message) error {
+// checkRepetitions requires that no cause has an effect twice. It identifies an effect by its ref, which is a business
+// reference and not the ID of a command. Neither a fault nor the end of the deduplication window is an excuse.
+func checkRepetitions(events []message) error {
 	var errs []error
-	previous := map[effectID]message{}
+	found := map[effectID]bool{}
 	for _, e := range events {
 		event, isBankEvent := e.body.(body)
 		if !isBankEvent {
@@ -123,16 +124,11 @@ func checkRepetitions(f facts, events []message) error {
 		}
 
 		id := idOf(e.stream, event)
-		first, isRepeated := previous[id]
-		previous[id] = e
-		switch {
-		case !isRepeated:
-		case !f.hasLeftTheWindow(id.ref, e.recorded().Sub(first.recorded())):
-			errs = append(errs, lawEffects.violated("%v is in the log twice", id))
-		case !f.mayRepeatLate(e.record.Headers["cqrs-auth"]):
-			errs = append(errs,
-				lawEffects.violated("%s has carried out %v again after the deduplication window", senderOf(e), id))
+		if found[id] {
+			errs = append(errs, lawEffects.violated("%v is in the log twice; %s has repeated it", id, senderOf(e)))
 		}
+
+		found[id] = true
 	}
 
 	return errors.Join(errs...)
@@ -150,24 +146,6 @@ func senderOf(e message) string {
 	default:
 		return principal
 	}
-}
-
-// hasLeftTheWindow reports whether the processor may have forgotten a command after a time.
-func (f facts) hasLeftTheWindow(ref string, age time.Duration) bool {
-	deposit := f.findCall(ref).deposit
-	if deposit != nil && deposit.Old {
-		return true
-	}
-
-	return f.performedAny(shortWindowAction) && age >= shortWindowAge
-}
-
-// mayRepeatLate reports whether a sender may have sent a command again after the end of a short window. Inbound topics,
-// subscribers and schedules repeat the work that was interrupted. A reactor never does, and a seek is no excuse.
-func (f facts) mayRepeatLate(principal string) bool {
-	repeatsWork := principal == inboundPrincipal || principal == applicationPrincipal
-	wasStopped := f.wasInterrupted() || f.performedAny("restore", "pause")
-	return repeatsWork && wasStopped && f.performedAny(shortWindowAction)
 }
 
 // checkWaivers requires that a rejected command stays without effect once the operator has dealt with it.

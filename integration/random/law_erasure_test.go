@@ -23,7 +23,7 @@ const (
 )
 
 // checkNames requires that no table has an erased name, and that logs and most topics have no names at all.
-func (r *run) checkNames(f facts, log eventLog) error {
+func (r *run) checkNames(f facts) error {
 	tables, err := r.readTables(inboundRecords, inactiveVersions)
 	if err != nil {
 		return err
@@ -46,15 +46,8 @@ func (r *run) checkNames(f facts, log eventLog) error {
 			return lawErasure.violated("the name %s is clear text in %s", p.name(), place)
 		}
 
-		table, found := findName(tables, p.name())
-		switch {
-		case !found || !f.isErased(p):
-		case log.countCredits(p.credit) <= 1:
+		if table, found := findName(tables, p.name()); found && f.isErased(p) {
 			errs = append(errs, lawErasure.unmet("the erased name %s is in %s", p.name(), table))
-		case !f.mayRepeatLate(inboundPrincipal):
-			// Of the consumers that copy names, only the inbound topic can still read an erased one.
-			errs = append(errs, lawErasure.violated("a repeated command of %s has brought back the erased name %s",
-				bank.Inbound, p.name()))
 		}
 	}
 

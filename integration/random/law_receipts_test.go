@@ -40,12 +40,6 @@ func (r *run) checkReceipt(p person, got receipt, asked time.Time) error {
 		return lawReceipts.violated("the receipt of the recorded name %s is %s", p.name(), got.Status)
 	}
 
-	// A late repetition of a deposit can bring the name back at any moment. checkNames reports that.
-	f := r.journal.read()
-	if r.hasShortWindow && f.findCall(p.cause).deposit != nil {
-		return nil
-	}
-
 	var remains []string
 	for _, remainder := range got.Remains {
 		remains = append(remains, remainder.Place)

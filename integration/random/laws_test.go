@@ -17,7 +17,8 @@ import (
 type law string
 
 const (
-	// Every acknowledged command has each of its effects once, and nothing has an effect without a cause.
+	// Each intended command takes effect exactly once, or is listed as rejected, dead or dropped. Nothing has an effect
+	// without a cause.
 	lawEffects law = "effects"
 	// Each command has one outcome, which agrees with its events, with the state, and with what its caller was told.
 	lawOutcomes law = "outcomes"
@@ -83,14 +84,14 @@ func (r *run) checkResults(ended time.Time) error {
 	f := r.journal.read()
 	return errors.Join(
 		checkEffects(f, log, rejected, period{r.began, ended}, time.Now()),
-		checkRepetitions(f, events),
+		checkRepetitions(events),
 		checkWaivers(f, log),
 		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),
 		checkWebhooks(log, string(deliveries), f.skips[bank.Webhooks]),
 		checkResponses(f, log),
 		r.checkOutcomes(),
 		r.checkRows(f, log),
-		r.checkNames(f, log),
+		r.checkNames(f),
 		r.checkContacts(f, log))
 }
 

@@ -94,11 +94,6 @@ func (m model) entries(s stream) (entries []bank.Entry) {
 
 func (m model) compareEntries(place string, got, want []bank.Entry) error {
 	for i := range min(len(got), len(want)) {
-		// The laws of effects and of erasure decide about a repeated credit.
-		if got[i].Name != want[i].Name && m.log.countCredits(want[i].Ref) > 1 {
-			want[i].Name = got[i].Name
-		}
-
 		if got[i].Ref == want[i].Ref && got[i].Name == "" && want[i].Name != "" {
 			if !m.mayLackName(want[i].Ref) {
 				return lawRows.violated("%s has lost the name of %+v", place, want[i])

@@ -166,7 +166,7 @@ func (r *run) deposit(s step) {
 		PersonID: depositor.Id, Name: depositor.Name,
 	}
 	r.sendDeposit(deposit)
-	if s.choice%5 == 0 && !r.hasShortWindow {
+	if s.choice%5 == 0 {
 		r.produce(deposit)
 	}
 }

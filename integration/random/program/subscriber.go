@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -18,7 +19,11 @@ import (
 func bonuses() cqrsflow.Part {
 	spec := subscriber.Spec{Name: bank.Subscriber, BeginAt: consumers.Start, On: []subscriber.Handler{
 		subscriber.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Debited) error {
-			return payBonus(ctx, e.Stream, body.Ref)
+			if err := payBonus(ctx, e.Stream, body.Ref); err != nil {
+				return err
+			}
+
+			return sendMail(e, body)
 		}),
 		subscriber.On(func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
 			return chargeFee(ctx, body)
@@ -64,4 +69,14 @@ func sendCredit(ctx context.Context, account event.StreamID, command *bankv1.Cre
 	}
 
 	return err
+}
+
+// sendMail fails for some debits until a short deduplication window has passed, so that their bonuses are sent again.
+func sendMail(e *event.Recorded, debit *bankv1.Debited) error {
+	const outage = 10 * time.Second
+	if os.Getenv(bank.WindowEnv) != "" && debit.Amount%2 == 0 && time.Since(e.RecordedTime) < outage {
+		return errors.New("the mail server does not respond")
+	}
+
+	return nil
 }

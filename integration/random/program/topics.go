@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"os"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,16 +24,11 @@ func deposits() cqrsflow.Part {
 }
 
 func onDeposit(_ context.Context, _ *kgo.Record, deposit bank.Deposit) (inbound.Command[*bankv1.Credit], error) {
-	id := deposit.Ref
-	if deposit.Old {
-		id = rand.Text()
-	}
-
 	depositor := &bankv1.Person{Id: deposit.PersonID, Name: deposit.Name}
 	return inbound.Command[*bankv1.Credit]{
 		Tenant: deposit.Tenant,
 		Stream: event.StreamID(deposit.Account),
-		ID:     id,
+		ID:     deposit.Ref,
 		Body:   &bankv1.Credit{Ref: deposit.Ref, Amount: deposit.Amount, Person: depositor},
 	}, nil
 }
