@@ -24,7 +24,7 @@ import (
 type consumerCmd struct {
 	List   consumerListCmd   `cmd:"" help:"Show the state, the lag, the waiting events, the dead letters and the problem of each consumer."`
 	Pause  consumerPauseCmd  `cmd:"" help:"Stop a consumer in all processes until it is resumed, and wait until it has stopped."`
-	Resume consumerResumeCmd `cmd:"" help:"Let a paused consumer continue."`
+	Resume consumerResumeCmd `cmd:"" help:"Let a paused consumer continue. After a loss, show what it may repeat, and require --yes."`
 	Seek   consumerSeekCmd   `cmd:"" help:"Show what a subscriber, reactor, outbound topic or inbound topic would repeat or skip from another position. With --yes, move the paused consumer there."`
 	Forget consumerForgetCmd `cmd:"" help:"Delete the progress, the dead letters and the tables of a consumer that was removed from the program."`
 }
@@ -34,7 +34,7 @@ func newConsumerCmd() consumerCmd {
 	return consumerCmd{
 		List:   consumerListCmd{OpsFlags: newOpsFlags()},
 		Pause:  consumerPauseCmd{consumerFlags: named()},
-		Resume: consumerResumeCmd{named()},
+		Resume: consumerResumeCmd{OpsFlags: newOpsFlags()},
 		Seek:   consumerSeekCmd{consumerFlags: named()},
 		Forget: consumerForgetCmd{consumerFlags: named()},
 	}
@@ -124,6 +124,9 @@ func describePause(pause consumerstate.Pause) string {
 	}
 	if pause.Reason != "" {
 		text += ": " + pause.Reason
+	}
+	if pause.Loss != "" {
+		text += " (" + pause.Loss + "; `consumer resume` shows what may repeat)"
 	}
 
 	return text
@@ -226,15 +229,71 @@ func (c *consumerPauseCmd) awaitStop(env *subcommand.Env) error {
 	return errors.New("it is still running; if its code hangs, restart its process")
 }
 
-type consumerResumeCmd struct{ consumerFlags }
+type consumerResumeCmd struct {
+	subcommand.OpsFlags
+	Name string `arg:"" optional:"" help:"Name of the consumer, as 'consumer list' shows it."`
+	All  bool   `help:"Resume all consumers that a loss has paused, except for those that an operator has paused, too."`
+	Yes  bool   `help:"Confirm what the consumers may repeat. It is required after a loss."`
+}
 
 func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
-	var resumed consumeradmin.ConsumerRequest
-	if err := c.post(env, "resume", consumeradmin.ConsumerRequest{Consumer: c.Name}, &resumed); err != nil {
+	if c.All == (c.Name != "") {
+		return subcommand.UsageErrorf("give either the name of a consumer, or --all")
+	}
+
+	ops, err := c.Ops(env, "consumer resume")
+	if err != nil {
 		return err
 	}
 
-	return c.Print(env, resumed, func(w io.Writer) { fmt.Fprintf(w, "%s is no longer paused\n", c.Name) })
+	names := []string{c.Name}
+	if c.All {
+		if names, err = c.pausedByLoss(env, ops); err != nil {
+			return err
+		}
+	}
+
+	for _, name := range names {
+		var resumed consumeradmin.ConsumerRequest
+		request := pipelineapi.ResumeRequest{Consumer: name, Yes: c.Yes}
+		if err := ops.Post(env.Ctx, "/consumers/resume", request, &resumed); err != nil {
+			return err
+		}
+
+		if err := c.Print(env, resumed,
+			func(w io.Writer) { fmt.Fprintf(w, "%s is no longer paused\n", name) }); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
+// pausedByLoss returns the consumers that --all selects, and prints what they may repeat.
+func (c *consumerResumeCmd) pausedByLoss(env *subcommand.Env, ops subcommand.Client) (names []string, _ error) {
+	all, err := fetchConsumers(env.Ctx, ops, "")
+	if err != nil {
+		return nil, err
+	}
+
+	for _, status := range all {
+		switch {
+		case status.Pause == nil:
+		case status.Pause.Automatic:
+			names = append(names, status.Name)
+			fmt.Fprintf(env.Stderr, "%s\n\n", status.MayRepeat)
+		default:
+			fmt.Fprintf(env.Stderr, "An operator has paused %s, so it is resumed only by its name.\n\n", status.Name)
+		}
+	}
+
+	if len(names) == 0 {
+		fmt.Fprintln(env.Stderr, "No consumer is paused only because of a loss.")
+	} else if !c.Yes {
+		return nil, errors.New("nothing was changed; to confirm what these consumers may repeat, add --yes")
+	}
+
+	return names, nil
 }
 
 type consumerForgetCmd struct {
@@ -258,15 +317,13 @@ type consumerSeekCmd struct {
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
-	SendMissing    bool  `help:"Let the repeated events or records send the commands that they have never sent. Without this flag, these commands are held as dead letters."`
-	MaxDeadLetters int64 `placeholder:"N" help:"Allow this many repeated events or records that are older than the deduplication window or the last restore. Each of their commands can become a dead letter, so there can be more than N dead letters."`
+	RepeatRejected string `placeholder:"CONFIRMATION" help:"Let a reactor send the rejected commands that the plan lists. The plan also prints this value."`
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
 	var plan seek.Plan
 	request := pipelineapi.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
-	request.SendMissing = c.SendMissing
-	request.MaxDeadLetters = c.MaxDeadLetters
+	request.RepeatRejected = c.RepeatRejected
 	if err := c.post(env, "seek", request, &plan); err != nil {
 		return err
 	}
@@ -287,6 +344,18 @@ func printPlan(w io.Writer, consumer string, plan seek.Plan) {
 		}
 	}
 
+	if plan.Rejected != nil {
+		fmt.Fprintln(w, "\nREJECTED COMMAND\tSTREAM\tCODE\tTIME")
+		for _, command := range plan.Rejected.Commands {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", command.Type, command.Stream, command.Code,
+				command.Time.Format(time.RFC3339))
+		}
+
+		if more := plan.Rejected.Count - len(plan.Rejected.Commands); more > 0 {
+			fmt.Fprintf(w, "and %d more, which `cqrsflow refusals --sender reactor:%s` shows\n", more, consumer)
+		}
+	}
+
 	atMost := ""
 	if plan.UpperBound {
 		atMost = "at most "
@@ -294,7 +363,7 @@ func printPlan(w io.Writer, consumer string, plan seek.Plan) {
 
 	fmt.Fprintf(w, "\nHandled again: %s%d. Skipped: %[1]s%[3]d.\n", atMost, plan.Repeats, plan.Skips)
 	if plan.DeadLetters > 0 {
-		fmt.Fprintf(w, "Dead letters and waiting events that are removed and read again: %d.\n", plan.DeadLetters)
+		fmt.Fprintf(w, "Dead letters that stay as they are: %d.\n", plan.DeadLetters)
 	}
 
 	for _, note := range plan.Notes {

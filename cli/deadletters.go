@@ -13,14 +13,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 type deadLettersCmd struct {
 	List  deadLettersListCmd  `cmd:"" help:"List the events and foreign records that consumers have dead-lettered."`
 	Show  deadLettersShowCmd  `cmd:"" help:"Show the dead letters of a stream with their events and commands, or the copy of a foreign record."`
 	Retry deadLettersRetryCmd `cmd:"" help:"Retry dead letters in order, with the code that is currently deployed."`
-	Apply deadLettersApplyCmd `cmd:"" help:"Send commands that a replay has held. They take effect in addition to any earlier ones."`
 	Drop  deadLettersDropCmd  `cmd:"" help:"Skip the dead-lettered or waiting event that blocks a stream for one consumer, discard a command or a foreign record, or drop all dead letters of a consumer."`
 }
 
@@ -29,8 +27,7 @@ func newDeadLettersCmd(program *app.Program) deadLettersCmd {
 		List:  deadLettersListCmd{OpsFlags: newOpsFlags()},
 		Show:  deadLettersShowCmd{OpsFlags: newEventReaderFlags(program)},
 		Retry: deadLettersRetryCmd{OpsFlags: newOpsFlags()},
-		Apply: deadLettersApplyCmd{heldSelection{OpsFlags: newOpsFlags()}},
-		Drop:  deadLettersDropCmd{heldSelection: heldSelection{OpsFlags: newOpsFlags()}},
+		Drop:  deadLettersDropCmd{OpsFlags: newOpsFlags()},
 	}
 }
 
@@ -174,7 +171,7 @@ type deadLettersRetryCmd struct {
 	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
 	Stream   string `arg:"" optional:"" name:"stream-or-number" help:"[TENANT/]AGGREGATE/ID or, for an inbound topic, the number of a record. Defaults to all."`
 
-	Unverified bool `help:"Retry only the commands that lack the signature of a reactor, and treat them as genuine. Other retries leave them out."`
+	Unverified bool `help:"Retry the stream's first command that lacks the signature of a reactor, and treat it as genuine. Other retries leave such commands out."`
 }
 
 func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
@@ -187,39 +184,17 @@ func (c *deadLettersRetryCmd) Run(env *subcommand.Env) error {
 	return changeDeadLetters(c.OpsFlags, env, "retry", request, "will be retried")
 }
 
-// heldSelection contains the arguments that select dead letters for apply and drop.
-type heldSelection struct {
-	subcommand.OpsFlags
-	Consumer string    `arg:"" name:"consumer" help:"Name of the consumer."`
-	Stream   string    `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1, for the first dead letter of a stream. For an inbound topic, the number of a record. 'all' selects all dead letters."`
-	Held     wire.Hold `placeholder:"REASON" help:"With 'all', select only the dead letters that are held for this reason: different, failed, restored, unknown, missing or corrected."`
-}
-
-func (s *heldSelection) request(env *subcommand.Env) (consumeradmin.DeadLetterRequest, error) {
-	request, err := deadLetterRequest(env, s.Consumer, s.Stream)
-	request.Hold = s.Held
-	return request, err
-}
-
-type deadLettersApplyCmd struct{ heldSelection }
-
-func (c *deadLettersApplyCmd) Run(env *subcommand.Env) error {
-	request, err := c.request(env)
-	if err != nil {
-		return err
-	}
-
-	return changeDeadLetters(c.OpsFlags, env, "apply", request, "released; `dead-letters list` shows any that fail")
-}
-
 type deadLettersDropCmd struct {
-	heldSelection
-	Unverified bool `help:"With 'all', select only the commands that lack the signature of a reactor."`
+	subcommand.OpsFlags
+	Consumer string `arg:"" name:"consumer" help:"Name of the consumer."`
+	Stream   string `arg:"" name:"stream-or-number-or-all" help:"[TENANT/]AGGREGATE/ID, such as order/o-1, for the first dead letter of a stream. For an inbound topic, the number of a record. 'all' selects all dead letters."`
+
+	Unverified bool `help:"Select only the commands that lack the signature of a reactor."`
 	Waiting    bool `help:"With 'all', also drop all events or records that wait for a retry."`
 }
 
 func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
-	request, err := c.request(env)
+	request, err := deadLetterRequest(env, c.Consumer, c.Stream)
 	if err != nil {
 		return err
 	}
@@ -227,7 +202,7 @@ func (c *deadLettersDropCmd) Run(env *subcommand.Env) error {
 	request.Unverified = c.Unverified
 	request.Waiting = c.Waiting
 	return changeDeadLetters(c.OpsFlags, env, "drop", request,
-		"dropped; a running attempt can still succeed, so check its result before you produce the effect by hand")
+		"dropped; that stops further attempts, but an earlier or a running attempt may have had its effect")
 }
 
 // allDeadLetters is the argument that selects all dead letters of a consumer.

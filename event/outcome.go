@@ -70,6 +70,9 @@ type Outcome struct {
 	Position Position
 	// Replayed is true if the command is a repetition of a command that was already accepted.
 	Replayed bool
+	// Uncompared is true if a repetition was recognized only by its ID, so that its content may differ from that of the
+	// accepted command. That happens after the deduplication window, and after a restore of personal data.
+	Uncompared bool
 
 	// CorrelationID is shared by a client's command and by all events and commands that result from it.
 	CorrelationID string

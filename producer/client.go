@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
@@ -65,61 +63,51 @@ type Result[S any] struct {
 	//   - The command is a retry, and an operator has named it in the setting processor.reject.
 	//   - The sender may not read the state.
 	//   - The state is too large for the outcome.
-	//   - A subscriber gets the rejection of an earlier call again (see [Client.Do]).
+	//   - A subscriber's command was not accepted (see [Client.Do]).
 	State S
 }
 
 // CommandOption modifies a command before it is published. The zero value changes nothing.
-type CommandOption struct{ apply func(*wire.Command) }
-
-// WithID sets the command's ID, which is its idempotency key. If an accepted command is repeated with the same ID
-// within a day, it is not executed again. Without WithID, each call generates a new ID, except in a subscriber (see
-// [Client.Do]).
-//
-// If the ID is empty, the command is not sent, and the error wraps [event.ErrInvalid].
-func WithID(id string) CommandOption {
-	return CommandOption{func(c *wire.Command) { c.ID = cmp.Or(id, emptyKeyID) }}
+type CommandOption struct {
+	apply func(*wire.Command)
+	// id and key are the arguments of WithID and WithIdempotencyKey.
+	id, key *string
 }
 
-// WithIdempotencyKey is like [WithID], but derives the ID from a key of any length, and from the command's type, tenant
-// and stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
-// scheduled run. Two commands of one type to one stream need different keys.
+// WithID sets the command's ID. If an accepted command is repeated with the same ID within the deduplication window, by
+// default a day, it is not executed again. Without WithID or [WithIdempotencyKey], each call generates a new ID, except
+// in a subscriber (see [Client.Do]).
+//
+// If the ID is empty, or the caller is a subscriber, the command is not sent, and the error wraps [event.ErrInvalid].
+func WithID(id string) CommandOption { return CommandOption{id: &id} }
+
+// WithIdempotencyKey gives the command a permanent ID: once the command has appended events, a repetition by the same
+// principal is never executed again. The ID is derived from a key of any length, and from the command's type and
+// stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
+// scheduled run. A key must never be used for another cause, and must not contain personal data.
+//
+// In a subscriber, the ID also depends on the subscriber and its event. The key then distinguishes only the commands of
+// that event.
 //
 // If the key is empty, the command is not sent, and the error wraps [event.ErrInvalid].
-func WithIdempotencyKey(key string) CommandOption {
-	if key == "" {
-		return WithID("")
-	}
-
-	return CommandOption{func(c *wire.Command) {
-		name := strings.Join([]string{c.Tenant, c.Aggregate, string(c.Stream), c.Type, key}, "\x00")
-		c.ID = uuid.NewSHA1(idempotencyNamespace, []byte(name)).String()
-	}}
-}
+func WithIdempotencyKey(key string) CommandOption { return CommandOption{key: &key} }
 
 // WithTime sets when the action happened in the real world. The zero time means the time at
 // which the command is decided.
-func WithTime(t time.Time) CommandOption { return CommandOption{func(c *wire.Command) { c.Time = t }} }
-
-// emptyKeyID marks a command whose idempotency key is empty, because an option cannot return an error. It is not a
-// valid ID. If an ID were derived, unrelated commands would be dropped as repetitions of each other. If one were
-// generated, a repetition would be executed again.
-const emptyKeyID = "\x00"
-
-// idempotencyNamespace is the namespace of the IDs that WithIdempotencyKey derives (UUIDv5, RFC 9562). It must never
-// change, or a repetition after an upgrade would be executed again.
-var idempotencyNamespace = uuid.MustParse("6f1d3c52-8a47-4b0e-9d35-c2e7a41b90f8")
+func WithTime(t time.Time) CommandOption {
+	return CommandOption{apply: func(c *wire.Command) { c.Time = t }}
+}
 
 // IfVersion makes the command fail with [CodeVersionConflict] unless the stream has version v. Version 0 requires that
 // the stream does not exist.
 func IfVersion(v event.Version) CommandOption {
-	return CommandOption{func(c *wire.Command) { c.ExpectedVersion = &v }}
+	return CommandOption{apply: func(c *wire.Command) { c.ExpectedVersion = &v }}
 }
 
 // WithMetadata adds pairs to the command's metadata. They take precedence over the pairs in the context (see
 // [event.WithMetadata]). If the metadata is invalid, the command is not sent, and the error wraps [event.ErrInvalid].
 func WithMetadata(m event.Metadata) CommandOption {
-	return CommandOption{func(c *wire.Command) { c.Metadata = c.Metadata.With(m) }}
+	return CommandOption{apply: func(c *wire.Command) { c.Metadata = c.Metadata.With(m) }}
 }
 
 // WithAllStates requests the states of a transaction's other streams, for [Client.States]. By default, an outcome has
@@ -128,7 +116,7 @@ func WithMetadata(m event.Metadata) CommandOption {
 // If the permission to read another stream depends on its state, the outcome lists the events of that stream only with
 // this option. The option has no effect on other commands, and on [Publish].
 func WithAllStates() CommandOption {
-	return CommandOption{func(c *wire.Command) { c.AllStates = true }}
+	return CommandOption{apply: func(c *wire.Command) { c.AllStates = true }}
 }
 
 // Do sends a command or a transaction to a stream, and waits for the outcome until ctx ends. If ctx has a tenant (see
@@ -139,31 +127,24 @@ func WithAllStates() CommandOption {
 // such as [CodeVersionConflict].
 //
 // After [event.ErrInvalid] or [event.ErrUnavailable], the command was not stored. After [event.ErrOutcomeUnknown], it
-// may have been stored: retry with the same ID, which is in the Result's CommandID.
+// may have been stored: retry with the same ID, which is in the Result's CommandID. The first two errors, and a
+// rejection by cqrsflow.Prepare, say nothing about earlier attempts with that ID.
 //
 // If ctx is the context of a subscriber's handler, the command is a consequence of the handler's event, like the
 // command of a reactor: it continues the event's correlation ID, metadata and trace, and a caller who awaits an event
-// finds the command's events. Unless an option sets the ID, the ID is derived from the event and the stream:
+// finds the command's events. The command gets a permanent ID from the subscriber, the event and the stream:
 //
-//   - If an earlier call for the same event has sent a command to the stream, and that command was accepted, it
-//     remains the only one. Do returns no error, and Result.Replayed is true. If the two commands differ, the Result
-//     has no state and no events.
-//   - Each further command to the same stream needs [WithIdempotencyKey], even if the first one was rejected. So does
-//     every command of a call that returns [consumers.Continue].
+//   - If an earlier call for the same event has sent a command to the stream, and that command has appended events, it
+//     remains the only one. Do returns no error, and Result.Replayed is true. If the two commands are known to differ,
+//     the Result has no state and no events.
+//   - Each further command to the same stream needs [WithIdempotencyKey]. So does every command of a call that returns
+//     [consumers.Continue].
 //
-// If a subscriber's handler continues after a rejection, by sending another command or by returning a result that does
-// not wrap the rejection, the rejection is final. Later calls for the event get its code again, without its message and
-// state, and the command is not sent. This also applies to a command whose ID an option has set.
-//
-// If an operator has made the subscriber handle the event again, a command that would have a new effect is held (see
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md). Do then returns an error that is no
-// rejection, and so do all further calls for the event. The event becomes a dead letter, whatever the handler returns.
-// The event fails in the same way if a command is refused although its ID may have been accepted before. That includes
-// every rejection by cqrsflow.Prepare.
-//
-// If a subscriber's handler returns an error of Do that a retry cannot remove, such as [CodeStreamDeleted], the event
-// becomes a dead letter. Unless the subscriber has RetryFor, that includes all rejections by aggregates and policies.
-// To wait for the stream to change instead, wrap the error in [consumers.Later], and send no further command.
+// A subscriber cannot act on a rejection, because a retry of its event may get the command accepted. So Do cancels the
+// handler's context, and returns an error that is no [*event.Rejection]. All further commands of the call fail. The
+// event waits for a retry if the handler returns that error and the subscriber has RetryFor. Otherwise, or if no retry
+// can succeed, as after [CodeStreamDeleted], the event becomes a dead letter. A version conflict, and a failure that a
+// rolling update can cause, need no RetryFor. To compensate for a refusal, let the aggregate record it as an event.
 func (c *Client[S]) Do(
 	ctx context.Context,
 	stream event.StreamID,
@@ -287,120 +268,141 @@ func (c *Client[S]) send(
 	events []string,
 	options []CommandOption,
 ) (result Result[S], last wire.Outcome, err error) {
-	caused := cause.FromContext(ctx)
-	wrap := func(err error) error {
-		if caused != nil && isFinal(err, caused.CanWait) {
-			err = cause.Final(err)
-		}
-
-		return fmt.Errorf("%s of %s/%s: %w", codec.Name(body), c.typ.Name, stream, wire.OneCategory(err))
-	}
 	cmd := c.newCommand(ctx, stream, body)
-	randomID := cmd.ID
-	if caused != nil {
-		if err := caused.Held().Err; err != nil {
-			return result, last, wrap(err)
-		}
-
-		caused.Link(&cmd)
-		caused.Sending()
-	}
-	if events != nil {
-		cmd.Origin = "" // Await follows the chain that begins with this command.
+	caused := cause.FromContext(ctx)
+	if caused == nil {
+		result, last, err = c.exchange(ctx, cmd, body, events, options)
+		return result, last, describeFailure(&cmd, err)
 	}
 
-	data, err := complete(&cmd, body, options)
+	if err := caused.Refusal(); err != nil {
+		return result, last, err
+	}
+
+	caused.Link(&cmd)
+	caused.Sending()
+	result, last, err = c.exchange(ctx, cmd, body, events, options)
+	if result.Kind == event.Accepted && !result.Replayed {
+		caused.Decided()
+	}
+	if err == nil {
+		return result, last, nil
+	}
+
+	err = errorForSubscriber(caused, result.Kind, describeFailure(&cmd, err))
+	if caused.Refusal() != nil {
+		return Result[S]{}, wire.Outcome{}, err
+	}
+
+	return result, last, err
+}
+
+// describeFailure adds a command to its error. It returns nil for nil.
+func describeFailure(cmd *wire.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+
+	return fmt.Errorf("%s of %s/%s: %w", cmd.Type, cmd.Aggregate, cmd.Stream, wire.OneCategory(err))
+}
+
+// exchange completes a command, publishes it, and converts its outcome.
+func (c *Client[S]) exchange(
+	ctx context.Context, cmd wire.Command, body proto.Message, events []string, options []CommandOption,
+) (result Result[S], last wire.Outcome, err error) {
+	data, isClaimed, err := complete(ctx, &cmd, body, options)
 	if err != nil {
-		return result, last, wrap(err)
+		return result, last, err
 	}
 
-	hasDerivedID := cmd.ID == randomID && caused != nil
-	if hasDerivedID {
-		if cmd.ID, err = caused.Claim(&cmd, data); err != nil {
-			return result, last, wrap(consumers.DeadLetter(err))
-		}
-	}
-
-	result.Outcome = event.Outcome{Tenant: cmd.Tenant, Aggregate: c.typ.Name, Stream: stream, CommandID: cmd.ID}
-	if caused != nil {
-		caused.Mark(&cmd)
-		if err := caused.Rejections.BeforeSend(ctx, &cmd, &result.Outcome); err != nil {
-			return result, last, wrap(err)
-		}
-	}
-
+	result.Outcome = event.Outcome{Tenant: cmd.Tenant, Aggregate: c.typ.Name, Stream: cmd.Stream, CommandID: cmd.ID}
 	var outcome wire.Outcome
 	if events == nil {
 		outcome, err = c.publisher.Do(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data)
 	} else {
+		cmd.Origin = "" // Await follows the chain that begins with this command.
 		outcome, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data,
 			publish.Until{Events: events, Types: []*aggregates.Type{c.typ}})
 	}
 
 	if outcome.Kind == 0 { // no outcome was received
-		return result, last, wrap(err)
-	}
-
-	if caused != nil && outcome.Code == wire.CodeHeld {
-		err := consumers.DeadLetter(fmt.Errorf("%s: %s", outcome.Code, outcome.Message))
-		caused.Hold(&cmd, outcome.Hold, wrap(err))
-		return result, last, wrap(err)
-	}
-
-	if caused != nil && !outcome.Replayed {
-		caused.Decided()
+		return result, last, err
 	}
 
 	isReused := outcome.Code == wire.CodeCommandIDReused
-	if hasDerivedID && (isReused || outcome.Kind == event.Accepted) {
-		caused.Accepted(cmd.Address())
+	if isClaimed && (isReused || outcome.Kind == event.Accepted) {
+		cause.FromContext(ctx).Accepted(cmd.Address())
 	}
 
 	switch {
-	case !hasDerivedID || !isReused:
+	case !isClaimed || !isReused:
 	case events != nil:
-		return result, last, wrap(errDifferentAwait)
+		return result, last, errDifferentAwait
 	default:
 		result.Kind = event.Accepted
 		result.Replayed = true
 		return result, last, nil
 	}
 
-	var rejection *event.Rejection
-	if outcome.Kind != event.Accepted {
-		rejection = rejectionOf(outcome)
-	}
-
 	// Other errors of the state are ignored, because they would make an accepted command appear to have failed.
 	state, stateErr := c.State(outcome.Public())
 	_, isOtherService := c.publisher.(*publish.Publisher)
 	if errors.Is(stateErr, wire.ErrUnknownField) && !isOtherService {
-		return result, last, wrap(fmt.Errorf("%w: its state: %w", event.ErrOutcomeUnknown, stateErr))
-	}
-
-	if caused != nil && rejection != nil {
-		if err := withheldError(&cmd, &outcome, caused.CanWait); err != nil {
-			caused.Hold(&cmd, 0, wrap(err))
-			return result, last, wrap(err)
-		}
-
-		if err := caused.Rejections.Record(ctx, &cmd, outcome.Kind, rejection); err != nil {
-			return result, last, wrap(err)
-		}
+		return result, last, fmt.Errorf("%w: its state: %w", event.ErrOutcomeUnknown, stateErr)
 	}
 
 	result.Outcome = outcome.Public()
 	result.State = state
 	switch {
-	case rejection != nil:
-		return result, last, wrap(rejection)
-	case err != nil:
-		return result, last, wrap(err)
-	case events != nil && last.Kind != event.Accepted:
-		return result, last, wrap(fmt.Errorf("it was accepted, but not a command that followed: %w", rejectionOf(last)))
+	case outcome.Kind != event.Accepted:
+		return result, last, rejectionOf(outcome)
+	case err == nil && events != nil && last.Kind != event.Accepted:
+		return result, last, fmt.Errorf("it was accepted, but not a command that followed: %w", rejectionOf(last))
 	}
 
-	return result, last, nil
+	return result, last, err
+}
+
+// complete applies the options to a command, sets its ID, and returns its encoded body. isClaimed is true if the ID
+// comes from cause.Cause.Claim.
+func complete(
+	ctx context.Context, cmd *wire.Command, body proto.Message, options []CommandOption,
+) (data []byte, isClaimed bool, err error) {
+	var id, key *string
+	for _, option := range options {
+		if option.apply != nil {
+			option.apply(cmd)
+		}
+		if option.id != nil || option.key != nil {
+			id, key = option.id, option.key
+		}
+	}
+
+	if data, err = codec.MarshalKnown(body); err != nil {
+		return nil, false, err
+	}
+
+	caused := cause.FromContext(ctx)
+	switch given := cmp.Or(id, key); {
+	case given != nil && *given == "":
+		// With a derived ID, unrelated commands would count as repetitions. With a random one, no repetition would.
+		err = fmt.Errorf("%w: the idempotency key is empty", event.ErrInvalid)
+	case id != nil && caused != nil:
+		err = errIDInSubscriber
+	case id != nil:
+		cmd.ID = *id
+	case key != nil && caused != nil:
+		cmd.ID = caused.KeyedID(cmd, *key)
+	case key != nil:
+		cmd.ID = wire.PermanentID("key", cmd.Address().String(), cmd.Type, *key)
+	case caused != nil:
+		isClaimed = true
+		if cmd.ID, err = caused.Claim(cmd, data); err != nil {
+			err = consumers.DeadLetter(err)
+		}
+	}
+
+	return data, isClaimed, err
 }
 
 // newCommand returns a command with a random ID.
@@ -421,75 +423,6 @@ func (c *Client[S]) newCommand(ctx context.Context, stream event.StreamID, body 
 
 	return cmd
 }
-
-// complete applies the options to a command, and returns its encoded body.
-func complete(cmd *wire.Command, body proto.Message, options []CommandOption) ([]byte, error) {
-	for _, option := range options {
-		if option.apply != nil {
-			option.apply(cmd)
-		}
-	}
-
-	if cmd.ID == emptyKeyID {
-		return nil, fmt.Errorf("%w: the idempotency key is empty", event.ErrInvalid)
-	}
-
-	return codec.MarshalKnown(body)
-}
-
-// isFinal reports whether an error must make a subscriber's event a dead letter, because a retry would only fail again.
-// canWait is cause.Cause.CanWait.
-func isFinal(err error, canWait bool) bool {
-	rejection, isRejection := errors.AsType[*event.Rejection](err)
-	if !isRejection {
-		return errors.Is(err, event.ErrInvalid)
-	}
-
-	switch rejection.Code {
-	case wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed,
-		wire.CodeCommandIDReused, wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary,
-		wire.CodeOutsideKey, wire.CodeStepOnly, wire.CodeTenantRequired, wire.CodeRejectedByOperator:
-		return true
-	case wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand,
-		wire.CodeUnknownField, wire.CodeNotPrepared, wire.CodeStreamUndecodable:
-		// The next call reads another version, or a rolling update or the rotation of a key ends.
-		return false
-	default:
-		// The state may change. But until then, an event that cannot wait would stop its whole partition.
-		return !canWait
-	}
-}
-
-// withheldError returns the error that a subscriber gets instead of a rejection if an earlier command with the same ID
-// may have been accepted. Otherwise, it returns nil. canWait is cause.Cause.CanWait.
-func withheldError(cmd *wire.Command, outcome *wire.Outcome, canWait bool) error {
-	// The processor tells by the hold what it knows about the ID. There is no hold if cqrsflow.Prepare has rejected the
-	// command, or if the sender is not verified. Then only a decision on the stream shows that the ID is new.
-	isDecided := outcome.Kind == event.Rejected || outcome.Kind == event.Conflict
-	if outcome.Hold == wire.HoldFailed || (outcome.Hold == 0 && isDecided) {
-		return nil
-	}
-
-	reason := "the command was refused, but an earlier command with its ID may have been accepted"
-	isCorrection := cmd.Replay.Releases(wire.HoldDifferent) || cmd.Replay.Releases(wire.HoldRestored)
-	if isCorrection && outcome.Hold.MayHaveHadEffect() {
-		reason = "the correction was rejected, and the original command stands"
-	}
-
-	rejection := rejectionOf(*outcome)
-	err := fmt.Errorf("%s: %s", reason, rejection.Error())
-	if cmd.Replay != 0 || isFinal(rejection, canWait) {
-		return consumers.DeadLetter(err)
-	}
-
-	return err
-}
-
-// errDifferentAwait is the error for a subscriber that awaits the events of a command that it cannot repeat.
-var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs from the one that an earlier call "+
-	"for this event has sent, so the events of that command cannot be awaited; derive the command from the event "+
-	"alone",
-	event.ErrInvalid))
 
 // rejectionOf converts an unsuccessful outcome to an error.
 func rejectionOf(o wire.Outcome) *event.Rejection {

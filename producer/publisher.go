@@ -107,7 +107,7 @@ func Publish[S proto.Message](
 
 	cmd := client.newCommand(ctx, stream, body)
 	cmd.ReturnState = false
-	data, err := complete(&cmd, body, options)
+	data, _, err := complete(ctx, &cmd, body, options)
 	if err != nil {
 		return "", err
 	}

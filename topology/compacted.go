@@ -32,6 +32,16 @@ func (t *Topology) CheckConsumersTopic(ctx context.Context) error {
 	return t.checkCompacted(ctx, ConsumersTopic(t.cfg.Prefix), "the pauses of consumers")
 }
 
+// EnsureConsumersTopic creates the consumers topic if it is missing, as it can be after a loss.
+func (t *Topology) EnsureConsumersTopic(ctx context.Context) error {
+	var plan Plan
+	if err := t.planCompacted(&plan, ConsumersTopic(t.cfg.Prefix), t.CheckConsumersTopic(ctx)); err != nil {
+		return err
+	}
+
+	return t.Apply(ctx, &plan)
+}
+
 // checkCompacted checks that a topic exists and is compacted. contents describes its records for the error.
 func (t *Topology) checkCompacted(ctx context.Context, topic, contents string) error {
 	found, err := t.requireTopic(ctx, topic)

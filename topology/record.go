@@ -22,8 +22,8 @@ import (
 // this key, because stream IDs cannot contain "!".
 const RecordKey = "!topology"
 
-// recordFormat is the version of the JSON. Readers reject later versions.
-const recordFormat = 1
+// recordFormat is the version of the JSON. Readers reject other versions.
+const recordFormat = 2
 
 // recorded is the value of the topology record (see RecordKey).
 type recorded struct {
@@ -114,6 +114,10 @@ func parseRecorded(value []byte) (*recorded, error) {
 	case record.Format > recordFormat:
 		return nil, fmt.Errorf("%w: it has format %d, which a later cqrsflow wrote; this one reads up to %d",
 			event.ErrConfig, record.Format, recordFormat)
+	case record.Format == 1:
+		return nil, fmt.Errorf("%w: an earlier build of cqrsflow has created this log, whose commands have no "+
+			"permanent IDs, so consumers could repeat their effects; keep that build for it, or begin with another "+
+			"prefix (in dev, with --reset)", event.ErrConfig)
 	case record.Format < 1 || record.Partitions < 1 || len(record.Topics) == 0:
 		return nil, fmt.Errorf("%w: it lacks a format, partitions or topics", event.ErrCorrupt)
 	}

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -95,21 +94,6 @@ func (r *Recovery) LostAt(topic string) int64 {
 	}
 
 	return r.Lost[topic]
-}
-
-// OutcomesSince returns the time before which outcomes may be missing, because the log was restored from a backup, or
-// its outcomes topic has lost data. It is zero if neither has happened.
-func (r *Recovery) OutcomesSince(outcomesTopic string) time.Time {
-	if r == nil {
-		return time.Time{}
-	}
-
-	generation := max(r.Restored, r.Lost[outcomesTopic])
-	if generation == 0 {
-		return time.Time{}
-	}
-
-	return time.UnixMilli(generation)
 }
 
 // FirstEvent returns the offset below which events may be missing, because an operator has accepted their loss.

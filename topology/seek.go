@@ -1,7 +1,5 @@
 package topology
 
-import "github.com/cqrsflow/cqrsflow/internal/wire"
-
 // Seek is an operator's move of a subscriber or a reactor in one partition. The zero value means that there has been
 // none.
 type Seek struct {
@@ -12,20 +10,12 @@ type Seek struct {
 	To   int64 `json:"to"`
 	// First is the first offset of the replay. It is before To if events of an earlier replay are unfinished.
 	First int64 `json:"first,omitempty"`
-	// SendsMissing releases wire.HoldMissing for the events from To on.
-	SendsMissing bool `json:"sendsMissing,omitempty"`
 	// SkipsWaiting is true if the seek has removed the waiting events before To.
 	SkipsWaiting bool `json:"skipsWaiting,omitempty"`
 }
 
-// Replay returns the mark for the commands of the event at an offset. It is 0 unless the event is read again.
-func (s Seek) Replay(offset int64) wire.Replay {
-	if offset < s.First || offset >= s.From {
-		return 0
-	}
-
-	return wire.NewReplay(s.SendsMissing && offset >= s.To)
-}
+// IsReadAgain reports whether the event at an offset may have been read before the seek.
+func (s Seek) IsReadAgain(offset int64) bool { return s.First <= offset && offset < s.From }
 
 // Next returns the seek that follows s, and that moves the consumer to the offset to. unread is the first offset that
 // the consumer has not read since s, and end is the end of the partition. unfinished contains the offsets of the dead
@@ -34,7 +24,7 @@ func (s Seek) Next(to, unread, end int64, unfinished []int64) Seek {
 	// From can be beyond the end if the log has lost events.
 	next := Seek{Number: s.Number + 1, From: max(unread, min(s.From, end)), To: to, First: to}
 	for _, offset := range unfinished {
-		if s.Replay(offset) != 0 {
+		if s.IsReadAgain(offset) {
 			next.First = min(next.First, offset)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -181,11 +180,6 @@ func notesOnProgress(ctx context.Context, system app.BackupSystem, spec Spec, re
 	notes := []string{fmt.Sprintf("The inbound %s continues in %s where the backup began, with %d waiting records "+
 		"and %d dead letters.", spec.Name, spec.Topic, restored.Waiting, restored.Dead)}
 	warn := func(format string, args ...any) { notes = append(notes, "Warning: "+fmt.Sprintf(format, args...)) }
-
-	if window := system.Settings.Processor.DedupAge; time.Since(restored.Saved) > window {
-		warn("the backup is older than the deduplication window of %v. The records that %s processed while the backup "+
-			"was taken, and duplicates of earlier records, can have their effect again.", window, spec.Name)
-	}
 
 	if len(system.WithoutTenants) > 0 {
 		warn("%s reads the records of the excluded tenants again, unless its handler skips them. The tenant of %d of "+

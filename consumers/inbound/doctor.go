@@ -83,8 +83,6 @@ func newInspector(system app.BackupSystem, pool *pgxpool.Pool, spec Spec) *engin
 		MarkerTopic: topology.SchemasTopic(prefix),
 		Metrics:     engine.NewMetrics(),
 		Log:         slog.New(slog.DiscardHandler),
-
-		RemembersCommands: deduplicationWindow(system).covers,
 	})
 }
 

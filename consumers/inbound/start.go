@@ -130,30 +130,28 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 	}
 
 	settings := process.Settings
-	window := deduplicationWindow{Program: process.Program, Settings: settings, Client: process.Client}
 	host, _ := os.Hostname() // the name is only for display
 	return engine.New(engine.Config{
-		Name:              spec.Name,
-		Topic:             spec.Topic,
-		Declared:          declaredNames(process.Program),
-		FromEnd:           spec.BeginAt == consumers.End,
-		RetryFor:          cmp.Or(spec.RetryFor, defaultRetryFor),
-		RetryOn:           spec.RetryOn,
-		Timeout:           cmp.Or(spec.Timeout, defaultTimeout),
-		Handle:            handle,
-		Commands:          process.As(spec.service()),
-		RemembersCommands: window.covers,
-		CheckPause:        process.PauseCheck(spec.Name),
-		Store:             store.New(process.Store.Pool(), spec.Name),
-		Client:            process.Client,
-		Kafka:             process.Kafka,
-		Prefix:            settings.General.Prefix,
-		MarkerTopic:       topology.SchemasTopic(settings.General.Prefix),
-		Owner:             cmp.Or(settings.Processor.Instance, fmt.Sprintf("%s, process %d", host, os.Getpid())),
-		LeaseDuration:     settings.Processor.SessionTimeout,
-		Now:               process.Now,
-		Metrics:           metrics,
-		Log:               process.Log,
+		Name:          spec.Name,
+		Topic:         spec.Topic,
+		Declared:      declaredNames(process.Program),
+		FromEnd:       spec.BeginAt == consumers.End,
+		RetryFor:      cmp.Or(spec.RetryFor, defaultRetryFor),
+		RetryOn:       spec.RetryOn,
+		Timeout:       cmp.Or(spec.Timeout, defaultTimeout),
+		Handle:        handle,
+		Commands:      process.As(spec.service()),
+		CheckPause:    process.DatabaseAndPauseCheck(spec.Name),
+		Store:         store.New(process.Store.Pool(), spec.Name),
+		Client:        process.Client,
+		Kafka:         process.Kafka,
+		Prefix:        settings.General.Prefix,
+		MarkerTopic:   topology.SchemasTopic(settings.General.Prefix),
+		Owner:         cmp.Or(settings.Processor.Instance, fmt.Sprintf("%s, process %d", host, os.Getpid())),
+		LeaseDuration: settings.Processor.SessionTimeout,
+		Now:           process.Now,
+		Metrics:       metrics,
+		Log:           process.Log,
 	}), nil
 }
 

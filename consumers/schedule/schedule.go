@@ -166,7 +166,7 @@ func start(ctx context.Context, p *app.Process) error {
 	}
 
 	for i := range jobs {
-		jobs[i].AwaitInput = readModelWaiter(p, min(jobs[i].Timeout, maxReadModelWait))
+		jobs[i].AwaitInput = inputWaiter(p, jobs[i].Name, min(jobs[i].Timeout, maxReadModelWait))
 	}
 
 	database := p.Store.Pool()
@@ -229,13 +229,18 @@ func journalOf(program *app.Program, settings *config.Settings, client *kgo.Clie
 // reason.
 const maxReadModelWait = time.Minute
 
-// readModelWaiter returns a function that waits until the read models are up to date. After a restore or an outage, the
-// schedules catch up at the same time as the projections. A run on an incomplete list would silently omit streams.
-func readModelWaiter(p *app.Process, limit time.Duration) func(context.Context) error {
+// inputWaiter returns a function that waits until the read models are up to date. After a restore or an outage, the
+// schedules catch up at the same time as the projections. A run on an incomplete list would silently omit streams. The
+// function also confirms that no loss has paused the schedule.
+func inputWaiter(p *app.Process, name string, limit time.Duration) func(context.Context) error {
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		return p.AwaitReadModels(ctx)
+		if err := p.AwaitReadModels(ctx); err != nil {
+			return err
+		}
+
+		return p.DatabaseAndPauseCheck(name)(ctx)
 	}
 }
 

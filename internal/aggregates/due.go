@@ -14,21 +14,27 @@ import (
 // A stream is not due if the timestamp is not set, or if the state has no such timestamp. The last case occurs during a
 // rolling update that adds or renames the field.
 func Due(state any, path string, now time.Time) bool {
+	deadline := DeadlineOf(state, path)
+	return deadline != nil && !deadline.AsTime().After(now)
+}
+
+// DeadlineOf returns the timestamp that [Due] compares, or nil if there is none.
+func DeadlineOf(state any, path string) *timestamppb.Timestamp {
 	root, ok := state.(proto.Message)
 	if !ok {
-		return false
+		return nil
 	}
 
 	message := root.ProtoReflect()
 	for name := range strings.SplitSeq(path, ".") {
 		field := message.Descriptor().Fields().ByJSONName(name)
 		if field == nil || field.Message() == nil || field.IsList() || field.IsMap() || !message.Has(field) {
-			return false
+			return nil
 		}
 
 		message = message.Get(field).Message()
 	}
 
-	deadline, ok := message.Interface().(*timestamppb.Timestamp)
-	return ok && !deadline.AsTime().After(now)
+	deadline, _ := message.Interface().(*timestamppb.Timestamp)
+	return deadline
 }

@@ -174,14 +174,17 @@ func (p *Process) reactionIDs(e *event.Envelope) (ids []string) {
 			continue
 		}
 
-		for n := range maxTracedCommands {
-			ids = append(ids, cause.IndexedID(reactors.CommandID(r.Name, e, 0), n))
+		for commandType := range r.Targets {
+			firstID := reactors.CommandID(r.Name, e, commandType)
+			for n := range maxTracedCommands {
+				ids = append(ids, cause.IndexedID(firstID, n))
+			}
 		}
 	}
 
 	for _, d := range p.Program.Deadlines {
 		if d.List.Type.Name == e.Aggregate {
-			ids = append(ids, reactors.CommandID(d.Name(), e, 0))
+			ids = append(ids, deadline.CommandID(d.Name(), e, 0))
 		}
 	}
 

@@ -72,7 +72,7 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 				runnerConfig.Once = true
 				runnerConfig.Purpose = personal.ForEffects
 				runnerConfig.FromEnd = subscriber.BeginAt == consumers.End
-				runnerConfig.CheckPause = process.PauseCheck(subscriber.Name)
+				runnerConfig.CheckPause = process.DatabaseAndPauseCheck(subscriber.Name)
 				runnerConfig.BatchRecords = subscribers.BatchRecords
 				return subscribers.NewVersions(versions, subscribers.Subscriber{
 					Spec:           subscriber.Spec,

@@ -75,6 +75,15 @@ func (p *Program) Descriptions() (all []contract.Description) {
 	return all
 }
 
+// NamesWithEffects returns the names of the Descriptions. A loss pauses these consumers.
+func (p *Program) NamesWithEffects() (names []string) {
+	for _, description := range p.Descriptions() {
+		names = append(names, description.Name)
+	}
+
+	return names
+}
+
 // StoresForeignRecords reports whether any consumer has contract.Description.StoresForeignRecords.
 func (p *Program) StoresForeignRecords() bool {
 	return slices.ContainsFunc(p.Descriptions(), func(d contract.Description) bool { return d.StoresForeignRecords })
@@ -88,11 +97,7 @@ func (p *Program) ConsumerNames(settings *config.Settings) (names []string) {
 		}
 	}
 
-	for _, description := range p.Descriptions() {
-		names = append(names, description.Name)
-	}
-
-	return names
+	return append(names, p.NamesWithEffects()...)
 }
 
 // CheckConsumerName returns an error if a feature's consumer has an invalid name, or shares its name with another

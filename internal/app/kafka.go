@@ -36,7 +36,6 @@ func (p *Process) connectKafka(context.Context) error {
 	p.Client = client
 	p.admin = kadm.NewClient(client)
 	p.consumers.Client = client
-	p.consumers.DeduplicationAge = p.Settings.Processor.DedupAge
 	p.consumers.Kafka = p.admin
 	p.consumers.States = consumerstate.New(client, p.Kafka, p.Settings.General.Prefix)
 	p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error {

@@ -1,6 +1,8 @@
 package app
 
-import "time"
+import (
+	"time"
+)
 
 // LogLoss describes the events that the log lacks after `cqrsflow recover`.
 type LogLoss struct {
@@ -13,7 +15,7 @@ type LogLoss struct {
 }
 
 // mirrorLag is how far a repetition should begin before the last intact event. It covers a mirror and consumers that
-// were behind, and is well within the deduplication window.
+// were behind.
 const mirrorLag = time.Hour
 
 // RepeatFrom returns a time from which a repetition should cover all lost work, or the zero time if none is known. For

@@ -205,7 +205,7 @@ func (p *Process) start(ctx context.Context) error {
 		when(deployment.NeedsSetting(p.Settings, "kafka.brokers"), p.connectKafka, p.checkTopics, p.checkSchemas),
 		p.steps[Connect],
 		when(p.Has(config.RoleProject, config.RoleReact, config.RoleAPI), p.superviseConsumers),
-		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore),
+		when(p.Has(config.RoleProject, config.RoleAPI), p.openStore, p.watchDatabase),
 		when(p.watchesServers(), p.watchServers),
 		when(p.Has(config.RoleProject), p.watchCheckpoints),
 		when(p.Local && p.Has(config.RoleCommand), p.refuseLosses),

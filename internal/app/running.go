@@ -47,7 +47,13 @@ func (p *Process) RunConsumer(c Running) {
 	p.Group.Go(c.Stage, string(c.Kind())+" "+c.Name(), func(ctx context.Context) error {
 		return gate.Run(ctx, p.unlessIsolated(c.Run))
 	})
-	p.metrics.WatchConsumer(metrics.Consumer{Name: c.Name(), Kind: c.Kind(), IsPaused: gate.IsPaused, Report: c.Report})
+	p.metrics.WatchConsumer(metrics.Consumer{
+		Name:               c.Name(),
+		Kind:               c.Kind(),
+		IsPaused:           gate.IsPaused,
+		AwaitsConfirmation: gate.awaitsConfirmation.Load,
+		Report:             c.Report,
+	})
 
 	ready := func() (bool, string) {
 		if gate.IsPaused() {

@@ -1,12 +1,14 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -27,7 +29,7 @@ const (
 )
 
 // errPaused is the reason why a paused consumer does not run.
-var errPaused = errors.New("an operator has paused it")
+var errPaused = errors.New("it is paused")
 
 // supervisor applies the rules that are the same for every kind of consumer in a process: a consumer runs only while it
 // is not paused, its offsets are kept during a pause, and its problem is published to the other processes. It is safe
@@ -53,6 +55,8 @@ type pauseGate struct {
 	suspend.Switch
 	consumer consumeradmin.Consumer
 	report   func() consumeradmin.Report
+	// awaitsConfirmation is true if a loss has paused the consumer, and no operator.
+	awaitsConfirmation atomic.Bool
 
 	// hadProblem is true if the consumer had a problem at the last check. reportedAt is when that was published, or
 	// zero. Only Run uses them.
@@ -79,8 +83,10 @@ func (s *supervisor) Add(consumer consumeradmin.Consumer, report func() consumer
 func (s *supervisor) applyLocked(gate *pauseGate) {
 	name := gate.consumer.Name()
 	pause, isPaused := s.state.Pauses[name]
+	gate.awaitsConfirmation.Store(pause.Automatic)
 	if isPaused && gate.Set(errPaused) {
-		s.log.Warn("a consumer is paused", "consumer", name, "since", pause.Since)
+		s.log.Warn("a consumer is paused until `cqrsflow consumer resume`", "consumer", name, "since", pause.Since,
+			"reason", cmp.Or(pause.Loss, pause.Reason))
 	}
 	if !isPaused && gate.Set(nil) {
 		s.log.Info("a consumer is resumed", "consumer", name)

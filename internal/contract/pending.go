@@ -9,7 +9,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -22,7 +21,7 @@ type Pending struct {
 	Events []PendingEvent `json:"events,omitempty"`
 	// Dropped are the events that an operator has dropped.
 	Dropped []event.Position `json:"dropped,omitempty"`
-	// Replays are the ranges of events whose commands are marked as replays.
+	// Replays are the ranges of events that are read again after a seek.
 	Replays []ReplayRange `json:"replays,omitempty"`
 	// DeadCommands are the dead-lettered commands of a reactor that only an operator may send again, or has
 	// dropped.
@@ -72,7 +71,7 @@ func (r ReplayRange) Contains(at event.Position) bool {
 	return PartitionOf(at) == PartitionOf(r.First) && r.First.Offset <= at.Offset && at.Offset < r.End
 }
 
-// DeadCommand is a dead-lettered command of a reactor. Replay, Hold and Unverified are those of record.DeadLetter.
+// DeadCommand is a dead-lettered command of a reactor. ReadAgain and Unverified are those of record.DeadLetter.
 type DeadCommand struct {
 	Event event.Position `json:"event"`
 	PendingCommand
@@ -80,9 +79,8 @@ type DeadCommand struct {
 	Tenant    string `json:"tenant,omitempty"`
 	Aggregate string `json:"aggregate"`
 
-	Replay     wire.Replay `json:"replay,omitempty"`
-	Hold       wire.Hold   `json:"hold,omitempty"`
-	Unverified bool        `json:"unverified,omitempty"`
+	ReadAgain  bool `json:"readAgain,omitempty"`
+	Unverified bool `json:"unverified,omitempty"`
 	// Dropped is true if an operator has dropped the command.
 	Dropped bool `json:"dropped,omitempty"`
 }
@@ -92,7 +90,7 @@ type PendingEvent struct {
 	Event event.Position `json:"event"`
 	// IsDue is true if a subscriber will handle the event without an operator: it waits, or its retry has begun.
 	IsDue bool `json:"due,omitempty"`
-	// IsReplay is true if a reactor's commands for the event are marked as a replay.
+	// IsReplay is true if a reactor has read the event again.
 	IsReplay bool `json:"replay,omitempty"`
 	// Commands contains the commands of a reactor that are still missing. Nil means all of them.
 	Commands []PendingCommand `json:"commands,omitempty"`

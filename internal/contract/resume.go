@@ -117,9 +117,11 @@ type Status struct {
 	// IsUnread is true if the consumer would have handled the event without an operator. IsDeadLetter is true if it had
 	// read the event, but not finished it. Both are false for an event of a type that the consumer does not handle.
 	IsUnread, IsDeadLetter bool
+	// WasWaiting is true if an event with IsUnread was waiting for its call or for a retry.
+	WasWaiting bool
 	// IsDropped is true if an operator had dropped the event.
 	IsDropped bool
-	// IsReplay is true if the commands for the event are marked as a replay.
+	// IsReplay is true if the event is read again.
 	IsReplay bool
 	// Commands is PendingEvent.Commands of a dead letter or of a dropped event.
 	Commands     []PendingCommand
@@ -148,6 +150,10 @@ func (p *Progress) StatusOf(e RestoredEvent) Status {
 		// A dropped erasure becomes a dead letter again. If it counted as handled, its receipt would be complete.
 		status.IsDeadLetter = e.Restored.Type == personal.ForgottenType
 		status.Commands = unfinished.Commands
+	case isUnfinished && !p.IsTransactional: // After a seek, a dead letter can be beyond the checkpoint.
+		status.IsDeadLetter = !unfinished.IsDue
+		status.IsUnread = unfinished.IsDue
+		status.WasWaiting = unfinished.IsDue
 	case at.Offset >= next || unfinished.IsDue:
 		status.IsUnread = true
 	case isUnfinished:

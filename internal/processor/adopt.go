@@ -69,6 +69,7 @@ func (p *partition) adopt(marker *cqrsflowv1.CheckpointMarker) (err error) {
 	batch := p.store.NewBatch(p.cp)
 	defer func() { err = errors.Join(err, batch.Close()) }()
 	batch.SetNote(store.LastRound, encoded)
+	batch.MarkWritten(marker.PermanentCount)
 
 	// The marks since cp.Round usually include changes on both sides of the marker, so they stay until the next marker.
 	// After a takeover, the streams of at most one round are therefore written a second time.
@@ -96,8 +97,6 @@ func canAdopt(marker, last *cqrsflowv1.CheckpointMarker, cp *store.Checkpoint) b
 		return false // the store no longer has the marks of the streams that have changed since that marker
 	case marker.EventOffset > cp.NextEvent || marker.OutcomeOffset > cp.NextOutcome:
 		return false
-	case store.Expired(0, marker.Window.Epoch) && !store.Expired(0, cp.Epoch):
-		return false // with this store's epochs, the marker would claim that no command has left the window
 	default:
 		return true
 	}

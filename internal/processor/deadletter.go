@@ -53,15 +53,16 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 		return nil
 	}
 
-	// A rejection does not settle a dead letter that an operator has released, because the operator expects its effect.
-	isRejection := outcome.Kind == event.Rejected && !shouldDeadLetter(outcome)
-	isHeldAgain := s.scratch.released != 0 && cmd.Cause.Failures > 0 && isRejection
-	isDone := !shouldDeadLetter(outcome) && !isHeldAgain
+	isDone := !shouldDeadLetter(outcome)
 	if !isDone {
-		var err error
-		if isDone, err = s.wasAccepted(part, rec, cmd); err != nil {
+		// If a command with this ID has been accepted, a retry could change nothing. This command differs from it, or
+		// has failed before it was recognized as a repetition, for example because its signature has expired.
+		accepted, err := part.findAccepted(commandKeyOf(cmd.Address().Key(), s.reactorPrincipal(), cmd.ID), cmd.ID)
+		if err != nil {
 			return err
 		}
+
+		isDone = accepted != nil
 	}
 
 	letter := record.DeadLetter{
@@ -85,29 +86,11 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	letter.Offset = outcome.CommandOffset
 	letter.DeadLetteredAt = outcome.RecordedTime
 	letter.Reason = truncateText(outcome.Code + ": " + outcome.Explanation())
-	letter.Replay = cmd.Replay
-	switch {
-	case letter.Unverified:
+	letter.ReadAgain = cmd.ReadAgain || letter.Unverified // A forged cause can name any old event.
+	if letter.Unverified {
 		letter.Reason = "no valid signature of a reactor, so it may be forged; " + letter.Reason
-		letter.Replay = wire.Replayed.Release(wire.HoldMissing)
-	case outcome.Code == wire.CodeHeld:
-		letter.Hold = outcome.Hold
-	case isHeldAgain:
-		letter.Replay = wire.Replayed // The consent is used up.
-		letter.Hold = s.scratch.released
-		if letter.Hold == wire.HoldMissing {
-			letter.Hold = wire.HoldFailed
-		}
-
-		letter.Reason = "held: " + letter.Hold.String() + ": the command was released, but was rejected (" +
-			letter.Reason + "); `dead-letters apply` sends it again, and `dead-letters drop` discards it"
-	default:
+	} else {
 		letter.Automatic = outcome.Code != wire.CodeRejectedByOperator && outcome.Code != wire.CodeStreamDeleted
-
-		// This failure must not hold the retries of a released command.
-		if s.scratch.released != 0 && outcome.Hold == wire.HoldFailed {
-			letter.Replay = letter.Replay.Release(wire.HoldFailed)
-		}
 	}
 
 	outcome.DeadLettered = true
@@ -117,30 +100,14 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 
 // mayHaveDeadLetter reports whether a command is a reactor's retry or replay.
 func mayHaveDeadLetter(cmd *wire.Command) bool {
-	return cmd.Cause.Reactor != "" && (cmd.Cause.Failures > 0 || cmd.Replay != 0)
+	return cmd.Cause.Reactor != "" && (cmd.Cause.Failures > 0 || cmd.ReadAgain)
 }
 
-// reactorPrincipal is the sender of the commands of all reactors.
-var reactorPrincipal = principal.Principal{Kind: principal.Service, ID: wire.ReactorService}.String()
-
-// wasAccepted reports whether a failed record contains a reactor's command that has been accepted before. A copy can
-// fail before it is recognized as a repetition: its signature may have expired, or an unsigned header may be malformed.
-func (s *step) wasAccepted(part *partition, rec *kgo.Record, cmd *wire.Command) (bool, error) {
-	// The body may not have been decoded. A reactor encodes it in the same way as the digest does.
-	digest := s.scratch.digestOf(cmd, nil, rec.Value)
-	key := commandKeyOf(cmd.Address().Key(), reactorPrincipal, cmd.ID)
-	correction, err := part.lookup(correctionKey(key))
-	if err != nil || (correction != nil && correction.Digest == digest) {
-		return err == nil, err
+// reactorPrincipal returns the sender of the commands of all reactors. Without keys, they are anonymous.
+func (s *step) reactorPrincipal() string {
+	if s.auth.keys == nil {
+		return ""
 	}
 
-	accepted, err := part.lookup(key)
-	switch {
-	case accepted == nil:
-		return false, err
-	case !accepted.HasDigest:
-		return cmd.Replay == 0, nil
-	default:
-		return accepted.Digest == digest, nil
-	}
+	return principal.Principal{Kind: principal.Service, ID: wire.ReactorService}.String()
 }

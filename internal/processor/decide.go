@@ -77,8 +77,6 @@ type scratch struct {
 	sender sender
 	// denial is why the command was denied, if it was.
 	denial Denial
-	// released is the hold despite which the command of a replay is decided, or 0.
-	released wire.Hold
 	// singleTypeLists caches the type lists of commands that append one event, by event type.
 	singleTypeLists map[string][]string
 }
@@ -136,16 +134,12 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 	s.warnOfSkew(rec, now)
 	outcome.RecordedTime = part.recordedTime(now, rec.Timestamp, cmd.After)
 	outcome.Received = delayedSince(s.clock, rec, outcome.RecordedTime)
-	s.scratch.released = 0
 	if err := s.decide(part, rec, cmd, contentType, parseErr, now, outcome); err != nil {
 		return *outcome, err
 	}
 
 	s.describeSender(cmd, outcome)
 	s.rememberSignature(part, cmd, outcome)
-	if err := s.rememberAttempt(part, cmd, outcome); err != nil {
-		return *outcome, err
-	}
 	if part.overlay.lastAppend >= 0 {
 		outcome.Position = event.Position{
 			Aggregate: part.typ.Name,
@@ -236,14 +230,14 @@ func (s *step) decide(
 	streamKey := cmd.Address().Key()
 	key := commandKeyOf(streamKey, cmd.Principal, cmd.ID)
 	s.scratch.setDigest(cmd, &commandType, body, rec.Value)
-	previous, err := s.previousOf(part, cmd, key)
+	previous, err := part.findAccepted(key, cmd.ID)
 	if err != nil {
 		return err
 	}
 
 	// Another release may have accepted this command, or a rule may depend on the time. If a retry were refused, its
 	// sender would send a corrected command, which would take effect again.
-	if violation != nil && !s.isRetry(cmd, previous) {
+	if violation != nil && !s.isRetry(previous) {
 		return invalid(violation.Code, violation.Message, violation.Fields)
 	}
 
@@ -283,29 +277,16 @@ func (s *step) decide(
 		return nil
 	}
 
-	// 4. Hold a command of a replay, and answer a repeated command.
-	if cmd.Replay != 0 {
-		hold, err := s.holdOf(part, cmd, key, previous, now)
-		if err != nil {
-			return err
-		}
-
-		if hold != 0 && !cmd.Replay.Releases(hold) {
-			setHeld(outcome, hold)
-			return nil
-		}
-
-		s.scratch.released = hold
-	}
-
-	if previous != nil && s.scratch.released == 0 {
-		if previous.HasDigest && previous.Digest != s.scratch.digest {
+	// 4. Answer a repeated command.
+	if previous != nil {
+		if !s.isRetry(previous) {
 			return invalid(wire.CodeCommandIDReused,
 				fmt.Sprintf("the command ID %s was used for another command of %s", cmd.ID, cmd.Stream), nil)
 		}
 
 		outcome.Kind = event.Accepted
 		outcome.Replayed = previous.Offset != rec.Offset
+		outcome.Uncompared = !previous.HasDigest
 		outcome.Events = previous.Refs()
 		s.attachState(part, cmd, target, outcome)
 		if repeatsOnDeleted { // without a check of the permission, the other streams of a transaction stay hidden
@@ -347,6 +328,9 @@ func (s *step) decide(
 
 	var claims []claim
 	err = s.decideWithVariant(part, current)
+	if err == nil && cmd.Deadline != "" {
+		err = checkDeadlineChanges(cmd, target, result)
+	}
 	if err == nil && cmd.Boundary != "" {
 		claims, err = part.checkUnique(result.changes)
 	}
@@ -368,12 +352,30 @@ func (s *step) decide(
 		return err
 	default:
 		// 7. Append.
-		outcome.Correction = previous != nil || cmd.Replay.Releases(wire.HoldDifferent)
 		target = s.append(part, rec, key, claims, now, outcome)
 	}
 
 	s.attachState(part, cmd, target, outcome)
 	return s.attachStreams(part, cmd, result.others, outcome)
+}
+
+// checkDeadlineChanges rejects the decision of a scheduled command if it has events, but leaves the deadline as it is.
+// The stream would stay due, so the command would be sent again with a new ID.
+func checkDeadlineChanges(cmd *wire.Command, target *loadedStream, result *decision) error {
+	before := aggregates.DeadlineOf(target.State, cmd.Deadline)
+	after := before
+	for _, streamChange := range result.changes {
+		if streamChange.after.id == target.id {
+			after = aggregates.DeadlineOf(streamChange.after.State, cmd.Deadline)
+		}
+	}
+
+	if len(result.events) == 0 || !proto.Equal(before, after) {
+		return nil
+	}
+
+	return event.Reject(wire.CodeDeadlineUnchanged, "the events of %s must clear or move the deadline %s, or they "+
+		"would be appended again and again", cmd.Type, cmd.Deadline)
 }
 
 // append emits the events of the decision, and adds the decision to the overlay. It returns the command's stream in its
@@ -448,7 +450,11 @@ func (s *step) append(
 		accepted.Types = s.scratch.types(result.events)
 	}
 
-	part.remember(entryKeyOf(key, &accepted), accepted)
+	part.remember(key, accepted)
+	if len(result.events) > 0 && wire.IsPermanentID(cmd.ID) {
+		part.overlay.permanent = append(part.overlay.permanent, acceptedEntry{key, accepted})
+	}
+
 	return target
 }
 

@@ -13,10 +13,10 @@
 // Then the worker repeats one Kafka transaction for each poll (transaction.go):
 //
 //  3. For each command (decide.go): validate it, verify its sender, look for it in the deduplication window
-//     (window.go), load its stream (partition.go), check the permission (permission.go), decide (decision.go; over
-//     several streams, boundary.go), check unique values (unique.go), and produce the events and the outcome. The new
-//     states go into the partition's overlay, which holds uncommitted changes in memory. The next command of the same
-//     stream finds its state there.
+//     (window.go) and among the permanent IDs (permanent.go), load its stream (partition.go), check the permission
+//     (permission.go), decide (decision.go; over several streams, boundary.go), check unique values (unique.go), and
+//     produce the events and the outcome. The new states go into the partition's overlay, which holds uncommitted
+//     changes in memory. The next command of the same stream finds its state there.
 //  4. Write the records, and commit them with the commands' offsets. Then read them back (readback.go).
 //  5. Move the overlay into the store and the cache. After an abort, drop the overlay: the commands are polled again.
 //

@@ -76,7 +76,13 @@ func (l *loader) event(env *event.Envelope, outcome *wire.Outcome) error {
 	}
 
 	key := commandKeyOf(env.Target().Key(), env.Principal, env.CausationID)
-	return l.Remember(entryKeyOf(key, &accepted), &accepted)
+	if wire.IsPermanentID(env.CausationID) {
+		if err := l.RememberPermanently(key, &accepted); err != nil {
+			return err
+		}
+	}
+
+	return l.Remember(key, &accepted)
 }
 
 // outcome adds the outcome of a command that has no events in the log. An outcome that lists events is ignored,
@@ -94,10 +100,6 @@ func (l *loader) outcome(o *wire.Outcome) error {
 		}
 	}
 
-	if key, entry, ok := attemptEntryOf(o); ok {
-		return l.Remember(key, &entry)
-	}
-
 	if commandLost && l.part.isOffsetDerivedID(o.CommandID, o.CommandOffset) {
 		return nil
 	}
@@ -109,7 +111,7 @@ func (l *loader) outcome(o *wire.Outcome) error {
 	accepted := store.Accepted{Offset: o.CommandOffset, Version: o.Version}
 	completeEntry(&accepted, o)
 	key := commandKeyOf(o.Address().Key(), o.Principal, o.CommandID)
-	return l.Remember(entryKeyOf(key, &accepted), &accepted)
+	return l.Remember(key, &accepted)
 }
 
 // load writes everything into the store. If it fails, the store must be rebuilt.

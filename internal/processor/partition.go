@@ -85,6 +85,8 @@ type overlay struct {
 	// accepted lists the accepted commands in order. index maps a command's key to its position in accepted.
 	accepted []acceptedEntry
 	index    map[store.CommandKey]int
+	// permanent lists, in order, the commands with permanent IDs that have appended events.
+	permanent []acceptedEntry
 	// outcomes are the outcome records. The offset of the last record determines the checkpoint's NextOutcome.
 	outcomes []*kgo.Record
 	// nextCommand is the offset after the last decided command.
@@ -127,11 +129,13 @@ func (p *partition) abort() {
 	clear(p.overlay.streams)
 	clear(p.overlay.index)
 	clear(p.overlay.accepted)
+	clear(p.overlay.permanent)
 	clear(p.overlay.events)
 	clear(p.overlay.outcomes)
 	clear(p.overlay.claimants)
 	p.overlay.events = p.overlay.events[:0]
 	p.overlay.accepted = p.overlay.accepted[:0]
+	p.overlay.permanent = p.overlay.permanent[:0]
 	p.overlay.claims = nil
 	p.overlay.keys = nil
 	p.overlay.forgotten = nil
@@ -375,6 +379,10 @@ func (p *partition) commit() (err error) {
 		} else {
 			batch.Claim(uniqueClaim.value, uniqueClaim.stream)
 		}
+	}
+
+	for i := range p.overlay.permanent {
+		batch.RememberPermanently(p.overlay.permanent[i].key, &p.overlay.permanent[i].Accepted)
 	}
 
 	// Within a transaction, the order in the window does not matter.

@@ -174,7 +174,7 @@ func (s *step) verifySender(
 			return err
 		}
 		isCopy := previous != nil && previous.Offset != rec.Offset
-		signer.wasRepetition = isCopy && previous.Hold != 0
+		signer.wasRepetition = isCopy && previous.Kind == store.AcceptedSignature
 		if isCopy && !signer.wasRepetition {
 			*signer = sender{verifyErr: errCopiedRecord}
 		}
@@ -253,13 +253,14 @@ func (s *step) rememberSignature(part *partition, cmd *wire.Command, outcome *wi
 // Anonymous senders cannot be distinguished, so none of them has commands of its own.
 func (s *step) isOwnRepetition(cmd *wire.Command, previous *store.Accepted) bool {
 	isDeniedByPolicy := s.scratch.denial.Code == wire.CodePermissionDenied && s.scratch.denial.Reason == ""
-	return isDeniedByPolicy && cmd.Principal != "" && s.isRetry(cmd, previous)
+	return isDeniedByPolicy && cmd.Principal != "" && s.isRetry(previous)
 }
 
 // setOwnRepetition sets the outcome of a retry without the state. It reveals only what the command did to its target.
 func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {
 	outcome.Kind = event.Accepted
 	outcome.Replayed = previous.Offset != outcome.CommandOffset
+	outcome.Uncompared = !previous.HasDigest
 	outcome.Restricted = true
 	outcome.Version = previous.Version
 	for _, ref := range previous.Refs() {

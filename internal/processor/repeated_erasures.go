@@ -1,6 +1,7 @@
 package processor
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -24,7 +25,7 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	}
 
 	var found personal.Erasures
-	if att.cmd.Replay != 0 {
+	if att.cmd.ReadAgain {
 		if found, err = s.findErasures(result.keys); err != nil {
 			return err
 		}
@@ -71,11 +72,15 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	return nil
 }
 
+// sourceTimeOf returns the time of the event, record or occurrence that has caused a command. It is zero for the
+// command of a client.
+func sourceTimeOf(cmd *wire.Command) time.Time { return cmp.Or(cmd.SourceTime, cmd.After) }
+
 // isNewerThan reports whether the input of a caused command came into being after a time.
 func isNewerThan(cmd *wire.Command, t time.Time) bool {
 	// Without a causing event, the input of a replay is a record of another system. The clock of that system can be
 	// ahead by any amount, and the time at which the record was first read is not known.
-	if cmd.Replay != 0 && cmd.CausationID == "" {
+	if cmd.ReadAgain && cmd.CausationID == "" {
 		return false
 	}
 

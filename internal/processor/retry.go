@@ -12,26 +12,22 @@ import (
 // So the retry of an accepted command is answered even if the stream's state is not available.
 
 // isRetry reports whether the current command counts as the same as an accepted command, which may be nil.
-func (s *step) isRetry(cmd *wire.Command, accepted *store.Accepted) bool {
-	// Without a digest, the ID has to suffice. In a replay, that could lose a correction.
-	if accepted != nil && !accepted.HasDigest {
-		return cmd.Replay == 0
-	}
-
-	return s.repeats(accepted)
+// Without a digest, the ID has to suffice.
+func (s *step) isRetry(accepted *store.Accepted) bool {
+	return accepted != nil && (!accepted.HasDigest || accepted.Digest == s.scratch.digest)
 }
 
 // mayAnswerWithoutState reports whether the sender of a retry may get its outcome without a check of the permission,
-// and without the state. Consumers may not, because their handlers rely on the state. They learn from the outcome's
-// hold that a rejection is not final.
+// and without the state. Consumers may not, because their handlers rely on the state.
 func (s *step) mayAnswerWithoutState(cmd *wire.Command) bool {
+	isFromClient := sourceTimeOf(cmd).IsZero()
 	isIdentified := cmd.Principal != "" || s.auth.authorize == nil
-	return isFromClient(cmd) && isIdentified && s.scratch.sender.verifyErr == nil
+	return isFromClient && isIdentified && s.scratch.sender.verifyErr == nil
 }
 
-// answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of previousOf.
+// answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of findAccepted.
 func (s *step) answerUnreadable(cmd *wire.Command, previous *store.Accepted, outcome *wire.Outcome) {
-	if s.isRetry(cmd, previous) && s.mayAnswerWithoutState(cmd) {
+	if s.isRetry(previous) && s.mayAnswerWithoutState(cmd) {
 		setOwnRepetition(outcome, previous)
 		return
 	}
@@ -45,14 +41,14 @@ func (s *step) answerUnreadable(cmd *wire.Command, previous *store.Accepted, out
 func (s *step) answerListed(
 	part *partition, cmd *wire.Command, contentType string, data []byte, outcome *wire.Outcome,
 ) error {
-	accepted, err := part.lookup(windowKeyOf(cmd))
+	accepted, err := part.findAccepted(windowKeyOf(cmd), cmd.ID)
 	if err != nil {
 		return err
 	}
 
 	if accepted != nil && s.mayAnswerWithoutState(cmd) {
 		decodeErr := s.scratch.decodeForDigest(part.typ.Member(cmd.Aggregate), cmd, contentType, data)
-		if decodeErr == nil && s.isRetry(cmd, accepted) {
+		if decodeErr == nil && s.isRetry(accepted) {
 			setOwnRepetition(outcome, accepted)
 			return nil
 		}

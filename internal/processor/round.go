@@ -13,9 +13,10 @@ import (
 )
 
 // A snapshot round is an incremental snapshot of a partition. It writes the changes since the last round to the
-// compacted snapshots topic: the commands in the deduplication window (see pages.go), the state of every changed
-// stream, and then a marker: a record with the offsets at which the round began. An owner without a local store reads
-// this topic and continues from the marker, instead of reading the whole log.
+// compacted snapshots topic: the commands in the deduplication window (see pages.go), the new permanent IDs
+// (permanent.go), the state of every changed stream, and then a marker: a record with the offsets at which the round
+// began. An owner without a local store reads this topic and continues from the marker, instead of reading the whole
+// log.
 //
 // A round advances with the partition's transactions, each of which writes a few snapshots. If there are no commands,
 // the round runs separate transactions. These transactions commit the partition's offset again, because Kafka rejects a
@@ -70,6 +71,8 @@ type roundStep struct {
 	// pages is the marker's list of pages, including the page that the transaction writes. It is nil if the transaction
 	// writes no page.
 	pages *cqrsflowv1.KnownWindow
+	// permanentEnd is the number after the last permanent ID that the transaction writes, or 0.
+	permanentEnd int64
 	// last is the last record that the transaction writes, or nil.
 	last *kgo.Record
 	// done means that the transaction completes the round.
@@ -170,6 +173,10 @@ func (p *partition) advanceRound(now time.Time, maxSnapshots int, produce emit) 
 		return p.writePage(emit)
 	}
 
+	if hasWritten, err := p.writePermanentPage(emit); hasWritten || err != nil {
+		return err
+	}
+
 	marks, err := p.store.Changed(current.mark, current.marker.EventOffset, maxSnapshots)
 	if err != nil {
 		return err
@@ -234,6 +241,8 @@ func (p *partition) beginRound(now time.Time) {
 		RecordedTimeUnixNano: p.cp.Recorded,
 		StateVersion:         p.cp.StateVersion,
 		Generation:           p.cp.Generation,
+		PermanentCount:       p.cp.Permanent.Count,
+		PermanentChecksum:    p.cp.Permanent.Checksum,
 		Window: &cqrsflowv1.KnownWindow{
 			Epoch:         p.cp.Epoch,
 			Count:         p.cp.EpochCount,
@@ -310,6 +319,7 @@ func (p *partition) recordRound(batch *store.Batch) error {
 
 	batch.Checkpoint.Round = current.marker.EventOffset
 	batch.Unmark(current.mark, step.mark, step.unwritten) // the next round retries the unwritten streams
+	batch.MarkWritten(step.permanentEnd)
 	current.begun = true
 	current.window = step.window
 	current.mark = step.mark

@@ -65,6 +65,8 @@ func (rs *restorer) fromSnapshots(
 			}
 		case strings.HasPrefix(key, pageKeyPrefix):
 			status, err = savePage(snapshotLoader, rec, initial.Generation)
+		case strings.HasPrefix(key, permanentKeyPrefix):
+			status, err = savePermanentPage(snapshotLoader, rec, initial.Generation)
 		case strings.HasPrefix(key, "!"):
 			// Ignore reserved keys that this version does not use.
 		default:
@@ -95,6 +97,9 @@ func (rs *restorer) fromSnapshots(
 	}
 
 	hasAllPages, err := snapshotLoader.AddPages(neededPages(marker.GetWindow()))
+	if err == nil && hasAllPages {
+		hasAllPages, err = snapshotLoader.AddPermanentPages(ctx, permanentSummaryOf(marker))
+	}
 	if err != nil {
 		return false, fmt.Errorf("restore %s from snapshots: %w", part, err)
 	}
@@ -119,6 +124,7 @@ func (rs *restorer) fromSnapshots(
 	cp.Recorded = marker.RecordedTimeUnixNano
 	cp.NextCommand = max(cp.NextCommand, marker.CommandOffset)
 	cp.Events = marker.Events
+	cp.Permanent = permanentSummaryOf(marker)
 	cp.Round = marker.EventOffset
 	cp.Epoch = marker.Window.Epoch
 	cp.EpochCount = marker.Window.Count

@@ -21,7 +21,7 @@ import (
 // default, it covers the commands of the last 24 hours, up to 4,000,000 per partition. A signed command is remembered
 // at least as long as its signature is valid, however many commands follow. So an attacker cannot repeat the command
 // with a copy of its record. For the same reason, the window also contains the signatures of commands that were not
-// accepted, or were repetitions. Finally, it contains the failed attempts of consumers, for their replays (replay.go).
+// accepted, or were repetitions. Those do not count towards the limit.
 
 // hashBytes is the number of bytes of a SHA-256 hash that keys and digests keep.
 const hashBytes = 16
@@ -51,44 +51,18 @@ func signatureKey(auth string) store.CommandKey {
 	return store.CommandKey(sum[:hashBytes])
 }
 
-// attemptKey returns the key for the attempts at a command that have not added it to the window. It cannot collide with
-// the other keys, whose texts do not begin with a zero byte.
-func attemptKey(command store.CommandKey) store.CommandKey {
-	sum := sha256.Sum256(append([]byte{0}, command[:]...))
-	return store.CommandKey(sum[:hashBytes])
-}
-
-// correctionKey returns the key for the correction of a command. The original command keeps its own entry, so that
-// repetitions of both are recognized. The first byte of the text differs from that of attemptKey, and cannot begin the
-// other texts.
-func correctionKey(command store.CommandKey) store.CommandKey {
-	sum := sha256.Sum256(append([]byte{1}, command[:]...))
-	return store.CommandKey(sum[:hashBytes])
-}
-
-// entryKeyOf returns the key for the entry of an accepted command.
-func entryKeyOf(command store.CommandKey, accepted *store.Accepted) store.CommandKey {
-	if isCorrection(accepted) {
-		return correctionKey(command)
-	}
-
-	return command
-}
-
 // completeEntry sets the parts of an accepted command's entry that only its outcome contains.
 func completeEntry(accepted *store.Accepted, outcome *wire.Outcome) {
 	accepted.SetDigest(outcome.Digest)
 	accepted.Recorded = windowTimeOf(outcome)
-	if outcome.Correction {
-		accepted.Hold = wire.HoldCorrected
-	}
 }
 
 // signatureEntryOf returns the entry for the signature of an outcome's command.
 func signatureEntryOf(outcome *wire.Outcome) store.Accepted {
 	entry := store.Accepted{Offset: outcome.CommandOffset, Recorded: windowTimeOf(outcome)}
+	entry.Kind = store.RefusedSignature
 	if outcome.Kind == event.Accepted {
-		entry.Hold = wire.HoldUnknown // see sender.wasRepetition
+		entry.Kind = store.AcceptedSignature // see sender.wasRepetition
 	}
 
 	return entry

@@ -18,8 +18,6 @@ const (
 	CodeWrongPartition = "wrong_partition"
 	// CodeCommandIDReused means that a different command with the same ID has already been accepted.
 	CodeCommandIDReused = "command_id_reused"
-	// CodeHeld means that the command belongs to a replay, and would have a new effect (see wire.Replay).
-	CodeHeld = "held"
 	// CodeVersionConflict means that the stream does not have the expected version (see producer.IfVersion).
 	CodeVersionConflict = "version_conflict"
 	// CodeEventTooLarge means that the command's events exceed the processor's limits on size or count.
@@ -61,6 +59,9 @@ const (
 	// CodeNotDue means that the command was scheduled (see cqrsflow.Deadline), but its deadline has since been moved or
 	// cleared.
 	CodeNotDue = "not_due"
+	// CodeDeadlineUnchanged means that the events of a scheduled command would leave its deadline as it is, so that the
+	// command would be sent, and take effect, again and again.
+	CodeDeadlineUnchanged = "deadline_unchanged"
 	// CodeRejectedByOperator means that an operator has listed the command in the setting processor.reject.
 	CodeRejectedByOperator = "rejected_by_operator"
 )

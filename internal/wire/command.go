@@ -17,7 +17,7 @@ const MaxCommandID = 64
 type Command struct {
 	// ID is the idempotency key: 1 to 64 printable ASCII characters. If an accepted command is repeated with the same
 	// stream, principal and ID, the repetition appends no events. Its outcome contains the original events and the
-	// current state. A command that was not accepted is decided again.
+	// current state. A command that was not accepted is decided again. See also [PermanentPrefix].
 	ID string
 	// Type is the full protobuf name of the body, such as "order.v1.PlaceOrder".
 	Type string
@@ -62,8 +62,9 @@ type Command struct {
 	// record, event or occurrence from which the command is derived. After a restore, it shows whether the command's
 	// personal data is older than an erasure.
 	SourceTime time.Time
-	// Replay is set by cqrsflow if an operator has made a consumer read the command's event or record again.
-	Replay Replay
+	// ReadAgain is set by cqrsflow if an operator has made a consumer read the command's event or record again. The
+	// processor then repeats the erasures that are newer than that input.
+	ReadAgain bool
 	// TraceParent is the W3C trace context. Optional.
 	TraceParent string
 	// Metadata is copied to the command's events. The signature covers it. It is ignored when a repetition is compared

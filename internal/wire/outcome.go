@@ -31,14 +31,15 @@ type Outcome struct {
 	Stream                      event.StreamID
 	CommandID                   string
 
-	Kind     event.Kind
-	Code     string
-	Message  string
-	Fields   []event.FieldError
-	Version  event.Version
-	Events   []event.Ref
-	Position event.Position
-	Replayed bool
+	Kind       event.Kind
+	Code       string
+	Message    string
+	Fields     []event.FieldError
+	Version    event.Version
+	Events     []event.Ref
+	Position   event.Position
+	Replayed   bool
+	Uncompared bool
 
 	// Bodies contains the body of each of the Events if the command was awaited (see Command.Awaited). It is nil for a
 	// repeated command, and if the bodies are too large for the outcome.
@@ -60,16 +61,11 @@ type Outcome struct {
 	// Signature is a hash of the command's signature. It is set if the command was not accepted, or is a repetition.
 	// The processor uses it to recognize copies of the command's record.
 	Signature []byte
-	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler, or failed
-	// after an operator had applied it. The command can be sent again, so this outcome is not final.
+	// DeadLettered is true if a reactor's command failed for a reason other than a rejection by its handler. The
+	// command can be sent again, so this outcome is not final.
 	DeadLettered bool
 	// Unverified is true if the command names a reactor as its cause, but lacks the signature of the reactors.
 	Unverified bool
-	// Hold is set only for the commands of consumers. It is the reason why this command was held, or why a replay of it
-	// would be held.
-	Hold Hold
-	// Correction is true if the command was accepted in addition to a different command with the same ID.
-	Correction bool
 	// Restricted is true for the repetition of a command whose permission is missing or cannot be checked. Such an
 	// outcome has the original version, only the events of the command's own stream, and no state.
 	Restricted bool
@@ -117,6 +113,7 @@ func (o *Outcome) Public() event.Outcome {
 		Events:        o.Events,
 		Position:      o.Position,
 		Replayed:      o.Replayed,
+		Uncompared:    o.Uncompared,
 		CorrelationID: o.CorrelationID,
 		Principal:     o.Principal,
 		RecordedTime:  o.RecordedTime,

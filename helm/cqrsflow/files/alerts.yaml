@@ -28,7 +28,7 @@ CqrsflowCommandsTimedOut:
   severity: critical
   summary: '{{ "commands to {{ $labels.aggregate }} get no response" }}'
   runbook: commands-timed-out
-# A paused consumer exports only cqrsflow_consumer_paused, so it raises none of the other alerts on consumers.
+# A consumer that an operator has paused raises no other alert. One that a loss has paused also counts as failing.
 CqrsflowConsumerPaused:
   expr: max by (namespace, consumer, kind) (cqrsflow_consumer_paused) > 0
   for: 1h

@@ -43,8 +43,6 @@ type Admin struct {
 	Client *kgo.Client
 	Kafka  *kadm.Client
 	States *consumerstate.Topic
-	// DeduplicationAge is the setting processor.dedup_age.
-	DeduplicationAge time.Duration
 	// Changed is called after this process has paused or resumed a consumer.
 	Changed func(context.Context)
 	// Now is the application's clock.

@@ -33,13 +33,17 @@ func (a *Admin) AwaitReadModels(ctx context.Context) error {
 
 // AwaitProjection waits until the active version of a projection has applied the events that the log has now.
 func (a *Admin) AwaitProjection(ctx context.Context, projection *Stored) error {
+	return a.awaitSource(ctx, projection, runner.Events)
+}
+
+func (a *Admin) awaitSource(ctx context.Context, projection *Stored, source runner.Source) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err
 	}
 
 	for _, end := range ends {
-		if end.Partition.Source != runner.Events {
+		if end.Partition.Source != source {
 			continue
 		}
 

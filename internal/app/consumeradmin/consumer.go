@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Consumer is a consumer of any kind, as operators see it. Its methods work on the state in Kafka and PostgreSQL, so
@@ -30,8 +29,6 @@ type Consumer interface {
 	// Retry and Drop act on the selected dead letters, and return their number.
 	Retry(context.Context, DeadLetterRequest) (int, error)
 	Drop(context.Context, DeadLetterRequest) (int, error)
-	// Apply is like Retry for the selected dead letters with the request's Hold, and releases that hold.
-	Apply(context.Context, DeadLetterRequest) (int, error)
 	// Seek moves the consumer's position, or only plans that.
 	Seek(context.Context, seek.Request) (seek.Plan, error)
 	// Forget deletes the state of a consumer that was removed from the program, except for its Groups. No process runs
@@ -116,9 +113,8 @@ type DeadLetter struct {
 	// Reason is the error message, and Attempts is the number of failed attempts.
 	Reason   string `json:"reason"`
 	Attempts int    `json:"attempts"`
-	// Hold is set if a command of a replay is held. Unverified is true for a reactor's command that may be forged.
-	Hold       wire.Hold `json:"hold,omitempty"`
-	Unverified bool      `json:"unverified,omitempty"`
+	// Unverified is true for a reactor's command that may be forged.
+	Unverified bool `json:"unverified,omitempty"`
 	// Retry is true if the event is marked for a retry. The worker of the event's partition runs the retry.
 	Retry          bool      `json:"retry"`
 	DeadLetteredAt time.Time `json:"deadLetteredAt"`
@@ -131,12 +127,11 @@ type DeadLetterRequest struct {
 	Stream    event.StreamKey `json:"stream"`
 	// Record selects one record of an inbound topic.
 	Record int64 `json:"record,omitempty"`
-	// All confirms that all dead letters are meant. The remaining fields need it. Hold and Unverified select only the
-	// dead letters that have the same value. Waiting also drops all waiting events or records.
-	All        bool      `json:"all,omitempty"`
-	Hold       wire.Hold `json:"hold,omitempty"`
-	Unverified bool      `json:"unverified,omitempty"`
-	Waiting    bool      `json:"waiting,omitempty"`
+	// All confirms that all dead letters are meant. Unverified selects only the commands that may be forged. Waiting,
+	// which needs All, also drops all waiting events or records.
+	All        bool `json:"all,omitempty"`
+	Unverified bool `json:"unverified,omitempty"`
+	Waiting    bool `json:"waiting,omitempty"`
 }
 
 // NoDeadLetters implements the methods of Consumer for dead letters, for a kind that has none.
@@ -150,6 +145,3 @@ func (NoDeadLetters) Retry(context.Context, DeadLetterRequest) (int, error) { re
 
 // Drop implements Consumer.
 func (NoDeadLetters) Drop(context.Context, DeadLetterRequest) (int, error) { return 0, nil }
-
-// Apply implements Consumer.
-func (NoDeadLetters) Apply(context.Context, DeadLetterRequest) (int, error) { return 0, nil }

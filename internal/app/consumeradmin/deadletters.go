@@ -1,17 +1,12 @@
 package consumeradmin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // DeadLetterResult contains the number of events or records that were marked for a retry or dropped.
@@ -84,10 +79,8 @@ func checkSelection(consumer Consumer, request DeadLetterRequest) error {
 		return fmt.Errorf("%w: the dead letters of %s are records, not streams", event.ErrInvalid, request.Consumer)
 	case request.All && (request.Stream != "" || request.Record != 0):
 		return fmt.Errorf("%w: select either all dead letters, or one stream or record", event.ErrInvalid)
-	case !request.All && (request.Hold != 0 || request.Unverified || request.Waiting):
-		return fmt.Errorf("%w: --held, --unverified and --waiting need the argument all", event.ErrInvalid)
-	case (request.Hold != 0 && request.Unverified) || (request.Waiting && (request.Hold != 0 || request.Unverified)):
-		return fmt.Errorf("%w: --held, --unverified and --waiting exclude each other", event.ErrInvalid)
+	case request.Waiting && (!request.All || request.Unverified):
+		return fmt.Errorf("%w: --waiting needs the argument all, and excludes --unverified", event.ErrInvalid)
 	case request.Unverified && consumer.Kind() != contract.Reactor:
 		return fmt.Errorf("%w: only a reactor can have unverified dead letters", event.ErrInvalid)
 	}
@@ -115,41 +108,6 @@ func (a *Admin) RetryDeadLetters(ctx context.Context, request DeadLetterRequest)
 	return newDeadLetterResult(count, err)
 }
 
-// applyDeadLetters releases the hold of the selected dead letters, and retries them. The error wraps event.ErrNotFound
-// if none of them is held.
-func (a *Admin) applyDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
-	consumer, isRemoved, err := a.consumerOf(ctx, request)
-	if err != nil {
-		return DeadLetterResult{}, err
-	}
-
-	if isRemoved {
-		return DeadLetterResult{}, errNothingRetries(request.Consumer)
-	}
-
-	if request.Unverified || request.Waiting {
-		return DeadLetterResult{}, fmt.Errorf("%w: only held dead letters can be applied", event.ErrInvalid)
-	}
-
-	if request.Hold, err = selectHold(ctx, consumer, request); err != nil {
-		return DeadLetterResult{}, err
-	}
-
-	if request.Hold == 0 {
-		return DeadLetterResult{}, fmt.Errorf("%w: there is no such held dead letter; use `dead-letters retry` for "+
-			"other dead letters", event.ErrNotFound)
-	}
-
-	if request.Hold == wire.HoldCorrected {
-		return DeadLetterResult{}, fmt.Errorf("%w: nothing was changed, because a command is corrected at most once; "+
-			"check its stream with `stream show`, and discard it with `dead-letters drop`", event.ErrInvalid)
-	}
-
-	count, err := consumer.Apply(ctx, request)
-	a.logChange("an operator has applied held dead letters", request, count, err)
-	return newDeadLetterResult(count, err)
-}
-
 // dropDeadLetters discards the selected dead letters. The error wraps event.ErrNotFound if there are none.
 func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) (DeadLetterResult, error) {
 	consumer, _, err := a.consumerOf(ctx, request)
@@ -157,19 +115,8 @@ func (a *Admin) dropDeadLetters(ctx context.Context, request DeadLetterRequest) 
 		return DeadLetterResult{}, err
 	}
 
-	// New events can wait behind a held one, and must not be dropped with it.
-	if !request.Unverified {
-		hold, err := selectHold(ctx, consumer, request)
-		if err != nil {
-			return DeadLetterResult{}, err
-		}
-
-		if request.All && request.Hold != hold {
-			return DeadLetterResult{}, fmt.Errorf("%w: nothing was changed, because some dead letters are held; drop "+
-				"these first, with --held %s", event.ErrInvalid, hold)
-		}
-
-		request.Hold = hold
+	if request.Stream == "" && request.Record == 0 && !request.All {
+		return DeadLetterResult{}, fmt.Errorf("%w: a stream, a record or all is required", event.ErrInvalid)
 	}
 
 	count, err := consumer.Drop(ctx, request)
@@ -191,54 +138,11 @@ func (a *Admin) logChange(message string, request DeadLetterRequest, count int, 
 	if request.Record != 0 {
 		log = log.With("record", request.Record)
 	}
-	if request.Hold != 0 {
-		log = log.With("hold", request.Hold.String())
-	}
 	if err != nil {
 		log = log.With("error", err)
 	}
 
 	log.Warn(message)
-}
-
-// selectHold returns the hold that a request concerns, or 0 if no selected dead letter is held. For one stream or
-// record, that is the first hold. For all dead letters, the request must name the hold unless there is only one,
-// because holds differ in what their release can do.
-func selectHold(ctx context.Context, consumer Consumer, request DeadLetterRequest) (wire.Hold, error) {
-	if request.Stream == "" && request.Record == 0 && !request.All {
-		return 0, fmt.Errorf("%w: a stream, a record or all is required", event.ErrInvalid)
-	}
-
-	if request.Hold != 0 {
-		return request.Hold, nil
-	}
-
-	letters, err := consumer.DeadLetters(ctx)
-	counts := map[wire.Hold]int{}
-	for _, letter := range letters {
-		isNamed := letter.Record == request.Record && letter.Aggregate == request.Aggregate &&
-			letter.Stream == request.Stream
-		if letter.Hold != 0 && isNamed {
-			return letter.Hold, nil
-		}
-
-		if letter.Hold != 0 && request.All {
-			counts[letter.Hold]++
-		}
-	}
-
-	holds := slices.Sorted(maps.Keys(counts))
-	if len(holds) <= 1 {
-		return cmp.Or(holds...), err
-	}
-
-	var parts []string
-	for _, hold := range holds {
-		parts = append(parts, fmt.Sprintf("%d %s", counts[hold], hold))
-	}
-
-	return 0, fmt.Errorf("%w: nothing was changed, because the dead letters are held for different reasons (%s); "+
-		"choose one with --held", event.ErrInvalid, strings.Join(parts, ", "))
 }
 
 // showRecord returns the copy of the record that a request selects.

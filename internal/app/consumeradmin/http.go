@@ -25,7 +25,6 @@ func (a *Admin) AddRoutes(server *ops.Server) {
 	server.Handle("POST /consumers/forget", ActionHandler(a.Forget))
 
 	server.Handle("GET /dead-letters", consumerHandler(a.DeadLetters))
-	server.Handle("POST /dead-letters/apply", ActionHandler(a.applyDeadLetters))
 	server.Handle("POST /dead-letters/record", ActionHandler(a.showRecord))
 	server.Handle("POST /dead-letters/retry", ActionHandler(a.RetryDeadLetters))
 	server.Handle("POST /dead-letters/drop", ActionHandler(a.dropDeadLetters))

@@ -225,6 +225,7 @@ func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) 
 
 	if pause, isPaused := m.state.Pauses[status.Name]; isPaused {
 		status.Pause = &pause
+		status.MayRepeat = describeRepetitions(*status)
 	} else {
 		status.Problem = cmp.Or(status.Problem, m.state.Problem(status.Name))
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -47,7 +48,7 @@ type ConsumerRequest struct {
 }
 
 // Pause records that a consumer must not run, and returns the pause. All processes stop the consumer soon afterwards.
-// It needs only Kafka. A consumer that is paused already keeps its pause.
+// It needs only Kafka. A consumer that an operator has paused already keeps its pause.
 func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.Pause, error) {
 	if len(request.Reason) > maxReasonBytes {
 		return consumerstate.Pause{}, fmt.Errorf("%w: the reason has more than %d bytes", event.ErrInvalid,
@@ -55,7 +56,7 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 	}
 
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
-	if err != nil || isPaused {
+	if err != nil || (isPaused && !pause.Automatic) {
 		return pause, err
 	}
 
@@ -66,7 +67,12 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 		}
 	}
 
-	pause = consumerstate.Pause{Since: time.Now().UTC().Truncate(time.Second), By: request.By, Reason: request.Reason}
+	pause = consumerstate.Pause{
+		Since:  time.Now().UTC().Truncate(time.Second),
+		By:     request.By,
+		Reason: request.Reason,
+		Loss:   pause.Loss,
+	}
 	if err := a.States.Pause(ctx, request.Consumer, pause); err != nil {
 		return pause, err
 	}
@@ -76,14 +82,25 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 	return pause, nil
 }
 
-// Resume removes the pause of a consumer. It does nothing if the consumer is not paused.
-func (a *Admin) Resume(ctx context.Context, request ConsumerRequest) (ConsumerRequest, error) {
-	_, isPaused, err := a.pauseOf(ctx, request.Consumer)
+// Resume removes the pause of a consumer. It does nothing if the consumer is not paused. After a loss, it needs
+// request.Yes. Without that, the error says what may repeat.
+func (a *Admin) Resume(ctx context.Context, request pipelineapi.ResumeRequest) (pipelineapi.ResumeRequest, error) {
+	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
 	if err == nil && !isPaused && !slices.Contains(a.Names, request.Consumer) {
 		_, _, err = a.find(ctx, request.Consumer)
 	}
 	if err != nil || !isPaused {
 		return request, err
+	}
+
+	if pause.Loss != "" && !request.Yes {
+		statuses, err := a.List(ctx, request.Consumer)
+		if err != nil {
+			return request, err
+		}
+
+		return request, fmt.Errorf("%w: %s To confirm that, add --yes (in the API, yes=true)",
+			event.ErrInvalid, statuses[0].MayRepeat)
 	}
 
 	if err := a.States.Resume(ctx, request.Consumer); err != nil {
@@ -93,6 +110,31 @@ func (a *Admin) Resume(ctx context.Context, request ConsumerRequest) (ConsumerRe
 	a.Log.Warn("an operator has resumed a consumer", "consumer", request.Consumer)
 	a.Changed(ctx)
 	return request, nil
+}
+
+// repetitions says what the consumers of each kind may repeat after a loss.
+var repetitions = map[contract.Kind]string{
+	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss, also for events that " +
+		"were dropped then. `dead-letters list` shows the events that were waiting; drop those that must not be repeated.",
+	contract.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. Their new " +
+		"events are new inputs for all consumers.",
+	contract.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",
+	contract.Inbound: "It may read records again whose events were lost, or that were rejected or dropped. Their new " +
+		"events are new inputs for all consumers.",
+	contract.Deadline: "It sends the commands of all streams that are due, also if their events or the events that " +
+		"ended the deadline were lost.",
+	contract.Schedule: "It may run occurrences again that ran before the loss, and repeat their calls to other systems.",
+}
+
+// describeRepetitions returns the value of MayRepeat for a status.
+func describeRepetitions(status pipelineapi.Consumer) string {
+	if status.Pause == nil || status.Pause.Loss == "" {
+		return ""
+	}
+
+	kind := contract.Kind(status.Kind)
+	return fmt.Sprintf("The %s %s is paused, because %s. Lag: %d; waiting: %d; dead letters: %d. %s",
+		kind.Noun(), status.Name, status.Pause.Loss, status.Lag, status.Waiting, status.DeadLettered, repetitions[kind])
 }
 
 func (a *Admin) pauseOf(ctx context.Context, name string) (_ consumerstate.Pause, isPaused bool, err error) {

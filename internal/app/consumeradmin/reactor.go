@@ -167,7 +167,6 @@ func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, 
 			letter.CommandID = row.CommandID
 			letter.Command = row.Command
 			letter.Cause = row.Cause
-			letter.Hold = row.Hold
 			letter.Unverified = row.Unverified
 			letters = append(letters, letter)
 		}
@@ -180,7 +179,7 @@ func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, 
 func (t *Transactional) Retry(ctx context.Context, request DeadLetterRequest) (int, error) {
 	defer t.expire()
 	if request.Unverified {
-		return t.reactor.RetryUnverified(ctx)
+		return t.reactor.RetryUnverified(ctx, request.Aggregate, request.Stream)
 	}
 
 	return t.reactor.Retry(ctx, request.Aggregate, request.Stream)
@@ -190,21 +189,16 @@ func (t *Transactional) Retry(ctx context.Context, request DeadLetterRequest) (i
 func (t *Transactional) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
 	defer t.expire()
 	switch {
-	case request.Hold != 0:
-		return t.reactor.DropHeld(ctx, request.Aggregate, request.Stream, request.Hold)
 	case request.Unverified:
-		return t.reactor.DropCommands(ctx, func(c record.DeadLetter) bool { return c.Unverified })
+		return t.reactor.DropCommands(ctx, func(c record.DeadLetter) bool {
+			isNamed := c.Aggregate == request.Aggregate && c.Stream == request.Stream
+			return c.Unverified && (request.All || isNamed)
+		})
 	case !request.All:
 		return t.reactor.Drop(ctx, request.Aggregate, request.Stream)
 	default:
 		return t.reactor.DropAll(ctx)
 	}
-}
-
-// Apply implements Consumer.
-func (t *Transactional) Apply(ctx context.Context, request DeadLetterRequest) (int, error) {
-	defer t.expire()
-	return t.reactor.Apply(ctx, request.Aggregate, request.Stream, request.Hold)
 }
 
 // Seek implements Consumer.

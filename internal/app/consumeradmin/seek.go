@@ -9,7 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
@@ -23,67 +22,44 @@ func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek
 		return seek.Plan{}, fmt.Errorf("%w: %s has been removed from the program", event.ErrInvalid, request.Consumer)
 	}
 
-	planned := seek.Request{All: request.All, SendMissing: request.SendMissing}
+	planned := seek.Request{All: request.All}
 	if planned.To, err = seek.ParseTarget(request.To, a.Now()); err != nil {
 		return seek.Plan{}, err
 	}
 
-	if consumer.Kind() != contract.Outbound {
-		if planned.KnownSince, err = a.knownSince(ctx); err != nil {
-			return seek.Plan{}, err
-		}
-	}
-
 	// The plan comes first, so that a consumer that cannot be moved is not paused in vain.
 	plan, err := consumer.Seek(ctx, planned)
+	if err == nil && request.Yes {
+		err = a.requireStopped(ctx, request.Consumer)
+	}
+	if err == nil && consumer.Kind() == contract.Reactor {
+		plan.Rejected, err = a.findRejected(ctx, request.Consumer, plan)
+	}
 	if err != nil || !request.Yes {
-		a.explain(&plan, planned)
+		a.explain(&plan, planned, consumer.Kind())
 		return plan, err
 	}
 
-	if plan.Old > request.MaxDeadLetters {
-		return seek.Plan{}, fmt.Errorf("%w: nothing was changed: %s; choose a later time, or confirm with "+
-			"--max-dead-letters %d (in the API, maxDeadLetters)",
-			event.ErrInvalid, describeOld(plan, planned), plan.Old)
-	}
-
-	if err := a.requireStopped(ctx, request.Consumer); err != nil {
-		return seek.Plan{}, err
+	if plan.Rejected != nil && plan.Rejected.Confirmation != request.RepeatRejected {
+		return seek.Plan{}, fmt.Errorf("%w: nothing was changed, because %d rejected commands would be decided again; "+
+			"choose a later time, or read their list without --yes, and confirm it with --repeat-rejected (in the "+
+			"API, repeatRejected)", event.ErrInvalid, plan.Rejected.Count)
 	}
 
 	planned.Execute = true
 	plan, err = consumer.Seek(ctx, planned)
-	a.explain(&plan, planned)
+	a.explain(&plan, planned, consumer.Kind())
 	if plan.Executed {
 		a.Log.Warn("an operator has moved a consumer", "consumer", request.Consumer, "to", request.To,
-			"partitions", len(plan.Moves), "repeats", plan.Repeats, "skips", plan.Skips,
-			"sendMissing", request.SendMissing)
+			"partitions", len(plan.Moves), "repeats", plan.Repeats, "skips", plan.Skips, "repeatRejected",
+			request.RepeatRejected)
 	}
 
 	return plan, err
 }
 
-// knownSince returns seek.Request.KnownSince for a consumer that can send commands.
-func (a *Admin) knownSince(ctx context.Context) (time.Time, error) {
-	if a.Client == nil {
-		return time.Time{}, errNoKafka
-	}
-
-	recoveries, err := topology.ReadRecoveries(ctx, a.Client, a.Prefix)
-	since := a.Now().Add(-a.DeduplicationAge)
-	for _, log := range a.Logs {
-		for _, recovery := range recoveries {
-			if restored := recovery.OutcomesSince(topology.TopicsOf(a.Prefix, log).Outcomes); restored.After(since) {
-				since = restored
-			}
-		}
-	}
-
-	return since, err
-}
-
 // explain adds the notes that all kinds of consumers share.
-func (a *Admin) explain(plan *seek.Plan, request seek.Request) {
+func (a *Admin) explain(plan *seek.Plan, request seek.Request, kind contract.Kind) {
 	if at := request.To.Time; !at.IsZero() { // This reveals a wrong date or time zone.
 		plan.Note("The time is %s, which was %v ago.",
 			at.UTC().Format(time.RFC3339), a.Now().Sub(at).Round(time.Second))
@@ -97,31 +73,17 @@ func (a *Admin) explain(plan *seek.Plan, request seek.Request) {
 		plan.Note("The %d events or records that were dropped stay dropped.", plan.Dropped)
 	}
 
-	sendsCommands := !request.KnownSince.IsZero()
-	if plan.Repeats == 0 || !sendsCommands {
+	if plan.Repeats == 0 || kind == contract.Outbound {
 		return
 	}
 
-	const held = "A repeated command has no second effect. A command that differs or has failed before is held: it " +
-		"becomes a dead letter, which only `dead-letters apply` sends. "
-	if request.SendMissing {
-		plan.Note(held + "Commands that were never sent to their stream take effect now.")
-		plan.Note("Warning: if a release has changed the stream to which a command goes, the command takes effect in " +
-			"the new stream, and its effect in the old stream remains, so both are paid or changed. Without " +
-			"--send-missing, such commands are held.")
-	} else {
-		plan.Note(held + "Commands that were never sent are held, too, unless you add --send-missing.")
+	plan.Note("A command that has appended events has no second effect, even if its content has changed. A command " +
+		"that was rejected, had no events or was never sent is decided now.")
+	plan.Note("Warning: a command is new, and takes effect in addition to the former one, if a release has changed its " +
+		"stream or its key, or for a reactor its type or its number. The same applies to the inputs from before " +
+		"signatures were enabled, and from before an import or a restore with --tenant or --rename-aggregate.")
+	if plan.Rejected != nil {
+		plan.Note("Warning: %d rejected commands are decided again, and may now be accepted. Confirm that with "+
+			"--repeat-rejected %s.", plan.Rejected.Count, plan.Rejected.Confirmation)
 	}
-
-	if plan.Old > 0 && request.Execute {
-		plan.Note("Warning: %s.", describeOld(*plan, request))
-	} else if plan.Old > 0 {
-		plan.Note("Warning: %s. Confirm that with --max-dead-letters %d.", describeOld(*plan, request), plan.Old)
-	}
-}
-
-func describeOld(plan seek.Plan, request seek.Request) string {
-	return fmt.Sprintf("up to %d of the repeated events or records are from before %s, the beginning of the "+
-		"deduplication window or the last restore, so each of them can cause a dead letter for each of its commands",
-		plan.Old, request.KnownSince.UTC().Format(time.RFC3339))
 }

@@ -245,7 +245,6 @@ func (s *Stored) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 	for i, row := range rows {
 		letters[i] = newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
 		letters[i].Version = row.Version
-		letters[i].Hold = row.Hold
 	}
 
 	return letters, err
@@ -264,16 +263,9 @@ func (s *Stored) Drop(ctx context.Context, request DeadLetterRequest) (int, erro
 	case s.kind.IsReadModel():
 		return 0, fmt.Errorf("%w: %[2]s is a read model, whose rows would lack the dropped events; drop them one at a "+
 			"time, or fix the cause and run `cqrsflow dead-letters retry %[2]s`", event.ErrInvalid, s.Name())
-	case request.Hold != 0:
-		return s.admin.Store.DropHeld(ctx, s.Name(), request.Hold)
 	default:
 		return s.admin.Store.DropAll(ctx, s.Name(), request.Waiting)
 	}
-}
-
-// Apply implements Consumer.
-func (s *Stored) Apply(ctx context.Context, request DeadLetterRequest) (int, error) {
-	return s.admin.Store.Apply(ctx, s.selectionOf(request), request.Hold)
 }
 
 func (s *Stored) selectionOf(request DeadLetterRequest) pgstore.Selection {

@@ -45,7 +45,10 @@ type Consumer struct {
 	Name     string
 	Kind     contract.Kind
 	IsPaused func() bool
-	Report   func() consumeradmin.Report
+	// AwaitsConfirmation reports whether a loss has paused the consumer. That counts as a failure, so that an alert
+	// fires.
+	AwaitsConfirmation func() bool
+	Report             func() consumeradmin.Report
 }
 
 // consumerCollector reports the state of all consumers.
@@ -76,6 +79,8 @@ func (c *consumerCollector) Collect(out chan<- prometheus.Metric) {
 		out <- gauge(pausedDesc, numberOf(isPaused), labels...)
 		if !isPaused { // A paused consumer measures nothing, so its last values would be outdated.
 			collectReport(out, consumer.Report(), labels)
+		} else if consumer.AwaitsConfirmation() {
+			out <- gauge(failingDesc, 1, labels...)
 		}
 	}
 }

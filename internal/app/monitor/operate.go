@@ -64,9 +64,9 @@ func (m *Monitor) Pause(ctx context.Context, consumer, reason string) error {
 }
 
 // Resume implements pipelineapi.Pipeline.
-func (m *Monitor) Resume(ctx context.Context, consumer string) error {
+func (m *Monitor) Resume(ctx context.Context, request pipelineapi.ResumeRequest) error {
 	defer m.clearCache()
-	_, err := m.consumers.Resume(ctx, consumeradmin.ConsumerRequest{Consumer: consumer})
+	_, err := m.consumers.Resume(ctx, request)
 	return err
 }
 

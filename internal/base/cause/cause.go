@@ -7,11 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
-
-	"github.com/google/uuid"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -21,20 +17,18 @@ import (
 type Cause struct {
 	Subscriber string
 	Event      *event.Envelope
-	// Replay is the mark of the commands. It is set if an operator has made the subscriber handle the event again.
-	Replay wire.Replay
-	// Applied contains the HeldCommand.Name of the single commands whose holds an operator has released.
-	Applied []string
+	// ReadAgain is true if an operator has made the subscriber read the event again.
+	ReadAgain bool
 	// CanWait is true if the subscriber has RetryFor, so that the event can be retried without stopping the others.
 	CanWait bool
-	// Rejections needs its Store before a command is sent.
-	Rejections Rejections
+	// Cancel ends the context of the handlers.
+	Cancel context.CancelCauseFunc
 
 	mu sync.Mutex
 	// claims contains, by stream, the type and body of the command that uses the derived ID in this call, or usedUp.
 	claims map[event.Address]string
-	// held is the first command that was held.
-	held HeldCommand
+	// refusal is the error of the first command that was not accepted.
+	refusal error
 	// hasCommands is true if the handler has tried to send a command, and hasDecisions if one was no repetition.
 	hasCommands, hasDecisions bool
 }
@@ -65,57 +59,40 @@ func (c *Cause) Link(command *wire.Command) {
 	command.Awaited = c.Event.Awaited
 	command.After = c.Event.RecordedTime
 	command.Reactions = c.Event.Reactions + 1
+	command.ReadAgain = c.ReadAgain
 }
 
-// HeldCommand is a command that the processor has held, or whose rejection the handler must not get. The zero value
-// means that there is none.
-type HeldCommand struct {
-	// Hold is 0 for a rejection, which an operator cannot release.
-	Hold wire.Hold
-	// Name identifies the command and the reason for its hold.
-	Name string
-	// Err is the error that the handler gets.
-	Err error
-}
-
-func heldName(hold wire.Hold, command *wire.Command) string {
-	return hold.String() + " " + command.Address().String() + " " + command.ID
-}
-
-// Mark sets the replay mark of a command, which must have its ID.
-func (c *Cause) Mark(command *wire.Command) {
-	command.Replay = c.Replay
-	for hold := wire.HoldDifferent; hold <= wire.HoldMissing && len(c.Applied) > 0; hold++ {
-		if slices.Contains(c.Applied, heldName(hold, command)) {
-			command.Replay = command.Replay.Release(hold)
-		}
-	}
-}
-
-// Hold records a HeldCommand, with the error that the handler gets.
-func (c *Cause) Hold(command *wire.Command, hold wire.Hold, err error) {
+// Refuse ends the call after a command was not accepted, and returns Refusal. A retry of the event sends that command
+// again, and it may then be accepted. So the handler must do nothing that depends on the rejection, such as a refund.
+func (c *Cause) Refuse(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.held.Err == nil {
-		c.held = HeldCommand{Hold: hold, Name: heldName(hold, command), Err: err}
+	if c.refusal == nil {
+		c.refusal = err
+		c.Cancel(err)
 	}
+
+	return c.refusal
 }
 
-// Held returns the first command that was held. A handler must send no command after a hold, because it might take the
-// hold for a failure, and compensate for a command that has had its effect.
-func (c *Cause) Held() HeldCommand {
+// Refusal returns the argument of the first call of Refuse, or nil.
+func (c *Cause) Refusal() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.held
+	return c.refusal
 }
 
-// namespace is the namespace of the derived IDs (UUIDv5, RFC 9562). It must never change.
-var namespace = uuid.MustParse("3b0e5d7a-91c4-4f26-8a6d-5e2f0c7b19d4")
+// KeyedID returns the ID for a command with an idempotency key. The key distinguishes only the commands of this event.
+func (c *Cause) KeyedID(command *wire.Command, key string) string {
+	stream := command.Address().String()
+	return wire.PermanentID("subscriber", c.Subscriber, c.Event.IdempotencyKey(), stream, command.Type, key)
+}
 
-// Claim returns the ID for a command without an ID of its own. The ID depends on the event and on the command's stream,
-// but not on its type or body. So if a repeated call sends another command, the one that was accepted first remains.
+// Claim returns the ID for a command without an idempotency key. The ID depends on the event and on the command's
+// stream, but not on its type or body. So if a repeated call sends another command, the one that was accepted first
+// remains.
 //
-// For the same reason, a call can send only one such command to each stream, even if that command is rejected: in a
+// For the same reason, a call can send only one such command to each stream: in a
 // repeated call, one command would be mistaken for a repetition of the other. The error for a further command wraps
 // event.ErrInvalid.
 func (c *Cause) Claim(command *wire.Command, body []byte) (id string, err error) {
@@ -134,8 +111,7 @@ func (c *Cause) Claim(command *wire.Command, body []byte) (id string, err error)
 	}
 
 	c.claims[address] = content
-	parts := []string{c.Subscriber, c.Event.IdempotencyKey(), address.String()}
-	return uuid.NewSHA1(namespace, []byte(strings.Join(parts, "\x00"))).String(), nil
+	return wire.PermanentID("subscriber", c.Subscriber, c.Event.IdempotencyKey(), address.String()), nil
 }
 
 // Accepted records that the claimed command for a stream has been accepted. Until then, the call may repeat it.
@@ -145,7 +121,7 @@ func (c *Cause) Accepted(address event.Address) {
 	c.claims[address] = usedUp
 }
 
-// HasClaims reports whether a command of the call has had no ID of its own.
+// HasClaims reports whether a command of the call has had no idempotency key.
 func (c *Cause) HasClaims() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,7 +135,7 @@ func (c *Cause) Sending() {
 	c.hasCommands = true
 }
 
-// Decided records that a command has been accepted or rejected for the first time.
+// Decided records that a command has been accepted for the first time.
 func (c *Cause) Decided() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 // indexSeparator precedes the index in the ID of a reactor's command.
 const indexSeparator = "."
 
-// IndexedID returns the ID of one of the commands that a reactor sends to one stream for one event. firstID is the ID
-// of the first of these commands, whose index is 0.
+// IndexedID returns the ID of one of the commands of one type that a reactor sends to one stream for one event. firstID
+// is the ID of the first of these commands, whose index is 0.
 func IndexedID(firstID string, index int) string {
 	if index == 0 {
 		return firstID
@@ -23,14 +23,4 @@ func SplitID(id string) (firstID string, index int) {
 	firstID, number, _ := strings.Cut(id, indexSeparator)
 	index, _ = strconv.Atoi(number) // 0 without a number
 	return firstID, index
-}
-
-// PrecedingID returns the ID with the next lower index. ok is false for the index 0.
-func PrecedingID(id string) (_ string, ok bool) {
-	firstID, index := SplitID(id)
-	if index <= 0 {
-		return "", false
-	}
-
-	return IndexedID(firstID, index-1), true
 }

@@ -21,9 +21,8 @@ const (
 // attemptState records the attempts for a stream that is due. A stream can stay due because its row is behind, because
 // the command changed nothing, or because the command's events did not end the deadline.
 type attemptState struct {
-	// version and due are those of the stream's row.
+	// version is that of the stream's row.
 	version event.Version
-	due     time.Time
 	// latestDue is the latest time that the deadline has had, and catchUps the number of commands that have raised it.
 	latestDue time.Time
 	catchUps  int
@@ -35,9 +34,6 @@ type attemptState struct {
 	repeats int
 	// next is the earliest time of the next attempt.
 	next time.Time
-	// exhausted is true if the command has appended events and has left the deadline as it was. Another command could
-	// repeat the effect, such as a fee, so none is sent until the deadline changes.
-	exhausted bool
 	// hasFailed is true if the last command has failed because of a bug, which further attempts do not correct.
 	hasFailed bool
 	// reported is true if the stream has been logged as stuck.
@@ -51,14 +47,14 @@ func (a *attemptState) observe(row readstore.DueStream) {
 	}
 
 	if a.appendedUntil == 0 {
-		*a = attemptState{version: row.Version, due: row.Due, latestDue: row.Due}
+		*a = attemptState{version: row.Version, latestDue: row.Due}
 		return
 	}
 
 	// A deadline that is set to about the time of each command would be due forever, unlike one that catches up.
 	isSetToNow := !row.Due.Before(row.Updated) && row.Due.Before(row.Updated.Add(minProgress))
 	if !row.Due.Before(a.latestDue.Add(minProgress)) && !isSetToNow {
-		next := attemptState{version: row.Version, due: row.Due, latestDue: row.Due}
+		next := attemptState{version: row.Version, latestDue: row.Due}
 		if row.Due.Before(row.Updated) {
 			next.catchUps = a.catchUps + 1
 			next.reported = a.reported
@@ -72,32 +68,30 @@ func (a *attemptState) observe(row readstore.DueStream) {
 		a.latestDue = row.Due
 	}
 
-	a.exhausted = row.Due.Equal(a.due) && row.Version >= a.appendedUntil
 	a.version = row.Version
-	a.due = row.Due
 	a.decided = 0
 }
 
 // maySend reports whether the command should be sent at the given time. After a command has appended events, only the
 // row that includes them shows whether the stream is still due.
 func (a *attemptState) maySend(now time.Time) bool {
-	return !a.exhausted && a.version >= a.appendedUntil && !now.Before(a.next)
+	return a.version >= a.appendedUntil && !now.Before(a.next)
 }
 
 // addOutcome records the outcome of a command. The pause doubles with each command that leaves the stream due.
 func (a *attemptState) addOutcome(outcome *wire.Outcome, now time.Time) {
 	if len(outcome.Events) > 0 {
 		a.appendedUntil = outcome.Version
-		a.exhausted = outcome.Version == a.version // a transaction has changed only other streams
 	}
 
 	a.next = now.Add(min(sweepInterval<<min(a.repeats, maxDoublings), maxResendDelay))
-	a.hasFailed = outcome.Code == wire.CodeInternal || outcome.Code == wire.CodeOutsideKey
+	a.hasFailed = outcome.Code == wire.CodeInternal || outcome.Code == wire.CodeOutsideKey ||
+		outcome.Code == wire.CodeDeadlineUnchanged
 	a.decided++
 	a.repeats++
 }
 
 // needsReport reports whether the stream is stuck, and has not been logged yet.
 func (a *attemptState) needsReport() bool {
-	return !a.reported && (a.exhausted || a.hasFailed || a.repeats >= reportAfter || a.catchUps >= reportCatchUpAfter)
+	return !a.reported && (a.hasFailed || a.repeats >= reportAfter || a.catchUps >= reportCatchUpAfter)
 }

@@ -16,12 +16,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -238,7 +238,7 @@ func (s *Scheduler) send(
 		Version:   row.Version,
 	}
 	command := wire.Command{
-		ID:          reactors.CommandID(deadline.Name(), &latest, attempt),
+		ID:          CommandID(deadline.Name(), &latest, attempt),
 		Type:        codec.Name(deadline.Command),
 		CausationID: latest.ID(),
 		Deadline:    deadline.Field.Name,
@@ -252,4 +252,14 @@ func (s *Scheduler) send(
 	}
 
 	return outcome, nil
+}
+
+// idNamespace is the UUID namespace of the commands' IDs (RFC 9562, section 5.5).
+var idNamespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
+
+// CommandID returns the ID of an attempt at a deadline, after the latest event of its stream. The ID need not be
+// permanent, because the processor refuses the command once its events have changed the deadline.
+func CommandID(deadline string, latest *event.Envelope, attempt int) string {
+	name := fmt.Appendf(nil, "%s\x00%s\x00%d", deadline, latest.Address().Origin(latest.Version), attempt)
+	return uuid.NewSHA1(idNamespace, name).String()
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Selection selects dead letters. Fields with the zero value match everything.
@@ -28,11 +27,9 @@ type DeadLetter struct {
 	Source    runner.Source
 	Partition int32
 	runner.DeadLetter
-	// Hold is set if a command of the event is held.
-	Hold wire.Hold
 }
 
-// eventColumns identify an event in the tables dead_letters, dropped and holds.
+// eventColumns identify an event in the tables dead_letters and dropped.
 const eventColumns = `consumer, version, aggregate, source, partition, "offset"`
 
 // whereSelected is the WHERE clause for a Selection.
@@ -51,16 +48,15 @@ func (s Selection) args() []any {
 // a rejected event.
 func (s *Store) DeadLetters(ctx context.Context, selection Selection) ([]DeadLetter, error) {
 	rows, _ := s.pool.Query(ctx,
-		`SELECT consumer, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, dead_lettered_at,
-			coalesce(hold, 0)
-		FROM {meta}.dead_letters LEFT JOIN {meta}.holds USING (`+eventColumns+`)`+whereSelected+
+		`SELECT consumer, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, dead_lettered_at
+		FROM {meta}.dead_letters`+whereSelected+
 			` ORDER BY consumer, version, aggregate, source, partition, stream, "offset"`,
 		selection.args()...)
 	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
 		var letter DeadLetter
 		err := row.Scan(&letter.Consumer, &letter.Version, &letter.Aggregate, &letter.Source, &letter.Partition,
 			&letter.Stream, &letter.Offset,
-			&letter.Reason, &letter.Attempts, &letter.Retry, &letter.DeadLetteredAt, (*uint8)(&letter.Hold))
+			&letter.Reason, &letter.Attempts, &letter.Retry, &letter.DeadLetteredAt)
 		return letter, err
 	})
 	if err != nil {
@@ -146,8 +142,6 @@ func (s *Store) dropInTransaction(ctx context.Context, drop func(pgx.Tx) (int, e
 func (s *Store) dropLetters(ctx context.Context, tx pgx.Tx, query string, args []any) (dropped int, err error) {
 	err = tx.QueryRow(ctx, s.SQL(`WITH gone AS (
 			DELETE FROM {meta}.dead_letters WHERE (`+eventColumns+`) IN (`+query+`) RETURNING *
-		), held AS (
-			DELETE FROM {meta}.holds WHERE (`+eventColumns+`) IN (SELECT `+eventColumns+` FROM gone)
 		), recorded AS (
 			INSERT INTO {meta}.dropped (`+eventColumns+`, stream, reason, attempts)
 			SELECT `+eventColumns+`, stream, reason, attempts FROM gone

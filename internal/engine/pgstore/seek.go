@@ -1,6 +1,8 @@
 package pgstore
 
 import (
+	"context"
+
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -17,21 +19,15 @@ func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
 			`AND "offset" IN (SELECT "offset" FROM (`+lettersWithDue+`) letters WHERE due)`)
 	}
 
-	for _, table := range []string{"dead_letters", "waiting", "holds"} {
-		s.queue(statements, `DELETE FROM {meta}.`+table+` WHERE`+inPartition+`AND ("offset" < $6 OR "offset" >= $7)`,
-			*batch.FirstValid, batch.To.Next)
-	}
+	// A dead letter stays while its event is read again, because only a retry may have the event handled.
+	const outsideRange = `AND ("offset" < $6 OR "offset" >= $7)`
+	s.queue(statements, `DELETE FROM {meta}.dead_letters WHERE`+inPartition+outsideRange,
+		*batch.FirstValid, max(batch.To.Next, batch.To.Seek.From))
+	s.queue(statements, `DELETE FROM {meta}.waiting WHERE`+inPartition+outsideRange, *batch.FirstValid, batch.To.Next)
 
-	// An event stays dropped in a replay. But after a loss, other events can have its offset. Rejections stay, because
-	// their events may have survived, and the commands of a new event have other IDs.
+	// An event stays dropped in a replay. But after a loss, other events can have its offset.
 	if batch.To.TopicID != batch.From.TopicID {
 		s.queue(statements, `DELETE FROM {meta}.dropped WHERE`+inPartition+`AND "offset" >= $6`, batch.To.Next)
-	}
-
-	// In a replay, the processor holds a command that was rejected, so that an operator can apply it.
-	if isSeek {
-		s.queue(statements, `DELETE FROM {meta}.rejections WHERE`+inPartition+`AND "offset" >= $6 AND "offset" < $7`,
-			batch.To.Next, batch.To.Seek.From)
 	}
 
 	s.queue(statements, promoteStreams, nil)
@@ -41,8 +37,8 @@ func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
 // queueSeek queues the statement that stores the fields of a seek that the SQL function "advance" does not store.
 func (s *session) queueSeek(statements *pgx.Batch, seek topology.Seek) {
 	s.queue(statements,
-		`UPDATE {meta}.checkpoints SET replay_first = $6, sends_missing = $7, skips_waiting = $8 WHERE`+inPartition,
-		seek.First, seek.SendsMissing, seek.SkipsWaiting)
+		`UPDATE {meta}.checkpoints SET replay_first = $6, skips_waiting = $7 WHERE`+inPartition,
+		seek.First, seek.SkipsWaiting)
 }
 
 // queueDropped queues the statements that record events as dropped.
@@ -52,4 +48,18 @@ func (s *session) queueDropped(statements *pgx.Batch, letters []runner.DeadLette
 			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 1, true) ON CONFLICT DO NOTHING`,
 			letter.Offset, string(letter.Stream), letter.Reason)
 	}
+}
+
+// IsDropped reports whether an operator has dropped the event at an offset.
+func (q Queue) IsDropped(ctx context.Context, offset int64) (isDropped bool, err error) {
+	const read = `SELECT EXISTS (SELECT FROM {meta}.dropped WHERE` + inPartition + `AND "offset" = $6)`
+	err = q.session.sink.store.pool.QueryRow(ctx, read, append(q.session.key(), offset)...).Scan(&isDropped)
+	return isDropped, q.session.sink.wrapError(ctx, "look for a dropped event", err)
+}
+
+// RemoveDrop records that the dropped event at an offset has been handled after all.
+func (q Queue) RemoveDrop(ctx context.Context, offset int64) error {
+	return q.change(ctx, "remove the drop of an event", func(statements *pgx.Batch) {
+		q.session.queue(statements, `DELETE FROM {meta}.dropped WHERE`+inPartition+`AND "offset" = $6`, offset)
+	})
 }

@@ -58,12 +58,12 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 	var seek []int64
 	var last topology.Seek
 	err := s.store.pool.QueryRow(ctx, `SELECT v.state, c.topic_id, c.next_offset, c.command_offset, c.seek,
-			coalesce(c.replay_first, 0), coalesce(c.sends_missing, false), coalesce(c.skips_waiting, false),
+			coalesce(c.replay_first, 0), coalesce(c.skips_waiting, false),
 			coalesce(c.leader_epoch + 1, 0)
 		FROM {meta}.versions v LEFT JOIN {meta}.checkpoints c ON c.consumer = v.consumer AND c.version = v.version
 			AND c.aggregate = $3 AND c.source = $4 AND c.partition = $5
 		WHERE v.consumer = $1 AND v.version = $2`, session.key()...).
-		Scan(&state, &topic, &next, &command, &seek, &last.First, &last.SendsMissing, &last.SkipsWaiting, &epochs)
+		Scan(&state, &topic, &next, &command, &seek, &last.First, &last.SkipsWaiting, &epochs)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil, fmt.Errorf("%w: there is no version %d of %s", event.ErrUnavailable, s.version, s.model.Name())
@@ -108,8 +108,6 @@ type session struct {
 	checkpoint runner.Checkpoint
 	// found reports whether the database contains a checkpoint for the partition.
 	found bool
-	// rejectionsEnd is used only by subscribers.
-	rejectionsEnd rejectionsEnd
 }
 
 // key returns the primary key of the partition's checkpoint.

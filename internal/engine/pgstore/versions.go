@@ -218,7 +218,7 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 
 // progressTables are the tables whose rows refer to offsets in a log.
 var progressTables = []string{
-	"checkpoints", "dead_letters", "waiting", "key_failures", "dropped", "holds", "rejections",
+	"checkpoints", "dead_letters", "waiting", "key_failures", "dropped",
 }
 
 // deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.

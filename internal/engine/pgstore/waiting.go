@@ -106,17 +106,14 @@ type Queue struct {
 	// seek is the number of the last seek when the queue was opened. After another seek, changes fail with
 	// wire.ErrFenced.
 	seek int64
-	// rejectionsEnd is shared by all queues of the opened session.
-	rejectionsEnd *rejectionsEnd
 }
 
 // QueueOf returns the queue of a session that a Sink has opened.
 func QueueOf(opened runner.Session) Queue {
 	own := opened.(*session)
 	return Queue{
-		session:       &session{sink: own.sink, partition: own.partition},
-		seek:          own.checkpoint.Seek.Number,
-		rejectionsEnd: &own.rejectionsEnd,
+		session: &session{sink: own.sink, partition: own.partition},
+		seek:    own.checkpoint.Seek.Number,
 	}
 }
 

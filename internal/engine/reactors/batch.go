@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -77,6 +78,9 @@ func (t *transactor) processBatch(ctx context.Context, fetches kgo.Fetches) erro
 	}
 
 	polled, err := t.readWanted(ctx, fetches)
+	if err == nil && slices.ContainsFunc(polled, polledEvent.isReadAgain) {
+		err = t.deadCommands.update(ctx, t.reactor)
+	}
 	if err != nil {
 		return t.end(ctx, tx, err)
 	}
@@ -100,6 +104,8 @@ type polledEvent struct {
 	assigned *assignment
 	recorded *sourceEvent
 }
+
+func (p polledEvent) isReadAgain() bool { return p.assigned.deadLetters.isReadAgain(p.recorded.Offset) }
 
 // readWanted returns the polled events that the reactor wants, with their personal fields decrypted. An error aborts
 // the transaction, so that the events are polled again.
@@ -137,7 +143,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 	existing, exists := assigned.deadLetters.at(recorded.Offset)
 	switch {
 	case exists && existing.Stream == recorded.Key() && existing.version == recorded.Version:
-		return nil // an earlier transaction has dead-lettered the event, although it seemed to be aborted
+		return nil // It is read again, or a transaction that seemed to be aborted has dead-lettered it.
 	case exists:
 		// The dead letter refers to another event, which had this offset before the log lost records. Remove it from
 		// the topic, unless this event is dead-lettered below and so replaces it.
@@ -149,8 +155,8 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 		}()
 	}
 
-	replay := assigned.deadLetters.replayFrom(recorded.Offset).Replay(recorded.Offset)
-	if replay != 0 && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset)) {
+	isReadAgain := assigned.deadLetters.isReadAgain(recorded.Offset)
+	if isReadAgain && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset)) {
 		// An erasure does not stay dropped, because only its handling can complete its receipt.
 		if recorded.Type != personal.ForgottenType {
 			return nil
@@ -164,22 +170,22 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 		firstOffset, blocked = assigned.deadLetters.firstOffset(recorded.Key())
 	}
 
-	if blocked {
+	if blocked && firstOffset < recorded.Offset {
 		waiting := blockedPointer(recorded.Key(), recorded.Offset, recorded.Version, firstOffset)
-		waiting.replay = replay
+		waiting.isReadAgain = isReadAgain
 		changes.put = append(changes.put, waiting)
 		tx.deadLettered++
 		return nil
 	}
 
-	records, err := t.recordsFor(assigned, recorded, selection{replay: replay})
+	records, err := t.recordsFor(assigned, recorded, selection{isReadAgain: isReadAgain})
 	if mustWait(err) {
 		return fmt.Errorf("event %s of %s waits: %w", recorded.ID(), assigned.aggregate, err)
 	}
 	if err != nil {
 		changes.newlyBlocked[recorded.Key()] = recorded.Offset
 		failed := failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1)
-		failed.replay = replay
+		failed.isReadAgain = isReadAgain
 		changes.put = append(changes.put, failed)
 		tx.deadLettered++
 		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is dead-lettered",
@@ -234,6 +240,7 @@ func (t *transactor) recordsFor(assigned *assignment, e *sourceEvent, wanted sel
 		return nil, err
 	}
 
+	wanted.dead = t.deadCommands.names
 	wanted.dropped = assigned.deadLetters.dropped
 	records, err := t.target.records(&t.enc, e, wanted)
 	return records, t.reactor.cfg.Aggregates[assigned.aggregate].Redact(err)

@@ -84,11 +84,11 @@ func (c *commandTarget) records(enc *record.Encoder, e *sourceEvent, wanted sele
 	out := make([]*kgo.Record, 0, len(caused))
 	for i := range caused {
 		command := &caused[i]
-		if wanted.replay != 0 && wanted.dropped.contains(droppedCommand(command.ID, command.Address())) {
+		if wanted.isReadAgain && wanted.leavesOut(droppedCommand(command.ID, command.Address())) {
 			continue
 		}
 
-		command.Replay = wanted.replay
+		command.ReadAgain = wanted.isReadAgain
 		if err := c.reactor.sign(command); err != nil {
 			return nil, err
 		}
@@ -124,6 +124,13 @@ func (o *outgoing) record(enc *record.Encoder, prefix string, partitions map[str
 		topology.PartitionOf(o.RecordKey(), partitions[o.body.To.Log()]), o.body.ContentType, o.body.Data)
 }
 
+// commandGroup contains the commands of an event that are numbered together. So an ID stays the same if a release adds
+// or removes a command of another type, or to another stream.
+type commandGroup struct {
+	to          event.Address
+	commandType string
+}
+
 // deriveCommands returns the commands that an event causes, without their signatures.
 func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 	caused, err := decodeAndCall(&r.cfg, defaultTimeout, recorded.Recorded, r.cfg.React)
@@ -143,10 +150,7 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 	}
 
 	out := make([]outgoing, 0, len(caused))
-	// An ID needs to be unique only in its stream. So it does not depend on the commands to other streams, and stays
-	// the same if a new release adds or removes such a command.
-	firstID := CommandID(r.cfg.Name, &recorded.Envelope, 0)
-	earlier := map[event.Address]int{}
+	earlier := map[commandGroup]int{}
 	for _, command := range caused {
 		switch {
 		case !slices.Contains(r.cfg.Targets, command.To.Log()):
@@ -161,8 +165,9 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 			return nil, fmt.Errorf("it caused a %s: %w", command.Type, err)
 		}
 
+		group := commandGroup{command.To, command.Type}
 		envelope := wire.Command{
-			ID:            cause.IndexedID(firstID, earlier[command.To]),
+			ID:            cause.IndexedID(CommandID(r.cfg.Name, &recorded.Envelope, command.Type), earlier[group]),
 			Type:          command.Type,
 			Time:          recorded.Time,
 			After:         recorded.RecordedTime,
@@ -185,7 +190,7 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 			},
 		}
 		envelope.SendTo(command.To, command.Keyed)
-		earlier[command.To]++
+		earlier[group]++
 		out = append(out, outgoing{envelope, command})
 	}
 

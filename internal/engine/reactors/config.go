@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
@@ -209,27 +208,11 @@ func (c Config) validate() error {
 	return nil
 }
 
-// namespace is the UUID namespace of command IDs (RFC 9562, section 5.5).
-var namespace = uuid.MustParse("6f1c1c1e-6a57-5d0b-9b1e-2f7a0a3f4c55")
-
-// CommandID returns the ID of a command that an event causes. The ID is the same every time the event is processed. n
-// counts the attempts of a deadline. For a reactor, it is 0, and the result is the ID of the first command to each
-// stream (see cause.IndexedID).
-//
-// The ID is a UUIDv5 of these values, separated by zero bytes: the reactor's name, the event's source, the event's ID,
-// and n, which is omitted if it is 0.
-func CommandID(reactor string, e *event.Envelope, n int) string {
-	source := e.Aggregate
-	if e.Tenant != "" {
-		source = "tenants/" + e.Tenant + "/" + source
-	}
-
-	text := reactor + "\x00/cqrsflow/" + source + "\x00" + e.ID()
-	if n > 0 {
-		text += "\x00" + strconv.Itoa(n)
-	}
-
-	return uuid.NewSHA1(namespace, []byte(text)).String()
+// CommandID returns the permanent ID of the first command of a type that a reactor sends to a stream for an event (see
+// cause.IndexedID). It is the same for all streams, because the processor adds the stream to its key. So it can be
+// computed from the event alone.
+func CommandID(reactor string, e *event.Envelope, commandType string) string {
+	return wire.PermanentID("reactor", reactor, e.IdempotencyKey(), commandType)
 }
 
 // ReactionOf returns the Reaction for the spec. targets maps the types of its commands to their aggregate types.

@@ -36,7 +36,7 @@
 // aggregate type. The reactor derives the command from its event again, with the same ID and a new signature
 // (resend.go). It may do that twice, which does no harm: the processor returns the first outcome for a repeated ID.
 // The reactor refuses if the current code has another command in that place (others.go). Later commands do not wait for
-// a dead-lettered command. Only an operator can send a command again that the processor has held, or whose signature it
+// a dead-lettered command. Only an operator can send a command again whose signature the processor
 // could not verify.
 //
 // # Where a reactor starts
@@ -44,5 +44,5 @@
 // Reading old events again must not cause commands or public records by accident. So a reactor records that it has
 // run, and never uses Config.BeginAt a second time (state.go). If it loses its offsets, it waits until an operator sets
 // new ones (seek.go), without stopping the process. A seek records the events that are read again. Their commands are
-// marked as a replay (wire.Replay), and what an operator has dropped is left out (dropped.go).
+// marked (wire.Command.ReadAgain), and dead and dropped events and commands are left out (dropped.go).
 package reactors

@@ -115,7 +115,7 @@ func (t *transactor) retryEvents(
 			blocked.Attempts = ptr.Attempts
 			blocked.DeadLetteredAt = ptr.DeadLetteredAt
 			blocked.commands = ptr.commands
-			blocked.replay = ptr.replay
+			blocked.isReadAgain = ptr.isReadAgain
 			changes.put = append(changes.put, blocked)
 			continue
 		}
@@ -133,7 +133,7 @@ func (t *transactor) retryEvents(
 			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
 			failed.DeadLetteredAt = ptr.DeadLetteredAt
 			failed.commands = ptr.commands
-			failed.replay = ptr.replay
+			failed.isReadAgain = ptr.isReadAgain
 			changes.put = append(changes.put, failed)
 			t.reactor.cfg.Logger.Error("reacting to a dead letter failed again",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
@@ -173,7 +173,7 @@ func (t *transactor) reactAgain(assigned *assignment, ptr *pointer, recorded *so
 		return nil, runner.ErrNoHandler
 	}
 
-	return t.recordsFor(assigned, recorded, selection{only: ptr.commands, replay: ptr.replay})
+	return t.recordsFor(assigned, recorded, selection{only: ptr.commands, isReadAgain: ptr.isReadAgain})
 }
 
 // continueRetry removes the operator's mark from a stream that was retried up to lastOffset. If the stream has more

@@ -80,14 +80,15 @@ func droppedEventRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
 // droppedSet contains the drops in a partition, by the names of what was dropped.
 type droppedSet map[string]droppedValue
 
-// apply adds or removes a drop. It ignores a value that cannot be read, because the processor still holds the commands.
+// apply adds or removes a drop. A value that cannot be read still counts as a drop.
 func (s droppedSet) apply(name string, value []byte) {
-	var decoded droppedValue
-	if parse(value, &decoded, &decoded.Format) != nil {
+	if value == nil {
 		delete(s, name)
 		return
 	}
 
+	var decoded droppedValue
+	_ = parse(value, &decoded, &decoded.Format)
 	s[name] = decoded
 }
 

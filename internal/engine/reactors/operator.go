@@ -16,7 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -34,7 +33,6 @@ type DeadLetter struct {
 	// The remaining fields are those of a command (see record.DeadLetter). Cause is the position of its event.
 	CommandID, Command string
 	Cause              event.Position
-	Hold               wire.Hold
 	Unverified         bool
 }
 
@@ -79,7 +77,6 @@ func (r *Reactor) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
 			CommandID:  c.CommandID,
 			Command:    c.Command,
 			Cause:      c.Cause.Event,
-			Hold:       c.Hold,
 			Unverified: c.Unverified,
 		})
 	}
@@ -124,23 +121,29 @@ func (r *Reactor) Retry(ctx context.Context, aggregate string, stream event.Stre
 
 	count += len(commands)
 	if count == 0 && hasUnverified {
-		return 0, fmt.Errorf("%w: nothing was changed, because these commands may be forged; retry or drop them with "+
-			"`all --unverified`", event.ErrInvalid)
+		return 0, fmt.Errorf("%w: nothing was changed, because these commands may be forged; check each, and retry "+
+			"it with its stream and --unverified, or drop them with `all --unverified`", event.ErrInvalid)
 	}
 
 	return count, r.resend(ctx, commands)
 }
 
-// RetryUnverified resends the unverified commands that have not been dropped, and returns their number. The reactor
-// signs them, so they count as genuine from then on. It fails during a pause.
-func (r *Reactor) RetryUnverified(ctx context.Context) (int, error) {
-	const anyAggregate, anyStream = "", ""
-	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
+// RetryUnverified resends the first unverified command to a stream, unless it has been dropped, and returns 1 or 0. The
+// reactor signs it, so it counts as genuine from then on. A forger can name a command that was rejected or skipped, so
+// an operator must check each one. It fails during a pause.
+func (r *Reactor) RetryUnverified(ctx context.Context, aggregate string, stream event.StreamKey) (int, error) {
+	if stream == "" {
+		return 0, fmt.Errorf("%w: unverified commands are retried only one at a time; name the stream",
+			event.ErrInvalid)
+	}
+
+	commands, err := r.commandsTo(ctx, aggregate, stream)
 	if err != nil {
 		return 0, err
 	}
 
 	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return !c.Unverified })
+	commands = commands[:min(len(commands), 1)]
 	if err := r.checkMaySend(ctx, commands); err != nil {
 		return 0, err
 	}
@@ -270,56 +273,6 @@ func (r *Reactor) dropCommands(ctx context.Context, commands []record.DeadLetter
 	}
 
 	return r.write(ctx, tombstones)
-}
-
-// heldCommands returns the commands with a hold. If a stream is given, it returns only the first such command to that
-// stream.
-func (r *Reactor) heldCommands(
-	ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold,
-) ([]record.DeadLetter, error) {
-	commands, err := r.commandsTo(ctx, aggregate, stream)
-	commands = slices.DeleteFunc(commands, func(c record.DeadLetter) bool { return c.Hold != hold })
-	if stream != "" && len(commands) > 0 {
-		commands = commands[:1]
-	}
-
-	return commands, err
-}
-
-// DropHeld drops the commands that Apply would send, and returns their number.
-func (r *Reactor) DropHeld(
-	ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold,
-) (int, error) {
-	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
-	if err != nil {
-		return 0, err
-	}
-
-	return len(commands), r.dropCommands(ctx, commands)
-}
-
-// Apply releases a hold of the commands that have it, and sends them again. If a stream is given, that concerns only
-// the first such command to the stream. It returns the number of commands, and fails during a pause.
-func (r *Reactor) Apply(ctx context.Context, aggregate string, stream event.StreamKey, hold wire.Hold) (int, error) {
-	commands, err := r.heldCommands(ctx, aggregate, stream, hold)
-	if err != nil {
-		return 0, err
-	}
-
-	if err := r.checkMaySend(ctx, commands); err != nil {
-		return 0, err
-	}
-
-	commands, err = r.withoutDropped(ctx, commands)
-	if err != nil {
-		return 0, err
-	}
-
-	for i := range commands {
-		commands[i].Replay = commands[i].Replay.Release(hold)
-	}
-
-	return len(commands), r.resend(ctx, commands)
 }
 
 // maxTransactionWait is long enough for the brokers to abort the transaction of a process that has died.

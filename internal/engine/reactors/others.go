@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -37,14 +36,9 @@ func (r *Reactor) setOthers(commands []outgoing, e *sourceEvent) error {
 		return nil
 	}
 
-	type groupKey struct {
-		to          event.Address
-		commandType string
-	}
-
-	groups := map[groupKey][]*outgoing{}
+	groups := map[commandGroup][]*outgoing{}
 	for i := range commands {
-		key := groupKey{commands[i].body.To, commands[i].Type}
+		key := commandGroup{commands[i].body.To, commands[i].Type}
 		groups[key] = append(groups[key], &commands[i])
 	}
 

@@ -123,7 +123,7 @@ type pendingWork struct {
 }
 
 func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
-	w.events[at] = &contract.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.replay != 0}
+	w.events[at] = &contract.PendingEvent{Event: at, Commands: ptr.commands, IsReplay: ptr.isReadAgain}
 }
 
 // addCommand adds a dead-lettered or undecided command.
@@ -146,7 +146,7 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 		known.Commands = append(known.Commands, command)
 	}
 
-	known.IsReplay = known.IsReplay || c.Replay != 0
+	known.IsReplay = known.IsReplay || c.ReadAgain
 }
 
 // unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
@@ -225,7 +225,7 @@ func (r *Reactor) readUndecided(
 			Command:        c.Type,
 			Offset:         rec.Offset,
 			DeadLetteredAt: rec.Timestamp,
-			Replay:         c.Replay,
+			ReadAgain:      c.ReadAgain,
 			Automatic:      rec.Attrs.IsTransactional(),
 			Unverified:     !rec.Attrs.IsTransactional(),
 		})
@@ -283,8 +283,7 @@ func deadCommandOf(c record.DeadLetter) contract.DeadCommand {
 		PendingCommand: command,
 		Tenant:         to.Tenant,
 		Aggregate:      to.Aggregate,
-		Replay:         c.Replay,
-		Hold:           c.Hold,
+		ReadAgain:      c.ReadAgain,
 		Unverified:     c.Unverified,
 	}
 }

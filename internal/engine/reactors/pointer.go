@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // pointer is a dead letter of a reactor. It does not contain the event, but points to it: it contains the event's
@@ -26,8 +25,8 @@ type pointer struct {
 	// commands contains the commands that remain to be sent. It is set after a backup was restored in
 	// which the event's other commands had been decided. nil means all commands.
 	commands []contract.PendingCommand
-	// replay is the mark for the event's commands.
-	replay wire.Replay
+	// isReadAgain is true if the event has failed after a seek.
+	isReadAgain bool
 }
 
 // mark is an operator's request to retry the dead letters of a stream. It has no effect if the stream's first dead
@@ -54,7 +53,7 @@ type pointerValue struct {
 	Retry          bool                      `json:"retry,omitempty"`
 	DeadLetteredAt time.Time                 `json:"deadLetteredAt"`
 	Commands       []contract.PendingCommand `json:"commands,omitempty"`
-	Replay         wire.Replay               `json:"replay,omitempty"`
+	ReadAgain      bool                      `json:"readAgain,omitempty"`
 }
 
 // markValue is the JSON value of a mark's record.
@@ -109,7 +108,7 @@ func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 		Retry:          ptr.Retry,
 		DeadLetteredAt: ptr.DeadLetteredAt.UTC(),
 		Commands:       ptr.commands,
-		Replay:         ptr.replay,
+		ReadAgain:      ptr.isReadAgain,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("encode the pointer to offset %d: %w", ptr.Offset, err)
@@ -140,9 +139,9 @@ func parsePointer(eventOffset int64, value []byte) (pointer, error) {
 	}
 
 	return pointer{
-		version:  decoded.Version,
-		commands: decoded.Commands,
-		replay:   decoded.Replay,
+		version:     decoded.Version,
+		commands:    decoded.Commands,
+		isReadAgain: decoded.ReadAgain,
 		DeadLetter: runner.DeadLetter{
 			Stream: decoded.Stream, Offset: eventOffset, Reason: decoded.Reason, Attempts: decoded.Attempts,
 			Retry: decoded.Retry, DeadLetteredAt: decoded.DeadLetteredAt,

@@ -122,6 +122,33 @@ func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []re
 	return out
 }
 
+// deadCommandNames contains the verified commands that have been dead letters during a session. A name stays after a
+// retry or a drop, because the command is settled then. The zero value is empty.
+type deadCommandNames struct {
+	letters *deadLetteredCommands
+	names   map[string]bool
+}
+
+func (d *deadCommandNames) update(ctx context.Context, r *Reactor) error {
+	if d.letters == nil {
+		d.letters = r.newDeadLetteredCommands()
+		d.names = map[string]bool{}
+	}
+
+	if err := d.letters.read(ctx, (*kadm.Client).ListCommittedOffsets); err != nil {
+		return err
+	}
+
+	for _, letter := range d.letters.commands {
+		if !letter.Unverified {
+			d.names[droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))] = true
+		}
+	}
+
+	clear(d.letters.commands)
+	return nil
+}
+
 // commandsTo returns the dead-lettered commands that are addressed to a stream. If aggregate and stream are empty, it
 // returns all dead-lettered commands.
 func (r *Reactor) commandsTo(
@@ -344,7 +371,7 @@ func (r *Reactor) deriveAgain(
 	}
 
 	caused[i].Cause.Failures = letter.Cause.Failures
-	caused[i].Replay = letter.Replay
+	caused[i].ReadAgain = letter.ReadAgain
 	return &caused[i], r.sign(&caused[i])
 }
 

@@ -92,12 +92,10 @@ type restoredEvent struct {
 
 // pendingRecord returns a dead letter that is marked to be retried. It makes the reactor react to the event, although
 // the reactor's offset is beyond it. commands are those of its contract.PendingEvent.
-//
-// The commands of a replay keep their mark, but no hold stays released: a pending command may have been decided, and
-// the restored log may not show that any more.
 func (e restoredEvent) pendingRecord(commands []contract.PendingCommand, isReplay bool) *kgo.Record {
 	ptr := pointer{
-		version: e.Restored.Version,
+		isReadAgain: isReplay,
+		version:     e.Restored.Version,
 		DeadLetter: runner.DeadLetter{
 			Stream:         e.Restored.Key(),
 			Offset:         e.Restored.Offset,
@@ -106,12 +104,9 @@ func (e restoredEvent) pendingRecord(commands []contract.PendingCommand, isRepla
 			DeadLetteredAt: time.Now(),
 		},
 	}
-	if isReplay {
-		ptr.replay = wire.Replayed
-	}
 
 	for _, command := range commands {
-		command.ID = e.commandID(command.ID)
+		command.ID = e.commandID(command)
 		command.Others = e.others(command.Others)
 		ptr.commands = append(ptr.commands, command)
 	}
@@ -132,13 +127,13 @@ func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.
 		Cause: wire.Cause{
 			Reactor: e.reactor, Event: source, Failures: 1, Count: command.Count, Others: e.others(command.Others),
 		},
-		CommandID:      e.commandID(command.ID),
+		CommandID:      e.commandID(command.PendingCommand),
 		Aggregate:      to.Log(),
 		Partition:      partition,
 		Stream:         to.Key(),
 		Command:        command.Type,
 		Reason:         "it was dead-lettered at the time of the backup",
-		Hold:           command.Hold,
+		ReadAgain:      command.ReadAgain || command.Unverified,
 		Unverified:     command.Unverified,
 		DeadLetteredAt: time.Now(),
 	}
@@ -148,12 +143,6 @@ func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.
 		return droppedCommandRecord(e.prefix, letter)
 	case command.Unverified:
 		letter.Reason = "no valid signature of a reactor at the time of the backup, so it may be forged"
-	case command.Hold != 0:
-		letter.Reason = "held: " + command.Hold.String() + ": " + letter.Reason
-	}
-
-	if command.Replay != 0 || command.Unverified {
-		letter.Replay = wire.Replayed
 	}
 
 	return letter.Record(topology.TopicsOf(e.prefix, to.Log()).DeadLetters)
@@ -161,13 +150,13 @@ func (e restoredEvent) deadCommandRecord(command contract.DeadCommand, to event.
 
 // commandID returns the ID that a command has after the restore. It differs from the former ID if the event has a new
 // tenant, aggregate type or version.
-func (e restoredEvent) commandID(former string) string {
-	firstID, index := cause.SplitID(former)
-	if firstID != CommandID(e.reactor, e.Original, 0) {
-		return former
+func (e restoredEvent) commandID(former contract.PendingCommand) string {
+	firstID, index := cause.SplitID(former.ID)
+	if firstID != CommandID(e.reactor, e.Original, former.Type) {
+		return former.ID
 	}
 
-	return cause.IndexedID(CommandID(e.reactor, e.Restored, 0), index)
+	return cause.IndexedID(CommandID(e.reactor, e.Restored, former.Type), index)
 }
 
 // others returns the value that wire.Cause.Others has after the restore.

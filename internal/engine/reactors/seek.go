@@ -53,6 +53,10 @@ func (d *deadLetterIndex) replayFrom(offset int64) topology.Seek {
 	return last
 }
 
+func (d *deadLetterIndex) isReadAgain(offset int64) bool {
+	return d.replayFrom(offset).IsReadAgain(offset)
+}
+
 // seeker is a partition during a seek.
 type seeker struct {
 	position seek.Position
@@ -63,6 +67,14 @@ type seeker struct {
 	index               *deadLetterIndex
 	// lostDrops are the names of the drops whose events the log has lost.
 	lostDrops []string
+	// lostAt is the time of the last loss of events, or zero. firstNew is the first offset after that loss.
+	lostAt   time.Time
+	firstNew int64
+}
+
+// isLost reports whether the log has lost the event of a dead letter.
+func (s seeker) isLost(ptr pointer) bool {
+	return ptr.DeadLetteredAt.Before(s.lostAt) && ptr.Offset >= s.firstNew
 }
 
 // Seek moves the offsets of the reactor's group, or only plans that. No process may run the reactor. A former owner
@@ -99,18 +111,14 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 		s := seekers[slices.IndexFunc(positions, move.IsOf)]
 		droppedCommands += s.index.dropped.countCommandsFrom(move.To)
 		offsets.AddOffset(move.Topic, move.Partition, move.To, unknownEpoch)
-		seeks = append(seeks, s.seekRecord(request, move.To))
+		seeks = append(seeks, s.seekRecord(move.To))
 		for _, name := range s.lostDrops {
 			seeks = append(seeks, s.deadLetterPartition.record(droppedKey(r.cfg.Name, name), nil))
 		}
 
 		for _, ptr := range s.index.list() {
-			isRepeated := ptr.Offset >= move.To
-			if isRepeated {
-				plan.DeadLetters++
-			}
-
-			if isRepeated || (ptr.Retry && s.position.SkipsWaiting(request)) {
+			isRemovedRetry := ptr.Retry && (ptr.Offset >= move.To || s.position.SkipsWaiting(request))
+			if isRemovedRetry || s.isLost(ptr) {
 				tombstones = append(tombstones, s.deadLetterPartition.record(pointerKey(r.cfg.Name, ptr.Offset), nil))
 			}
 		}
@@ -165,14 +173,13 @@ func (r *Reactor) checkErasures(ctx context.Context, request seek.Request, all [
 }
 
 // seekRecord returns the record of a seek to an offset.
-func (s seeker) seekRecord(request seek.Request, to int64) *kgo.Record {
+func (s seeker) seekRecord(to int64) *kgo.Record {
 	unread := s.position.Latest
 	if s.isNew {
 		unread = 0
 	}
 
 	next := s.index.seek.Next(to, unread, s.position.End, nil) // dead letters have their own marks
-	next.SendsMissing = request.SendMissing
 
 	value, _ := json.Marshal(seekValue{Format: format, Seek: next}) // numbers and booleans cannot fail
 	return s.deadLetterPartition.record([]byte(s.index.reactor+seekSuffix), value)
@@ -218,8 +225,8 @@ func (r *Reactor) openForSeek(ctx context.Context) ([]seeker, error) {
 	return seekers, r.addDrops(ctx, seekers)
 }
 
-// addDrops completes the seekers with the drops. A loss of events is always followed by a seek, which removes the drops
-// of the lost events.
+// addDrops completes the seekers with the drops and the dead letters. A loss of events is always followed by a seek,
+// which removes those of the lost events.
 func (r *Reactor) addDrops(ctx context.Context, seekers []seeker) error {
 	recoveries, err := topology.ReadRecoveries(ctx, r.cfg.Admin, r.cfg.Prefix)
 	if err != nil {
@@ -235,10 +242,17 @@ func (r *Reactor) addDrops(ctx context.Context, seekers []seeker) error {
 				return err
 			}
 
-			s.lostDrops = s.index.dropped.removeLost(time.UnixMilli(lostAt), firstNew[topic])
+			s.lostAt = time.UnixMilli(lostAt)
+			s.firstNew = firstNew[topic]
+			s.lostDrops = s.index.dropped.removeLost(s.lostAt, s.firstNew)
 		}
 
 		s.position.Dropped = s.index.dropped.eventOffsets()
+		for _, ptr := range s.index.list() {
+			if !ptr.Retry && !ptr.Dropped && !s.isLost(ptr) {
+				s.position.Dead = append(s.position.Dead, ptr.Offset)
+			}
+		}
 	}
 
 	return nil

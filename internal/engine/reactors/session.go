@@ -203,6 +203,8 @@ type transactor struct {
 	enc record.Encoder
 	// names caches strings that occur in many records, to save allocations.
 	names record.Names
+	// deadCommands is updated only while events are read again.
+	deadCommands deadCommandNames
 	// member is the session's identity in the group. It is only used by the client's callbacks.
 	member struct {
 		id         string

@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // A target turns events into records for its topics. It describes these topics as they were at the start of a session,
@@ -44,11 +43,15 @@ type sourceEvent struct {
 type selection struct {
 	// only contains the commands to send. nil means all commands.
 	only []contract.PendingCommand
-	// replay is the mark of the commands.
-	replay wire.Replay
-	// dropped contains the commands that an operator has dropped.
-	dropped droppedSet
+	// isReadAgain is true if an operator has made the reactor read the event again. The dead and the dropped commands
+	// are then left out.
+	isReadAgain bool
+	dead        map[string]bool
+	dropped     droppedSet
 }
+
+// leavesOut reports whether the command with a name (see droppedCommand) is dead or dropped.
+func (s selection) leavesOut(name string) bool { return s.dead[name] || s.dropped.contains(name) }
 
 // errTargetChanged ends a session without counting as a failure. The next session begins at once.
 var errTargetChanged = errors.New("the target has changed")

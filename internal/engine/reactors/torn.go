@@ -138,17 +138,17 @@ func (r *Reactor) awaitRepair(ctx context.Context) error {
 	}
 }
 
-// checkRepairedBeforeSeek returns an error if a seek would discard the receipt of a torn transaction by accident. A
-// seek that can send the records again only gets a note, because it is the remedy if a repair is not possible.
+// checkRepairedBeforeSeek returns an error if a seek would discard the receipt of a torn transaction by accident. With
+// --all, a seek only gets a note, because it is the remedy if a repair is not possible.
 func (r *Reactor) checkRepairedBeforeSeek(ctx context.Context, request seek.Request, plan *seek.Plan) error {
 	spans, err := r.findUnrepaired(ctx)
 	if err != nil || len(spans) == 0 {
 		return err
 	}
 
-	if !request.SendMissing && r.cfg.Outbound == nil {
+	if !request.All && r.cfg.Outbound == nil {
 		return fmt.Errorf("%w: %s has not repaired the records %v of a torn transaction yet; resume it first, or seek "+
-			"to a time before them with --send-missing", event.ErrInvalid, r, spans)
+			"to a time before them with --all", event.ErrInvalid, r, spans)
 	}
 
 	plan.Note("Kafka has aborted the records %v of a torn transaction. They are lost unless this seek repeats their "+

@@ -151,14 +151,17 @@ func (b *Batch) correctTime(e *event.Recorded, rec *kgo.Record) {
 // batch, and an error only with verdictHalt.
 func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (verdict, error) {
 	stream := recorded.Key()
+	if _, isDead := w.deadLetters.find(stream, recorded.Offset); isDead { // It is read again after a seek.
+		return verdictDeadLetter, nil
+	}
+
 	if firstOffset, blocked := w.newlyBlocked[stream]; blocked {
 		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
 		return verdictDeadLetter, nil
 	}
 
-	if w.deadLetters.isBlocked(stream) {
-		firstOffset := w.deadLetters.lettersOf(stream)[0].Offset
-		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
+	if letters := w.deadLetters.lettersOf(stream); len(letters) > 0 && letters[0].Offset < recorded.Offset {
+		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, letters[0].Offset))
 		return verdictDeadLetter, nil
 	}
 

@@ -113,11 +113,6 @@ func (d *deadLetterIndex) containsAll(other *deadLetterIndex) bool {
 	return true
 }
 
-// isBlocked reports whether the stream has dead letters, behind which its new events must wait.
-func (d *deadLetterIndex) isBlocked(stream event.StreamKey) bool {
-	return d.blockedStreams > 0 && len(d.lettersOf(stream)) > 0
-}
-
 // droppedOffsets returns the offsets of a stream's dropped events.
 func (d *deadLetterIndex) droppedOffsets(stream event.StreamKey) []int64 {
 	if len(d.byStream) == 0 {

@@ -212,13 +212,13 @@ func (r *Runner) afterLostProgress(
 	}
 
 	point.firstValid = state.FirstDeadLetter
-	point.next = max(point.next, state.FirstDeadLetter)
+	point.next = min(max(point.next, state.FirstDeadLetter), end) // After a seek, dead letters can be beyond end.
 	isRecent, err := IsRecentOffset(ctx, r.client, p.Topic, p.Number, point.next)
 	if err != nil {
 		return err
 	}
 
-	if hasCheckpoint && isRecent && point.next <= end {
+	if hasCheckpoint && isRecent {
 		point.warning = "PostgreSQL has lost recent progress, which may have included dead letters; handling these " +
 			"events again"
 		return nil

@@ -114,6 +114,9 @@ func (w *worker) requestPoll() { w.deadLettersRead = time.Time{} }
 // readDueRetries fills w.retries. After an error, w.retries remains empty.
 func (w *worker) readDueRetries(ctx context.Context) {
 	due := w.deadLetters.due(w.partition.Source, maxRetriesPerBatch)
+
+	// After a seek, a dead letter waits until the events before it have been read again.
+	due = slices.DeleteFunc(due, func(letter DeadLetter) bool { return letter.Offset >= w.checkpoint.Next })
 	if len(due) == 0 {
 		return
 	}

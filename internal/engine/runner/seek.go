@@ -59,9 +59,7 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 	var moved []*seeker
 	for _, move := range plan.Moves {
 		i := slices.IndexFunc(positions, move.IsOf)
-		offset, removed := seekers[i].moveTo(request, move.To)
-		plan.DeadLetters += removed
-		offsets.Add(offset)
+		offsets.Add(seekers[i].moveTo(request, move.To))
 		moved = append(moved, seekers[i])
 	}
 
@@ -157,6 +155,7 @@ func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topolog
 		Latest:    max(point.next, point.doubtEnd),
 		Doubt:     point.doubt,
 		Waiting:   unhandled.Waiting,
+		Dead:      unhandled.DeadLetters,
 		Dropped:   unhandled.Dropped,
 		Wants:     newReader(&r.cfg, p).wantsRecord,
 	}
@@ -169,32 +168,27 @@ func (r *Runner) readRange(ctx context.Context, p Partition, recoveredAt int64) 
 	return logRange{start: span.From, end: span.To, recoveredAt: recoveredAt}, err
 }
 
-// moveTo changes s.point. It returns the offset to commit, and the number of dead letters and waiting events that are
-// read again.
-func (s *seeker) moveTo(request seek.Request, next int64) (_ kadm.Offset, removed int) {
+// moveTo changes s.point, and returns the offset to commit.
+func (s *seeker) moveTo(request seek.Request, next int64) kadm.Offset {
 	unfinished := slices.Concat(s.unhandled.DeadLetters, s.unhandled.Waiting)
 	s.point.seek = s.point.seek.Next(next, s.position.Latest, s.position.End, unfinished)
-	s.point.seek.SendsMissing = request.SendMissing
 	s.point.seek.SkipsWaiting = s.position.SkipsWaiting(request)
 	s.point.next = next
 
 	state := topology.SubscriberState{Checkpoint: next, Seek: s.point.seek}
 	for _, offset := range unfinished {
 		_, isWaiting := slices.BinarySearch(s.unhandled.Waiting, offset)
-		isSkipped := isWaiting && s.point.seek.SkipsWaiting
-		if offset >= next {
-			removed++
-		} else if offset >= s.point.firstValid && !isSkipped {
+		isRemoved := isWaiting && (s.point.seek.SkipsWaiting || offset >= next)
+		if offset >= s.point.firstValid && !isRemoved {
 			state.AddDeadLetter(offset)
 		}
 	}
 
-	offset := kadm.Offset{
+	return kadm.Offset{
 		Topic:       s.partition.Topic,
 		Partition:   s.partition.Number,
 		At:          next,
 		LeaderEpoch: unknownEpoch,
 		Metadata:    state.Metadata(),
 	}
-	return offset, removed
 }

@@ -27,8 +27,8 @@ type Position struct {
 	// Doubt is the reason why the consumer waits for an operator, or "".
 	Doubt string
 	// Waiting contains the offsets of the events that have been read, and that would be handled without an operator.
-	// Dropped contains those of the events that an operator has dropped. Both are sorted.
-	Waiting, Dropped []int64
+	// Dead contains those of the other dead letters, and Dropped those of the dropped events. All are sorted.
+	Waiting, Dead, Dropped []int64
 	// Wants reports whether the consumer handles a record.
 	Wants func(*kgo.Record) bool
 }
@@ -128,35 +128,22 @@ func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position 
 		plan.SkipsWaiting += waiting
 	}
 
-	if move.Repeats > 0 && !request.KnownSince.IsZero() {
-		firstKnown, err := OffsetAt(ctx, l.Client, position.span(to, position.Latest), request.KnownSince)
-		if err != nil {
-			return err
-		}
-
-		old, err := l.countEvents(ctx, plan, position, to, firstKnown)
-		if err != nil {
-			return err
-		}
-
-		plan.Old += old
-	}
-
+	plan.DeadLetters += int(countBetween(position.Dead, to, math.MaxInt64))
 	plan.Dropped += countBetween(position.Dropped, to, math.MaxInt64)
 	plan.Add(move)
 	return nil
 }
 
-// countEvents counts the wanted events in a range of offsets, except for dropped events. For a long range, it returns
-// an upper bound, and sets plan.UpperBound.
+// countEvents counts the wanted events in a range of offsets, except for dead and dropped events. For a long range, it
+// returns an upper bound, and sets plan.UpperBound.
 func (l Log) countEvents(ctx context.Context, plan *Plan, position Position, from, end int64) (int64, error) {
 	if end-from > maxCountedOffsets {
 		plan.UpperBound = true
-		return end - from - countBetween(position.Dropped, from, end), nil
+		return end - from - countBetween(position.Dead, from, end) - countBetween(position.Dropped, from, end), nil
 	}
 
 	return l.countWanted(ctx, position, from, end, func(offset int64) bool {
-		return !contains(position.Dropped, offset)
+		return !contains(position.Dead, offset) && !contains(position.Dropped, offset)
 	})
 }
 

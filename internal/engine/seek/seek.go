@@ -16,11 +16,6 @@ import (
 type Request struct {
 	To  Target
 	All bool
-	// SendMissing releases wire.HoldMissing for the commands of the repeated events or records.
-	SendMissing bool
-	// KnownSince is the time before which the processors may not know the commands of an event or record any more. It
-	// is zero for a consumer that sends no commands.
-	KnownSince time.Time
 	// Execute is false if only the plan is wanted. If it is true, the consumer has been paused.
 	Execute bool
 }
@@ -95,13 +90,30 @@ type Plan struct {
 	Repeats     int64    `json:"repeats" doc:"Number of events or records that are handled again."`
 	Skips       int64    `json:"skips" doc:"Number of events or records that are never handled."`
 	UpperBound  bool     `json:"upperBound,omitempty" doc:"True if the real numbers can be lower than repeats and skips."`
-	DeadLetters int      `json:"deadLetters" doc:"Number of dead letters and waiting events or records that are removed, because they are read again."`
+	DeadLetters int      `json:"deadLetters" doc:"Number of dead letters after the new position. They stay dead letters, and are not handled again."`
 	Notes       []string `json:"notes,omitempty" doc:"Further consequences, as sentences for the operator."`
 	Executed    bool     `json:"executed" doc:"False if nothing has been changed."`
 
-	Old          int64 `json:"old" doc:"Number of repeated events or records that are older than the deduplication window or the last restore. Their commands can become dead letters, so maxDeadLetters must allow for them."`
 	SkipsWaiting int64 `json:"skipsWaiting" doc:"Number of the skipped events or records that were waiting for a retry."`
 	Dropped      int64 `json:"dropped" doc:"Number of events or records after the new position that stay dropped."`
+
+	Rejected *Rejected `json:"rejected,omitempty" doc:"The rejected commands of a reactor that would be decided again."`
+}
+
+// Rejected lists the rejected commands that a seek makes a reactor send again.
+type Rejected struct {
+	Count        int               `json:"count"`
+	Commands     []RejectedCommand `json:"commands,omitempty" doc:"The first 1,000 commands. Only the operations port shows them."`
+	Confirmation string            `json:"confirmation" doc:"Identifies the whole list. The seek is executed only with this value in repeatRejected."`
+}
+
+// RejectedCommand is an element of Rejected.
+type RejectedCommand struct {
+	Stream string    `json:"stream"`
+	ID     string    `json:"id"`
+	Type   string    `json:"type"`
+	Code   string    `json:"code"`
+	Time   time.Time `json:"time"`
 }
 
 // Move is the change of a consumer's position in one partition.

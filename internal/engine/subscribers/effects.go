@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -175,20 +174,6 @@ func (e Effects) readStore(
 		if later, exists := current[partition]; !exists || later.Next < earlier.Next || later.Seek != earlier.Seek {
 			return nil, fmt.Errorf("%w: the position of %s has been moved or lost during the backup; repeat the backup",
 				event.ErrUnavailable, e.Name)
-		}
-	}
-
-	// A backup has no rejections. After a restore, the processor holds the commands of these events instead.
-	withRejections, err := store.EventsWithRejections(ctx, e.Name)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, at := range withRejections {
-		isUnread := at.Offset >= checkpoints[contract.PartitionOf(at)].Next
-		if isUnread || slices.ContainsFunc(pending.Events,
-			func(e contract.PendingEvent) bool { return e.Event == at }) {
-			pending.Replays = append(pending.Replays, contract.ReplayRange{First: at, End: at.Offset + 1})
 		}
 	}
 

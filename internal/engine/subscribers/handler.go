@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -54,17 +55,33 @@ func isDone(err error) bool { return err == nil || errors.Is(err, errSkipped) }
 // handle calls the handlers for an event of the partition with the given queue and last seek. usercode.ResultOf gives
 // the meaning of the error, unless it is errSkipped or, with RetryFor, errContinues.
 func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topology.Seek, e *event.Recorded) error {
-	if mark := seek.Replay(e.Offset); mark != 0 {
-		return s.replay(ctx, queue, e, mark)
+	isReadAgain := seek.IsReadAgain(e.Offset)
+	if !isReadAgain {
+		return s.call(ctx, e, isReadAgain)
 	}
 
-	return s.call(ctx, queue, e, &cause.Cause{})
+	isDropped, err := queue.IsDropped(ctx, e.Offset)
+	if err != nil {
+		return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
+	}
+
+	// A dropped event stays dropped. An erasure is the exception, because only its handling can complete its receipt.
+	if isDropped && e.Type != personal.ForgottenType {
+		return errSkipped
+	}
+
+	callErr := s.call(ctx, e, isReadAgain)
+	if isDropped && isDone(callErr) {
+		if err := queue.RemoveDrop(ctx, e.Offset); err != nil {
+			return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
+		}
+	}
+
+	return callErr
 }
 
-// call calls the handlers for the event's type, and completes caused for them.
-func (s *Subscriber) call(
-	ctx context.Context, queue pgstore.Queue, recorded *event.Recorded, caused *cause.Cause,
-) error {
+// call calls the handlers for the event's type.
+func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadAgain bool) error {
 	body, ok := recorded.Body.(proto.Message)
 	if !ok { // The application no longer uses the event's type.
 		return errSkipped
@@ -75,12 +92,12 @@ func (s *Subscriber) call(
 
 	copied := *recorded // the batch's memory is reused, and the handler may outlive it
 	copied.Data = bytes.Clone(recorded.Data)
-	caused.Subscriber = s.Name
-	caused.Event = &copied.Envelope
-	caused.CanWait = s.RetryFor > 0
-	caused.Rejections.Store = queue.Rejections(recorded.Offset)
+	caused := &cause.Cause{Subscriber: s.Name, Event: &copied.Envelope, ReadAgain: isReadAgain, CanWait: s.RetryFor > 0}
 
 	callHandlers := func(ctx context.Context) (isHandled bool, _ error) {
+		ctx, caused.Cancel = context.WithCancelCause(ctx)
+		defer caused.Cancel(nil)
+
 		for _, handler := range s.On {
 			if handler.Event != codec.Name(body) {
 				continue
@@ -88,6 +105,8 @@ func (s *Subscriber) call(
 
 			err := handler.Call(ctx, &copied)
 			switch continues := s.RetryFor > 0 && asksToContinue(err); {
+			case caused.Refusal() != nil:
+				return false, resultAfterRefusal(caused.Refusal(), err)
 			case continues && isHandled:
 				return false, errContinuesAfterHandler
 			case continues:
@@ -109,20 +128,10 @@ func (s *Subscriber) call(
 			usercode.Stack(err))
 	}
 
-	// The handler may have ignored the error of a held command. The callers must still learn that a handler hangs.
-	if held := caused.Held(); held.Err != nil && !errors.As(err, new(*usercode.HangError)) {
-		err = held.Err
-	}
-
 	if errors.Is(err, errContinues) {
-		if _, err := caused.Rejections.End(ctx, nil); err != nil {
-			return err
-		}
-
 		return continuationOf(caused)
 	}
 
-	isStuck, err := caused.Rejections.End(ctx, err)
 	if errors.Is(err, personal.ErrErased) { // the handler has read a state that a retry cannot bring back
 		return errErased
 	}
@@ -131,15 +140,22 @@ func (s *Subscriber) call(
 		return errSkipped
 	}
 
-	result := usercode.ResultOf(err)
-	if result == usercode.Failed && cause.IsFinal(err) {
-		return consumers.DeadLetter(err)
-	}
-	if isStuck && (result == usercode.Failed || result == usercode.Later) {
+	if usercode.ResultOf(err) == usercode.Failed && cause.IsFinal(err) {
 		return consumers.DeadLetter(err)
 	}
 
 	return err
+}
+
+// resultAfterRefusal returns the result of a call in which a command was not accepted. returned is the handler's error.
+// A handler that has ignored the refusal may have acted on it, so only an operator may send the command again.
+func resultAfterRefusal(refusal, returned error) error {
+	if errors.Is(returned, refusal) && usercode.ResultOf(returned) != usercode.Skipped {
+		return returned
+	}
+
+	return consumers.DeadLetter(fmt.Errorf("%w; the handler must return this error, because a subscriber cannot "+
+		"act on a rejection: let the aggregate record an event instead", refusal))
 }
 
 // contextFor returns the context of the handlers of an event.

@@ -47,7 +47,7 @@ type backlog struct {
 	unreadRuns map[eventKey]eventKey
 	lastRun    *eventRange
 	// replay spans the unfinished events of a replay, or is nil. If the partition has events of several former
-	// partitions, other unread events can lie between them. Their commands are then held, too.
+	// partitions, other unread events can lie between them. They count as read again, too.
 	replay               *eventRange
 	deadLetters, dropped map[eventKey]bool
 
@@ -94,6 +94,10 @@ func (r *resumption) Plan(e contract.RestoredEvent) bool {
 	switch {
 	case status.IsUnread:
 		b.lastRun = b.lastRun.extend(key)
+		if status.WasWaiting { // It becomes a dead letter that is due, which an operator can see and drop.
+			b.endRun()
+		}
+
 		return true
 	case status.IsDeadLetter:
 		b.deadLetters[key] = true
@@ -101,12 +105,19 @@ func (r *resumption) Plan(e contract.RestoredEvent) bool {
 		b.dropped[key] = true
 	}
 
-	if isWanted && b.lastRun != nil {
-		b.unreadRuns[b.lastRun.first] = b.lastRun.last
-		b.lastRun = nil
+	if isWanted {
+		b.endRun()
 	}
 
 	return false
+}
+
+// endRun puts the checkpoint after the unread events so far.
+func (b *backlog) endRun() {
+	if b.lastRun != nil {
+		b.unreadRuns[b.lastRun.first] = b.lastRun.last
+		b.lastRun = nil
+	}
 }
 
 func (*resumption) Records(contract.RestoredLog, contract.RestoredEvent) []*kgo.Record { return nil }

@@ -141,7 +141,7 @@ func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
 			"it."),
 		post("pause", pipeline.Pause, pipelineapi.PauseParams...))
 	a.add(describeChange("resumeConsumer", "Resume a consumer", "Lets a paused consumer continue."),
-		post("resume", pipeline.Resume))
+		post("resume", pipeline.Resume, pipelineapi.ResumeParams...))
 	a.add(describeChange("forgetConsumer", "Forget a removed consumer",
 		"Deletes the progress, the dead letters and the tables of a consumer that the application no longer has."),
 		post("forget", pipeline.Forget, pipelineapi.ForgetParams...))

@@ -6,6 +6,7 @@ package httpproblem
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -28,6 +29,8 @@ type Problem struct {
 	Errors []event.FieldError `json:"errors,omitempty"`
 	// CommandID is the ID of the command that the problem is about.
 	CommandID string `json:"commandId,omitempty"`
+	// EarlierAttempts is set by Write if the request has an idempotency key.
+	EarlierAttempts string `json:"earlierAttempts,omitempty"`
 
 	// header contains additional headers of the response. cause appears only in logs.
 	header http.Header
@@ -74,10 +77,24 @@ func (p *Problem) Because(err error) *Problem {
 	return p
 }
 
+// HasIdempotencyKey reports whether a request may be the retry of a command.
+func HasIdempotencyKey(r *http.Request) bool { return r.Header.Get("Idempotency-Key") != "" }
+
+// WithEarlierAttempts returns the members earlierAttempts and detail for a retry that has got no decision. Its sender
+// must not conclude that the first attempt has failed.
+func WithEarlierAttempts(detail string) (earlierAttempts, longerDetail string) {
+	const warning = " (An earlier request with this idempotency key may have been accepted.)"
+	return "unknown", strings.TrimSpace(detail + warning)
+}
+
 // Write sends the problem as the response. Nothing may have been written to w before.
 func (p Problem) Write(w http.ResponseWriter, r *http.Request, traceID string) {
 	p.TraceID = traceID
 	p.Instance = r.URL.EscapedPath()
+	if HasIdempotencyKey(r) {
+		p.EarlierAttempts, p.Detail = WithEarlierAttempts(p.Detail)
+	}
+
 	body, err := json.Marshal(&p)
 	if err != nil { // cannot happen: a problem contains only strings and numbers
 		body = []byte(`{"code":"internal"}`)

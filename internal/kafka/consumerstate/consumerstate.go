@@ -20,11 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Pause is an operator's decision that a consumer does not run.
+// Pause says that a consumer does not run.
 type Pause struct {
-	Since  time.Time `json:"since"`
-	By     string    `json:"by,omitempty" doc:"The principal who has paused the consumer. Absent if that was done on the operations port."`
-	Reason string    `json:"reason,omitempty"`
+	Since     time.Time `json:"since"`
+	By        string    `json:"by,omitempty" doc:"The principal who has paused the consumer. Absent if that was done on the operations port."`
+	Reason    string    `json:"reason,omitempty"`
+	Loss      string    `json:"loss,omitempty" doc:"The loss after which the consumer may repeat effects. To end such a pause, an operator must confirm that."`
+	Automatic bool      `json:"automatic,omitempty" doc:"True if only the loss has paused the consumer, and no operator."`
 }
 
 // problem is the reason why a consumer cannot continue, as a process has seen it at a time.
@@ -48,7 +50,9 @@ const requestTimeout = 10 * time.Second
 // State is the content of the topic at some time. It must not be modified.
 type State struct {
 	// Pauses contains the paused consumers, by name.
-	Pauses   map[string]Pause
+	Pauses map[string]Pause
+	// Database is the zero value if no process has recorded a database.
+	Database Database
 	problems map[string]problem
 	stores   map[string]storesReport // by the name of the process
 	// next is the offset up to which the topic has been read.
@@ -75,6 +79,10 @@ func (s *State) apply(record *kgo.Record) error {
 	}
 	if name, isReport := strings.CutPrefix(string(record.Key), storesPrefix); isReport {
 		set(s.stores, name, record.Value)
+	}
+	if string(record.Key) == databaseKey {
+		s.Database = Database{}
+		_ = json.Unmarshal(record.Value, &s.Database) // The next check replaces a value that cannot be decoded.
 	}
 
 	return nil
@@ -133,6 +141,7 @@ func (t *Topic) Read(ctx context.Context) (*State, error) {
 		maps.Copy(state.Pauses, last.Pauses)
 		maps.Copy(state.problems, last.problems)
 		maps.Copy(state.stores, last.stores)
+		state.Database = last.Database
 		span.From = last.next
 	}
 

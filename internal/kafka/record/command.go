@@ -56,7 +56,9 @@ func (e *Encoder) Command(
 	if !command.SourceTime.IsZero() {
 		e.addTime(hSourceTime, command.SourceTime)
 	}
-	e.addText(hReplay, command.Replay.String())
+	if command.ReadAgain {
+		e.addText(hReadAgain, "true")
+	}
 	if command.ReturnState && command.AllStates {
 		e.add(hReturn, returnAllStates)
 	} else if command.ReturnState {
@@ -189,8 +191,8 @@ func ParseCommand(
 			if !ok {
 				malformed(hSourceTime, hdr.Value, "left to cqrsflow")
 			}
-		case hReplay:
-			_ = command.Replay.UnmarshalText(hdr.Value) // it never fails
+		case hReadAgain:
+			command.ReadAgain = len(hdr.Value) > 0
 		case hAuth:
 			command.Auth = string(hdr.Value) // its length is checked when it is verified
 		case hVariant:

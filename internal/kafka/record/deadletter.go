@@ -59,9 +59,8 @@ type DeadLetter struct {
 	Reason  string `json:"reason"`
 	// Automatic permits retries that no operator has requested.
 	Automatic bool `json:"automatic,omitempty"`
-	// Replay is the mark with which the command is sent again. Hold is set if the processor has held the command.
-	Replay wire.Replay `json:"replay,omitempty"`
-	Hold   wire.Hold   `json:"hold,omitempty"`
+	// ReadAgain is wire.Command.ReadAgain for the retries of the command.
+	ReadAgain bool `json:"readAgain,omitempty"`
 	// Unverified is true if the command had no valid signature, so that anybody may have named its cause. It is stored
 	// in the key, together with Offset, so that such a dead letter replaces no other.
 	Unverified bool `json:"-"`

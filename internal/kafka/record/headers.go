@@ -39,7 +39,7 @@ const (
 	hOrigin          = "cqrs-origin"
 	hCause           = "cqrs-cause"
 	hSourceTime      = "cqrs-source-time"
-	hReplay          = "cqrs-replay"
+	hReadAgain       = "cqrs-read-again"
 	hAfter           = "cqrs-after"
 	hDeadline        = "cqrs-deadline"
 	hAwaited         = "cqrs-awaited"

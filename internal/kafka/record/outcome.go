@@ -31,13 +31,12 @@ const (
 	outcomeDeadLetteredNum     = 14
 	outcomeStreamsNum          = 15
 	outcomeUnverifiedNum       = 16
-	outcomeHoldNum             = 17
-	outcomeCorrectionNum       = 18
 	outcomeReceivedNum         = 19
 	outcomeRestrictedNum       = 20
 	outcomeServiceNum          = 21
 	outcomeReactorNum          = 22
 	outcomeTenantUnverifiedNum = 23
+	outcomeUncomparedNum       = 24
 
 	fieldErrorFieldNum   = 1
 	fieldErrorMessageNum = 2
@@ -166,11 +165,6 @@ func appendOutcome(buf []byte, outcome *wire.Outcome) []byte {
 		buf = appendNumber(buf, outcomeUnverifiedNum, 1)
 	}
 
-	buf = appendString(buf, outcomeHoldNum, outcome.Hold.String())
-	if outcome.Correction {
-		buf = appendNumber(buf, outcomeCorrectionNum, 1)
-	}
-
 	if !outcome.Received.IsZero() {
 		buf = appendNumber(buf, outcomeReceivedNum, outcome.Received.UnixMicro())
 	}
@@ -183,6 +177,9 @@ func appendOutcome(buf []byte, outcome *wire.Outcome) []byte {
 	buf = appendString(buf, outcomeReactorNum, outcome.Reactor)
 	if outcome.TenantUnverified {
 		buf = appendNumber(buf, outcomeTenantUnverifiedNum, 1)
+	}
+	if outcome.Uncompared {
+		buf = appendNumber(buf, outcomeUncomparedNum, 1)
 	}
 
 	return buf
@@ -342,12 +339,8 @@ func parseOutcome(data []byte, names *Names, outcome *wire.Outcome) error {
 			outcome.Streams = append(outcome.Streams, stream)
 		case outcomeUnverifiedNum:
 			outcome.Unverified = number != 0
-		case outcomeHoldNum:
-			if outcome.Hold.UnmarshalText(value) != nil { // a later release wrote the reason
-				outcome.Hold = wire.HoldUnknown
-			}
-		case outcomeCorrectionNum:
-			outcome.Correction = number != 0
+		case outcomeUncomparedNum:
+			outcome.Uncompared = number != 0
 		case outcomeRestrictedNum:
 			outcome.Restricted = number != 0
 		case outcomeServiceNum:

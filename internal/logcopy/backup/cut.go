@@ -269,7 +269,6 @@ func (c *copier) add(cmd *command, join *outcomeJoin) error {
 
 		if outcome != nil {
 			cmd.digest = outcome.Digest
-			cmd.isCorrection = outcome.Correction
 		}
 
 		c.nextCommand = max(c.nextCommand, last.CommandOffset+1)

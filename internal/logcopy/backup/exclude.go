@@ -128,7 +128,6 @@ func repairTransaction(cmd *command, subjectExcluded bool) {
 		transaction.Aggregate = first.Aggregate
 		transaction.Stream = first.Stream
 		cmd.digest = nil // the command cannot be repeated without its target
-		cmd.isCorrection = false
 	}
 
 	// If only the target's events remain, make them an ordinary command. A transaction needs a boundary, which the
@@ -159,7 +158,6 @@ func (x *excluder) anonymize(cmd *command) bool {
 		if caused {
 			x.removeCause(e)
 			cmd.digest = nil
-			cmd.isCorrection = false
 		}
 
 		if caused || unitRemoved {

@@ -18,7 +18,7 @@ func TakeFinal(ctx context.Context, s System, dir string, withoutLogs ...string)
 
 // closeCommands closes the commands topics if the increment is final.
 func (t *incrementWriter) closeCommands(ctx context.Context) error {
-	if !t.isFinal {
+	if !t.IsFinal {
 		return nil
 	}
 
@@ -28,7 +28,7 @@ func (t *incrementWriter) closeCommands(ctx context.Context) error {
 // warnOfUndecidedCommands adds a warning to a final increment for each log with commands after the cut. It is the last
 // step, so that it also counts the commands that a broker has accepted before it applied the closing of the topic.
 func (t *incrementWriter) warnOfUndecidedCommands(ctx context.Context) error {
-	if !t.isFinal {
+	if !t.IsFinal {
 		return nil
 	}
 

@@ -22,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
-// formatVersion is the version of the format that docs/format/backup.md describes. Readers reject later versions.
-const formatVersion = 1
+// formatVersion is the version of the format that docs/format/backup.md describes. Readers reject other versions.
+const formatVersion = 2
 
 // The files of an increment besides its events.
 const (
@@ -49,6 +49,8 @@ type manifest struct {
 	Others map[string]contract.Pending `json:"others,omitempty"`
 	// LostPositions contains the names of the reactors and outbound topics that had run, but had lost their offsets.
 	LostPositions []string `json:"lostPositions,omitempty"`
+	// IsFinal is true if the system was stopped and closed for this increment (see TakeFinal).
+	IsFinal bool `json:"final,omitempty"`
 	// Pauses contains the paused consumers, by name.
 	Pauses map[string]consumerstate.Pause `json:"pauses,omitempty"`
 	// PersonalStores contains the names of the subscribers that have stored personal data in any release.
@@ -191,6 +193,12 @@ func readNextManifest(dir string, earlier []*manifest) (*manifest, error) {
 	if next.Format > formatVersion {
 		return nil, fmt.Errorf("%w: %s has format %d, which a later cqrsflow wrote; this one reads up to %d",
 			event.ErrConfig, next.dir, next.Format, formatVersion)
+	}
+
+	if next.Format == 1 {
+		return nil, fmt.Errorf("%w: an earlier build of cqrsflow has written %s, whose commands have no permanent "+
+			"IDs, so consumers could repeat their effects; restore it with that build, and use a new folder for new backups",
+			event.ErrConfig, next.dir)
 	}
 
 	if decodeErr != nil {

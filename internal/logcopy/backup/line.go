@@ -33,7 +33,6 @@ type line struct {
 	Transaction   string          `json:"transaction,omitempty"`
 	Continued     bool            `json:"continued,omitempty"`
 	Digest        []byte          `json:"digest,omitempty"`
-	Correction    bool            `json:"correction,omitempty"`
 	Offset        int64           `json:"offset,omitempty"`
 	ContentType   string          `json:"datacontenttype,omitempty"`
 	Data          json.RawMessage `json:"data,omitempty"`
@@ -47,8 +46,6 @@ type command struct {
 	events []event.Envelope
 	// digest distinguishes a repeat from another command with the same ID. It is nil if the outcome was not found.
 	digest []byte
-	// isCorrection is wire.Outcome.Correction. Unlike the digest, it reveals nothing about personal data.
-	isCorrection bool
 	// log is the name of the command's log in the system that was backed up. The partitions and offsets of the events
 	// refer to that log. It is "" for a command from another event store.
 	log string
@@ -97,7 +94,6 @@ func (c *command) line(i int, prefix string) line {
 	}
 	if !result.Continued {
 		result.Digest = c.digest
-		result.Correction = c.isCorrection
 	}
 
 	if c.isEventless() {

@@ -73,7 +73,6 @@ func (r *run) commands(yield func(*command, error) bool) {
 
 		cmd.events = append(cmd.events, decoded.envelope())
 		cmd.digest = decoded.Digest
-		cmd.isCorrection = decoded.Correction
 		cmd.events[len(cmd.events)-1].Partition = r.partition
 		if decoded.Continued {
 			return nil

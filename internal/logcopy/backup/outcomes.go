@@ -34,8 +34,8 @@ func (c *copier) outcomes(ctx context.Context, from, to int64) iter.Seq2[wire.Ou
 }
 
 // outcomeJoin reads a partition's outcomes in step with its events: both are in the order of their commands. The
-// outcomes contain the data that the deduplication window needs besides events: the digests of commands, the
-// corrections, and the commands that were accepted without events.
+// outcomes contain the data that the deduplication window needs besides events: the digests of commands,
+// and the commands that were accepted without events.
 type outcomeJoin struct {
 	copier *copier
 	pull   func() (wire.Outcome, error, bool)
@@ -80,8 +80,7 @@ func (j *outcomeJoin) advanceTo(offset int64) (found *wire.Outcome, err error) {
 // eventlessCommand returns the command of an outcome without events.
 func eventlessCommand(outcome *wire.Outcome) *command {
 	return &command{
-		digest:       outcome.Digest,
-		isCorrection: outcome.Correction,
+		digest: outcome.Digest,
 		events: []event.Envelope{
 			{
 				Tenant:        outcome.Tenant,

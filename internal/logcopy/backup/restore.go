@@ -436,7 +436,10 @@ func (r *Restorer) plan(ctx context.Context) (string, error) {
 			for i := range placed {
 				buf = want.add(&placed[i], buf)
 				r.Events++
-				r.planConsumers(contract.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: &placed[i]})
+				restored := contract.RestoredEvent{Log: cmd.log, Original: &cmd.events[i], Restored: &placed[i]}
+				if err := r.planConsumers(restored); err != nil {
+					return err
+				}
 			}
 		}
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -46,8 +47,12 @@ func (m *manifest) pendingOf(consumer contract.Description) contract.Pending {
 }
 
 // planConsumers shows an event to the consumers during the first pass, and counts the events that they will handle.
-func (r *Restorer) planConsumers(e contract.RestoredEvent) {
+func (r *Restorer) planConsumers(e contract.RestoredEvent) error {
 	for _, consumer := range r.consumers {
+		if err := r.checkDrained(consumer, e); err != nil {
+			return err
+		}
+
 		if consumer.Plan(e) {
 			r.Pending[consumer.Name]++
 		}
@@ -57,6 +62,25 @@ func (r *Restorer) planConsumers(e contract.RestoredEvent) {
 			r.FromStart[consumer.Name]++
 		}
 	}
+
+	return nil
+}
+
+// checkDrained returns an error if the restore changes addresses, and a consumer may have sent commands for an event
+// that it has not finished. These commands would get new IDs, and so take effect again. For a transactional consumer,
+// the backup records exactly which commands are missing.
+func (r *Restorer) checkDrained(consumer resumedConsumer, e contract.RestoredEvent) error {
+	if consumer.IsTransactional || (r.tenant == "" && len(r.renamed) == 0) {
+		return nil
+	}
+
+	if status := consumer.StatusOf(e); !status.IsUnread && !status.IsDeadLetter {
+		return nil
+	}
+
+	return fmt.Errorf("%w: the %s had not finished the event %s of %s, and --tenant and --rename-aggregate change the "+
+		"IDs of its commands; let it catch up, retry or drop its dead letters, and repeat the backup",
+		event.ErrInvalid, consumer.Description, e.Original.ID(), e.Original.Aggregate)
 }
 
 // restoredLog returns the new system as consumers see it.
@@ -93,13 +117,25 @@ func (w *writer) finishConsumers(ctx context.Context, ends offsets) (err error) 
 	return nil
 }
 
-// pauses returns the consumers that were paused in the source.
+// pauses returns the consumers that are paused after the restore. The former system may have done their pending work
+// after the backup, unless that backup was final.
 func (r *Restorer) pauses() map[string]consumerstate.Pause {
 	if r.lastManifest == nil {
 		return nil
 	}
 
-	return r.lastManifest.Pauses
+	if r.isClean() {
+		return r.lastManifest.Pauses
+	}
+
+	loss := "the backup of " + r.lastManifest.Taken.Format(time.RFC3339) + " was restored"
+	return consumerstate.AfterLoss(r.lastManifest.Pauses, r.Program.NamesWithEffects(), loss)
+}
+
+// isClean reports whether the restore loses nothing. If the operator has chosen an increment, the system may have been
+// opened again after it.
+func (r *Restorer) isClean() bool {
+	return r.lastManifest.IsFinal && len(r.lastManifest.Warnings) == 0 && r.Options.Increment == 0
 }
 
 // noteWaitingConsumers adds a note for each consumer that waits for an operator after the restore.
@@ -111,8 +147,16 @@ func (r *Restorer) noteWaitingConsumers() {
 		}
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(r.pauses())) {
+	if r.lastManifest == nil {
+		return
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(r.lastManifest.Pauses)) {
 		r.Notes = append(r.Notes, name+" was paused at the backup, and stays paused until `cqrsflow consumer resume`.")
+	}
+
+	if names := r.Program.NamesWithEffects(); len(names) > 0 && !r.isClean() {
+		r.Notes = append(r.Notes, consumerstate.LossNote(names))
 	}
 }
 

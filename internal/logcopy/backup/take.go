@@ -39,8 +39,6 @@ type incrementWriter struct {
 	copiers []*copier
 	// withoutLogs are the logs that may be left out, because the application has dropped them.
 	withoutLogs []string
-	// isFinal is true for TakeFinal.
-	isFinal bool
 	// logIDs contains, for each partition, the topic ID that valid checkpoints of that partition have.
 	logIDs map[event.Position][16]byte
 	// isRecovered is true if the log has ever lost data.
@@ -109,13 +107,13 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 	increment := &incrementWriter{
 		system:      sys,
 		withoutLogs: withoutLogs,
-		isFinal:     isFinal,
 		logIDs:      map[event.Position][16]byte{},
 		manifest: manifest{
-			Format: formatVersion,
-			Prefix: sys.prefix,
-			Taken:  time.Now().UTC().Truncate(time.Second),
-			dir:    filepath.Join(dir, unfinishedDir),
+			Format:  formatVersion,
+			IsFinal: isFinal,
+			Prefix:  sys.prefix,
+			Taken:   time.Now().UTC().Truncate(time.Second),
+			dir:     filepath.Join(dir, unfinishedDir),
 		},
 	}
 	steps := []func(context.Context) error{

@@ -175,7 +175,7 @@ func (r *Restorer) producerOptions() []kgo.Opt {
 }
 
 // add adds the records of a command. A command within the deduplication window also gets an outcome if it has a digest
-// or no events, so that processors recognize a repeat. A correction always gets one, so that no second one follows.
+// or no events, so that processors recognize a repeat.
 func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Time) {
 	last := &placed[len(placed)-1]
 	if w.hasPersonalData(last.Aggregate) { // The backup may be older than the personal fields.
@@ -193,7 +193,6 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 		Kind:          event.Accepted,
 		Version:       last.Version,
 		Digest:        cmd.digest,
-		Correction:    cmd.isCorrection,
 		CorrelationID: last.CorrelationID,
 		Principal:     last.Principal,
 		RecordedTime:  last.RecordedTime,
@@ -227,7 +226,7 @@ func (w *writer) add(cmd *command, placed []event.Envelope, windowStart time.Tim
 	}
 
 	isNeededForRepeats := (cmd.digest != nil || cmd.isEventless()) && cmd.recorded().After(windowStart)
-	if isNeededForRepeats || cmd.isCorrection {
+	if isNeededForRepeats {
 		w.records = append(w.records, w.enc.Outcome(&outcome, topics.Outcomes))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -43,7 +44,13 @@ func Recover(
 
 	result := &Result{Emptied: []string{}}
 	topics := program.Topology(client, settings)
-	topics.CheckLosses = survey.refuseTorn
+	topics.CheckLosses = func(ctx context.Context, losses []topology.Loss) error {
+		if err := survey.refuseTorn(ctx, losses); err != nil {
+			return err
+		}
+
+		return survey.pauseConsumers(ctx, "the log was recovered after it had lost records")
+	}
 	result.Lost, err = topics.Recover(ctx, knownLosses...)
 	if err != nil || len(result.Lost) == 0 {
 		return result, err
@@ -54,6 +61,25 @@ func Recover(
 	}
 
 	return result, nil
+}
+
+// pauseConsumers pauses all consumers with effects. It must precede the step that lets the roles start.
+func (s *survey) pauseConsumers(ctx context.Context, loss string) error {
+	names := s.Program.NamesWithEffects()
+	if len(names) == 0 {
+		return nil
+	}
+
+	if err := s.Program.Topology(s.Client, s.Settings).EnsureConsumersTopic(ctx); err != nil {
+		return err
+	}
+
+	options, err := s.Settings.Kafka.Options()
+	if err != nil {
+		return err
+	}
+
+	return consumerstate.New(s.Client, options, s.Settings.General.Prefix).PauseAfterLoss(ctx, names, loss)
 }
 
 // NeedsPostgres reports whether a feature of the program has to adapt its state in PostgreSQL to a recovery.
@@ -100,6 +126,10 @@ func RecoverCopy(
 		if result.Emptied, err = EmptyReadModels(ctx, settings, program, log); err != nil {
 			return nil, err
 		}
+	}
+
+	if err := survey.pauseConsumers(ctx, "the system has switched to a copy of its log"); err != nil {
+		return nil, err
 	}
 
 	if result.Lost, err = program.Topology(client, settings).RecoverCopy(ctx); err != nil {

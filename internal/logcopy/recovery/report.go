@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -36,6 +37,10 @@ func (s *survey) report(ctx context.Context, losses []topology.Loss) (notes []st
 		}
 
 		notes = append(notes, ofFeature...)
+	}
+
+	if names := s.Program.NamesWithEffects(); len(names) > 0 {
+		notes = append(notes, consumerstate.LossNote(names))
 	}
 
 	return notes, nil

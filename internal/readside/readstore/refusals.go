@@ -143,3 +143,19 @@ func CountReactorRefusals(ctx context.Context, db pgschema.DB, reactor string, s
 		reactor, since, MaxCounted).Scan(&count)
 	return count, StoreError(ctx, "count the refused commands of "+reactor, err)
 }
+
+// ReactorRejections returns the commands of a reactor that their aggregates have rejected since a time, and have not
+// accepted later. It returns the first rejection of each command, in order, without its message.
+func ReactorRejections(ctx context.Context, db pgschema.DB, reactor string, since time.Time) ([]Refusal, error) {
+	rows, _ := db.Query(ctx, `SELECT * FROM (
+			SELECT DISTINCT ON (aggregate, stream, tenant, command_id) recorded_time, aggregate, partition, outcome_offset,
+				tenant, stream, command_id, coalesce(command, ''), sender, code, '' AS message, kind
+			FROM {views}.all_history_refusals
+			WHERE reactor = $1 AND recorded_time >= $2 AND kind = $3 AND NOT dead_lettered
+			ORDER BY aggregate, stream, tenant, command_id, recorded_time
+		) AS r WHERE NOT EXISTS (SELECT FROM {views}.all_history_events_with_deleted e
+			WHERE (e.aggregate, e.stream, e.tenant, e.causation_id) = (r.aggregate, r.stream, r.tenant, r.command_id))
+		ORDER BY 1, 2, 3, 4`, reactor, since, int(event.Rejected))
+	rejections, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Refusal])
+	return rejections, StoreError(ctx, "list the rejected commands of "+reactor, err)
+}

@@ -44,7 +44,7 @@ type Message struct {
 	// a consumer. The times are signed with microsecond precision.
 	Cause             wire.Cause
 	After, SourceTime time.Time
-	Replay            wire.Replay
+	ReadAgain         bool
 	// Body is the record's value. Only its SHA-256 is signed.
 	Body []byte
 }
@@ -60,7 +60,7 @@ func MessageOf(topic string, c *wire.Command, contentType string, body []byte) M
 		Topic: topic, CommandID: c.ID, Type: c.Type, Stream: c.Address().Key(), ContentType: contentType, Time: c.Time,
 		ExpectedVersion: c.ExpectedVersion, Variant: c.Variant, Origin: c.Origin, Deadline: c.Deadline,
 		Metadata: c.Metadata.String(), Prepared: c.Prepared, Body: body,
-		Cause: c.Cause, After: c.After, SourceTime: c.SourceTime, Replay: c.Replay,
+		Cause: c.Cause, After: c.After, SourceTime: c.SourceTime, ReadAgain: c.ReadAgain,
 	}
 }
 
@@ -96,7 +96,7 @@ func appendSigned(b []byte, m *Message, p *principal.Principal, keyID string, ex
 	// unambiguous, because only the hash follows, and its length is fixed.
 	optional := []string{
 		m.Deadline, m.Metadata, m.Prepared,
-		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), m.Replay.String(),
+		m.Cause.String(), microsText(m.After), microsText(m.SourceTime), flagText(m.ReadAgain),
 	}
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]
@@ -150,4 +150,13 @@ func microsText(t time.Time) string {
 	}
 
 	return strconv.FormatInt(t.UnixMicro(), 10)
+}
+
+// flagText returns the value of a header that is either "true" or absent.
+func flagText(isSet bool) string {
+	if isSet {
+		return "true"
+	}
+
+	return ""
 }

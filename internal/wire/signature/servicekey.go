@@ -129,8 +129,8 @@ func checkSystemFields(c *wire.Command) error {
 		header = "cqrs-after"
 	case !c.SourceTime.IsZero():
 		header = "cqrs-source-time"
-	case c.Replay != 0:
-		header = "cqrs-replay"
+	case c.ReadAgain:
+		header = "cqrs-read-again"
 	default:
 		return nil
 	}

@@ -127,11 +127,6 @@ type Outcome struct {
 	Streams []*StreamState `protobuf:"bytes,15,rep,name=streams,proto3" json:"streams,omitempty"`
 	// True if the command names a reactor as its cause, but lacks the signature of the reactors.
 	Unverified bool `protobuf:"varint,16,opt,name=unverified,proto3" json:"unverified,omitempty"`
-	// Why a consumer's command was held, or why a replay of it would be held: different, failed, restored, unknown,
-	// missing or corrected.
-	Hold string `protobuf:"bytes,17,opt,name=hold,proto3" json:"hold,omitempty"`
-	// True if the command was accepted in addition to a different command with the same ID.
-	Correction bool `protobuf:"varint,18,opt,name=correction,proto3" json:"correction,omitempty"`
 	// When the broker received the command, in microseconds since 1970 UTC. Set only if the command has waited for longer
 	// than a minute.
 	ReceivedUnixMicro int64 `protobuf:"varint,19,opt,name=received_unix_micro,json=receivedUnixMicro,proto3" json:"received_unix_micro,omitempty"`
@@ -143,8 +138,10 @@ type Outcome struct {
 	Reactor string `protobuf:"bytes,22,opt,name=reactor,proto3" json:"reactor,omitempty"`
 	// True if the command names a tenant, but lacks a valid signature for that tenant.
 	TenantUnverified bool `protobuf:"varint,23,opt,name=tenant_unverified,json=tenantUnverified,proto3" json:"tenant_unverified,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// True if a repetition was recognized only by its ID, so that its content may differ from that of the accepted command.
+	Uncompared    bool `protobuf:"varint,24,opt,name=uncompared,proto3" json:"uncompared,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
@@ -289,20 +286,6 @@ func (x *Outcome) GetUnverified() bool {
 	return false
 }
 
-func (x *Outcome) GetHold() string {
-	if x != nil {
-		return x.Hold
-	}
-	return ""
-}
-
-func (x *Outcome) GetCorrection() bool {
-	if x != nil {
-		return x.Correction
-	}
-	return false
-}
-
 func (x *Outcome) GetReceivedUnixMicro() int64 {
 	if x != nil {
 		return x.ReceivedUnixMicro
@@ -334,6 +317,13 @@ func (x *Outcome) GetReactor() string {
 func (x *Outcome) GetTenantUnverified() bool {
 	if x != nil {
 		return x.TenantUnverified
+	}
+	return false
+}
+
+func (x *Outcome) GetUncompared() bool {
+	if x != nil {
+		return x.Uncompared
 	}
 	return false
 }
@@ -598,7 +588,7 @@ var File_cqrsflow_v1_outcome_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\n" +
-	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\x86\a\n" +
+	"\x19cqrsflow/v1/outcome.proto\x12\vcqrsflow.v1\"\x90\a\n" +
 	"\aOutcome\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.cqrsflow.v1.Outcome.KindR\x04kind\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x18\n" +
@@ -618,25 +608,25 @@ const file_cqrsflow_v1_outcome_proto_rawDesc = "" +
 	"\astreams\x18\x0f \x03(\v2\x18.cqrsflow.v1.StreamStateR\astreams\x12\x1e\n" +
 	"\n" +
 	"unverified\x18\x10 \x01(\bR\n" +
-	"unverified\x12\x12\n" +
-	"\x04hold\x18\x11 \x01(\tR\x04hold\x12\x1e\n" +
-	"\n" +
-	"correction\x18\x12 \x01(\bR\n" +
-	"correction\x12.\n" +
+	"unverified\x12.\n" +
 	"\x13received_unix_micro\x18\x13 \x01(\x03R\x11receivedUnixMicro\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\x14 \x01(\bR\n" +
 	"restricted\x12\x18\n" +
 	"\aservice\x18\x15 \x01(\tR\aservice\x12\x18\n" +
 	"\areactor\x18\x16 \x01(\tR\areactor\x12+\n" +
-	"\x11tenant_unverified\x18\x17 \x01(\bR\x10tenantUnverified\"x\n" +
+	"\x11tenant_unverified\x18\x17 \x01(\bR\x10tenantUnverified\x12\x1e\n" +
+	"\n" +
+	"uncompared\x18\x18 \x01(\bR\n" +
+	"uncompared\"x\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x01\x12\x11\n" +
 	"\rKIND_REJECTED\x10\x02\x12\x11\n" +
 	"\rKIND_CONFLICT\x10\x03\x12\x0f\n" +
 	"\vKIND_DENIED\x10\x04\x12\x10\n" +
-	"\fKIND_INVALID\x10\x05\"\x82\x01\n" +
+	"\fKIND_INVALID\x10\x05J\x04\b\x11\x10\x12J\x04\b\x12\x10\x13R\x04holdR\n" +
+	"correction\"\x82\x01\n" +
 	"\vStreamState\x12\x1c\n" +
 	"\taggregate\x18\x01 \x01(\tR\taggregate\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x18\n" +

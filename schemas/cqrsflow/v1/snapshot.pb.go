@@ -149,9 +149,13 @@ type CheckpointMarker struct {
 	Window *KnownWindow `protobuf:"bytes,9,opt,name=window,proto3" json:"window,omitempty"`
 	// Number of events before event_offset, which is the sum of the streams' versions. It is used to detect missing
 	// snapshots.
-	Events        int64 `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Events int64 `protobuf:"varint,10,opt,name=events,proto3" json:"events,omitempty"`
+	// Number of commands with permanent IDs that have appended events before event_offset.
+	PermanentCount int64 `protobuf:"varint,11,opt,name=permanent_count,json=permanentCount,proto3" json:"permanent_count,omitempty"`
+	// Sum, modulo 2^64, of the first 8 bytes (big endian) of the keys of these commands.
+	PermanentChecksum int64 `protobuf:"fixed64,12,opt,name=permanent_checksum,json=permanentChecksum,proto3" json:"permanent_checksum,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *CheckpointMarker) Reset() {
@@ -250,6 +254,20 @@ func (x *CheckpointMarker) GetWindow() *KnownWindow {
 func (x *CheckpointMarker) GetEvents() int64 {
 	if x != nil {
 		return x.Events
+	}
+	return 0
+}
+
+func (x *CheckpointMarker) GetPermanentCount() int64 {
+	if x != nil {
+		return x.PermanentCount
+	}
+	return 0
+}
+
+func (x *CheckpointMarker) GetPermanentChecksum() int64 {
+	if x != nil {
+		return x.PermanentChecksum
 	}
 	return 0
 }
@@ -405,6 +423,71 @@ func (x *KnownCommands) GetCommands() []byte {
 	return nil
 }
 
+// PermanentCommands is one page of the commands with permanent IDs that have appended events. These commands are
+// numbered from 0 in the order of the partition's events. Pages can overlap.
+type PermanentCommands struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the first command.
+	First int64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	// Generation of the partition's log when the record was written (see Snapshot.generation).
+	Generation int64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The commands, encoded as in KnownCommands.
+	Commands      []byte `protobuf:"bytes,3,opt,name=commands,proto3" json:"commands,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PermanentCommands) Reset() {
+	*x = PermanentCommands{}
+	mi := &file_cqrsflow_v1_snapshot_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PermanentCommands) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PermanentCommands) ProtoMessage() {}
+
+func (x *PermanentCommands) ProtoReflect() protoreflect.Message {
+	mi := &file_cqrsflow_v1_snapshot_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PermanentCommands.ProtoReflect.Descriptor instead.
+func (*PermanentCommands) Descriptor() ([]byte, []int) {
+	return file_cqrsflow_v1_snapshot_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PermanentCommands) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *PermanentCommands) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *PermanentCommands) GetCommands() []byte {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
 var File_cqrsflow_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
@@ -419,7 +502,7 @@ const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
 	"\x1ceffective_time_max_unix_nano\x18\a \x01(\x03R\x18effectiveTimeMaxUnixNano\x12\x1e\n" +
 	"\n" +
 	"generation\x18\t \x01(\x03R\n" +
-	"generation\"\x89\x03\n" +
+	"generation\"\xe1\x03\n" +
 	"\x10CheckpointMarker\x12!\n" +
 	"\fevent_offset\x18\x01 \x01(\x03R\veventOffset\x12#\n" +
 	"\rappend_offset\x18\x02 \x01(\x03R\fappendOffset\x12%\n" +
@@ -433,7 +516,9 @@ const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
 	"\x0eoutcome_offset\x18\b \x01(\x03R\routcomeOffset\x120\n" +
 	"\x06window\x18\t \x01(\v2\x18.cqrsflow.v1.KnownWindowR\x06window\x12\x16\n" +
 	"\x06events\x18\n" +
-	" \x01(\x03R\x06events\"\x95\x01\n" +
+	" \x01(\x03R\x06events\x12'\n" +
+	"\x0fpermanent_count\x18\v \x01(\x03R\x0epermanentCount\x12-\n" +
+	"\x12permanent_checksum\x18\f \x01(\x10R\x11permanentChecksum\"\x95\x01\n" +
 	"\vKnownWindow\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\x12&\n" +
@@ -442,6 +527,12 @@ const file_cqrsflow_v1_snapshot_proto_rawDesc = "" +
 	"\tchecksums\x18\x05 \x03(\aR\tchecksums\"a\n" +
 	"\rKnownCommands\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\x03R\n" +
+	"generation\x12\x1a\n" +
+	"\bcommands\x18\x03 \x01(\fR\bcommands\"e\n" +
+	"\x11PermanentCommands\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x03R\n" +
 	"generation\x12\x1a\n" +
@@ -459,12 +550,13 @@ func file_cqrsflow_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_cqrsflow_v1_snapshot_proto_rawDescData
 }
 
-var file_cqrsflow_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_cqrsflow_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_cqrsflow_v1_snapshot_proto_goTypes = []any{
-	(*Snapshot)(nil),         // 0: cqrsflow.v1.Snapshot
-	(*CheckpointMarker)(nil), // 1: cqrsflow.v1.CheckpointMarker
-	(*KnownWindow)(nil),      // 2: cqrsflow.v1.KnownWindow
-	(*KnownCommands)(nil),    // 3: cqrsflow.v1.KnownCommands
+	(*Snapshot)(nil),          // 0: cqrsflow.v1.Snapshot
+	(*CheckpointMarker)(nil),  // 1: cqrsflow.v1.CheckpointMarker
+	(*KnownWindow)(nil),       // 2: cqrsflow.v1.KnownWindow
+	(*KnownCommands)(nil),     // 3: cqrsflow.v1.KnownCommands
+	(*PermanentCommands)(nil), // 4: cqrsflow.v1.PermanentCommands
 }
 var file_cqrsflow_v1_snapshot_proto_depIdxs = []int32{
 	2, // 0: cqrsflow.v1.CheckpointMarker.window:type_name -> cqrsflow.v1.KnownWindow
@@ -486,7 +578,7 @@ func file_cqrsflow_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cqrsflow_v1_snapshot_proto_rawDesc), len(file_cqrsflow_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/merge"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -44,12 +42,6 @@ type result struct {
 	reason error
 	// tenant is the tenant of the record's command, if there is a command.
 	tenant string
-	// hold is store.Record.Hold.
-	hold wire.Hold
-	// isReleased is true if the command belongs to a replay, and has failed after its hold was released.
-	isReleased bool
-	// isRejected is true if the outcome of the command is a rejection.
-	isRejected bool
 }
 
 const (
@@ -67,13 +59,13 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		return result{verdict: dead, reason: err}
 	}
 
-	if record.Replay != 0 {
-		wasDropped, err := e.cfg.Store.WasDropped(ctx, record)
+	if record.ReadAgain {
+		isLeftOut, err := e.cfg.Store.IsDeadOrDropped(ctx, record)
 		if err != nil {
 			return result{verdict: undecided, reason: err}
 		}
 
-		if wasDropped {
+		if isLeftOut {
 			return result{verdict: skipped}
 		}
 	}
@@ -87,7 +79,7 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 	}
 
 	command.ID = commandID(e.cfg.Name, record, command.RecordID)
-	command.Replay = record.Replay
+	command.ReadAgain = record.ReadAgain
 	outcome, err := e.send(ctx, command, slots, turn)
 	if errors.Is(err, event.ErrInvalid) { // for example, the command is too large
 		return result{verdict: dead, reason: err, tenant: command.Tenant}
@@ -96,31 +88,22 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		return result{verdict: undecided, reason: err, tenant: command.Tenant}
 	}
 
-	if outcome.Code == wire.CodeCommandIDReused {
-		return resultOfReusedID(command, outcome.Hold)
-	}
-
-	isUncompared := outcome.Replayed && outcome.Hold == wire.HoldRestored
-	if isUncompared && command.RecordID != "" {
-		return resultOfUncomparedID(command)
+	// A record that is read again has usually been accepted itself.
+	mayDiffer := outcome.Code == wire.CodeCommandIDReused || (outcome.Uncompared && !record.ReadAgain)
+	if mayDiffer {
+		return resultOfUsedID(command, outcome.Uncompared)
 	}
 
 	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn), tenant: command.Tenant}
-	decided.isRejected = outcome.Kind == event.Rejected
 	if !decided.verdict.isDone() {
 		decided.reason = fmt.Errorf("%s for %s: %s: %s",
 			command.Type, command.Address(), outcome.Code, outcome.Explanation())
-	}
-	if outcome.Code == wire.CodeHeld {
-		decided.hold = outcome.Hold
-	} else {
-		decided.isReleased = record.Replay.Releases(wire.HoldMissing) && outcome.Hold == wire.HoldFailed
 	}
 
 	if outcome.Code == wire.CodeInternal { // Only the log has the cause.
 		decided.reason = fmt.Errorf("%w (for the cause, search the log for the command ID %s)",
 			decided.reason, command.ID)
-	} else if decided.verdict == dead && decided.isRejected && outcome.Code != wire.CodeStreamDeleted {
+	} else if decided.verdict == dead && outcome.Kind == event.Rejected && outcome.Code != wire.CodeStreamDeleted {
 		decided.reason = fmt.Errorf("%w (if this means that the record came too early, add %q to RetryOn)",
 			decided.reason, outcome.Code)
 	}
@@ -147,45 +130,24 @@ func (e *Engine) commandFor(ctx context.Context, record *store.Record, slots cha
 	}
 }
 
-// resultOfReusedID classifies a record outside a replay whose command differs from an accepted command with the same
-// ID. hold is that of the outcome.
-func resultOfReusedID(command Command, hold wire.Hold) result {
+// resultOfUsedID classifies a record whose ID belongs to an accepted command that differs, or that cannot be compared.
+func resultOfUsedID(command Command, isUncompared bool) result {
 	if command.RecordID == "" {
-		// The ID is the record's position, so this very record has been accepted before a crash. Its command differs
+		// The ID is the record's position, so this very record has been accepted before a crash. Its command can differ
 		// because the handler adds the current time or looks something up.
 		return result{verdict: duplicate, tenant: command.Tenant}
 	}
 
 	// The command may be a correction of the earlier one, which must not get lost.
-	advice := "it has been corrected once already, so this command cannot be applied; check the stream with " +
-		"`stream show`, and discard the record with `dead-letters drop`"
-	if hold != wire.HoldCorrected {
-		hold = wire.HoldDifferent
-		advice = "`dead-letters apply` sends this command in addition, after any later records of its key, unless " +
-			"another correction is applied first; `dead-letters drop` discards it"
+	finding := "a different command was accepted"
+	if isUncompared {
+		finding = "a command that can no longer be compared was accepted"
 	}
 
-	reason := fmt.Errorf("%s for %s: %s: a different command was accepted for the ID %q; %s",
-		command.Type, command.Address(), wire.CodeCommandIDReused, command.RecordID, advice)
-	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: hold}
-}
-
-// resultOfUncomparedID holds a record whose ID belongs to an accepted command that was restored without its digest.
-// Only an operator can tell a duplicate from a correction, which must not get lost.
-func resultOfUncomparedID(command Command) result {
-	reason := fmt.Errorf("%s for %s: %s: %s: a command was accepted for the ID %q before the restore, and cannot be "+
-		"compared; check the stream with `stream show`, and discard a duplicate with `dead-letters drop`; "+
-		"`dead-letters apply` sends a correction in addition",
-		command.Type, command.Address(), wire.CodeHeld, wire.HoldRestored, command.RecordID)
-	return result{verdict: dead, reason: reason, tenant: command.Tenant, hold: wire.HoldRestored}
-}
-
-// updateReplay records the result in a record's hold and mark.
-func (r result) updateReplay(record *store.Record) {
-	record.Hold = r.hold
-	if r.isReleased { // This failure must not hold the retries of the released command.
-		record.Replay = record.Replay.Release(wire.HoldFailed)
-	}
+	reason := fmt.Errorf("%s for %s: %s: %s for the ID %q; check the stream with `stream show`, and drop the record: "+
+		"a correction needs a new ID",
+		command.Type, command.Address(), wire.CodeCommandIDReused, finding, command.RecordID)
+	return result{verdict: dead, reason: reason, tenant: command.Tenant}
 }
 
 // resultOfError classifies the error of a handler.
@@ -235,18 +197,14 @@ func verdictOfOutcome(outcome *wire.Outcome, retryOn []string) verdict {
 	return dead
 }
 
-// idNamespace is the namespace of the commands' IDs. It must never change.
-var idNamespace = uuid.MustParse("8c1f6a52-4d0b-4e57-9a35-6f2b7d90c3e1")
-
-// commandID returns a UUIDv5 (RFC 9562) of the record's own ID or, if that is empty, of its position. The derivation
+// commandID returns a permanent ID from the record's own ID or, if that is empty, from its position. The derivation
 // must never change (docs/format/inbound.md).
 func commandID(inbound string, record *store.Record, recordID string) string {
-	name := []byte(inbound + "/id/" + recordID)
 	if recordID == "" {
-		name = []byte(inbound + "/at/" + record.Identity())
+		return wire.PermanentID("inbound", inbound, "at", record.Identity())
 	}
 
-	return uuid.NewSHA1(idNamespace, name).String()
+	return wire.PermanentID("inbound", inbound, "id", recordID)
 }
 
 // callHandler calls the handler with a copy of the record.

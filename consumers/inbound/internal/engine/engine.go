@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Config configures an Engine. Run requires all fields but FromEnd, RetryOn, RemembersCommands, CheckPause and
+// Config configures an Engine. Run requires all fields but FromEnd, RetryOn, CheckPause and
 // MarkerTopic.
 type Config struct {
 	// Name identifies the inbound, and Topic is the topic that it reads.
@@ -32,8 +32,6 @@ type Config struct {
 	Handle func(context.Context, *kgo.Record) (Command, error)
 	// Commands signs and publishes commands.
 	Commands Publisher
-	// RemembersCommands reports whether the processors still recognize every command that is at most this old.
-	RemembersCommands func(ctx context.Context, age time.Duration) (bool, error)
 	// CheckPause returns an error unless it has just confirmed that no operator has paused the inbound.
 	CheckPause func(context.Context) error
 

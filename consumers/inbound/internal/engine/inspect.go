@@ -93,12 +93,7 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 
 	found.committed = found.stored.Progress
 	isOutdated := found.group.isNewerThan(found.stored.Progress, e.cfg.Topic)
-	if isOutdated {
-		if found.repeats, err = e.canRepeat(ctx, found); err != nil {
-			return nil, err
-		}
-	}
-
+	found.repeats = isOutdated && found.canRepeat()
 	if isOutdated && !found.repeats {
 		found.committed = found.group.progressIn(e.cfg.Topic)
 		found.doubts = append(found.doubts, describeLostProgress(found.stored.Progress, found.group, e.cfg.Topic))
@@ -119,17 +114,17 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 	return found, nil
 }
 
-// canRepeat reports whether the inbound can continue at an outdated state, as a failover of PostgreSQL leaves it. All
-// commands since that state must be recognized as duplicates, and no decision of an operator may have been lost.
-func (e *Engine) canRepeat(ctx context.Context, found *inspection) (bool, error) {
-	stored := found.stored
-	isSameHistory := stored.Positions != nil && bytes.Equal(found.group.TopicID, stored.TopicID[:]) &&
-		found.group.Interventions <= stored.Interventions
-	if !isSameHistory || stored.Age == nil || e.cfg.RemembersCommands == nil {
-		return false, nil
-	}
+// maxRepeatAge limits the lost progress that an inbound repeats without an operator. Its rejected commands are decided
+// again.
+const maxRepeatAge = time.Hour
 
-	return e.cfg.RemembersCommands(ctx, *stored.Age)
+// canRepeat reports whether the inbound can continue at an outdated state, as a failover of PostgreSQL leaves it. That
+// state must be recent, and no decision of an operator may have been lost.
+func (i *inspection) canRepeat() bool {
+	stored := i.stored
+	isSameHistory := stored.Positions != nil && bytes.Equal(i.group.TopicID, stored.TopicID[:]) &&
+		i.group.Interventions <= stored.Interventions
+	return isSameHistory && stored.Age != nil && *stored.Age <= maxRepeatAge
 }
 
 func lacksTables(err error) bool { return pgerror.Missing(pgerror.Code(err)) }

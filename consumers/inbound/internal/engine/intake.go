@@ -260,7 +260,6 @@ func (in *intake) commit(ctx context.Context) error {
 		e.record.Tenant = e.result.tenant
 		e.record.Dead = e.result.verdict == dead
 		e.record.Since = now
-		e.result.updateReplay(&e.record)
 		if e.result.reason != nil {
 			e.record.Reason = e.result.reason.Error()
 			e.record.Attempts = 1

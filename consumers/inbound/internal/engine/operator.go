@@ -128,7 +128,6 @@ func (e *Engine) DeadLetters(ctx context.Context) ([]consumeradmin.DeadLetter, e
 			Partition:      summary.Partition,
 			Offset:         summary.Offset,
 			Reason:         summary.Reason,
-			Hold:           record.Hold,
 			Attempts:       summary.Attempts,
 			DeadLetteredAt: summary.Since,
 		}
@@ -176,14 +175,9 @@ func (e *Engine) Retry(ctx context.Context, request consumeradmin.DeadLetterRequ
 	return e.cfg.Store.Retry(ctx, id, e.cfg.Now())
 }
 
-// Apply implements consumeradmin.Consumer.
-func (e *Engine) Apply(ctx context.Context, request consumeradmin.DeadLetterRequest) (int, error) {
-	return e.cfg.Store.Apply(ctx, request.Record, request.Hold, e.cfg.Now())
-}
-
 // Drop implements consumeradmin.Consumer.
 func (e *Engine) Drop(ctx context.Context, request consumeradmin.DeadLetterRequest) (int, error) {
-	selection := store.Selection{ID: request.Record, Hold: request.Hold, Waiting: request.Waiting}
+	selection := store.Selection{ID: request.Record, Waiting: request.Waiting}
 	count, err := e.cfg.Store.Drop(ctx, selection)
 	if count > 0 && err == nil {
 		e.cfg.Log.Warn("an operator has dropped records of an inbound topic", "records", count)

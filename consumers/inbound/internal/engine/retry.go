@@ -10,7 +10,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -111,9 +110,6 @@ func (s *session) retryBatch(
 	return len(records), stillWaiting, nil
 }
 
-// correctionHolds are the holds whose release can give a record a second effect.
-var correctionHolds = []wire.Hold{wire.HoldDifferent, wire.HoldRestored, wire.HoldUnknown}
-
 // afterRetry returns the state of a waiting record after an attempt that ended at the time now.
 func afterRetry(record store.Record, attempted result, now time.Time, retryFor time.Duration) store.Retried {
 	if attempted.verdict.isDone() {
@@ -122,7 +118,6 @@ func afterRetry(record store.Record, attempted result, now time.Time, retryFor t
 
 	record.Tenant = cmp.Or(attempted.tenant, record.Tenant)
 	record.Reason = attempted.reason.Error()
-	attempted.updateReplay(&record)
 	if attempted.verdict == undecided {
 		return store.Retried{Record: record, DueAt: now.Add(maxErrorPause)}
 	}
@@ -136,14 +131,6 @@ func afterRetry(record store.Record, attempted result, now time.Time, retryFor t
 
 	if attempted.verdict == waiting {
 		record.Reason = fmt.Sprintf("gave up after %v: %s", retryFor, record.Reason)
-	}
-
-	// The consent to a correction ends with its rejection, so that a later retry cannot have a second effect.
-	if i := slices.IndexFunc(correctionHolds, record.Replay.Releases); i >= 0 && attempted.isRejected {
-		record.Replay = wire.Replayed
-		record.Hold = correctionHolds[i]
-		record.Reason = fmt.Sprintf("held: %s: the correction was rejected; `dead-letters apply` sends it again: %s",
-			record.Hold, record.Reason)
 	}
 
 	record.Dead = true

@@ -30,15 +30,15 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 	}
 
 	plan := planOf(found, targets)
-	if err := e.completePlan(ctx, &plan, found, request); err != nil {
-		return plan, err
+	for _, reason := range found.reasons() {
+		plan.Note("This seek accepts that %s.", reason)
 	}
 
 	reread := found.rereadFrom(targets)
 	if found.stored.Positions != nil {
 		var counts store.SeekCounts
 		counts, err = e.cfg.Store.CountForSeek(ctx, found.extent.TopicID, reread)
-		plan.DeadLetters = counts.ReadAgain
+		plan.DeadLetters = counts.Dead
 		plan.Dropped = counts.Dropped
 		plan.SkipsWaiting = counts.Skipped
 		plan.Skips += counts.Skipped
@@ -55,11 +55,7 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 		}
 	}
 
-	move := func(current store.Progress) store.Progress {
-		moved := found.moved(current, targets)
-		moved.SendsMissing = request.SendMissing
-		return moved
-	}
+	move := func(current store.Progress) store.Progress { return found.moved(current, targets) }
 	if err := e.cfg.Store.Seek(ctx, move, reread); err != nil {
 		return plan, err
 	}
@@ -98,30 +94,6 @@ func planOf(found *inspection, targets map[int]int64) seek.Plan {
 	return plan
 }
 
-// completePlan explains the losses that the operator accepts, and counts the old records.
-func (e *Engine) completePlan(ctx context.Context, plan *seek.Plan, found *inspection, request seek.Request) error {
-	for _, reason := range found.reasons() {
-		plan.Note("This seek accepts that %s.", reason)
-	}
-
-	if plan.Repeats == 0 || request.KnownSince.IsZero() {
-		return nil
-	}
-
-	admin := kadm.NewClient(e.cfg.Client)
-	listed, err := admin.ListOffsetsAfterMilli(ctx, request.KnownSince.UnixMilli(), found.extent.Topic)
-	recent, err := byPartition(listed, err, found.extent.Topic, len(found.extent.Starts))
-	if err != nil {
-		return err
-	}
-
-	for _, move := range plan.Moves {
-		plan.Old += min(move.Repeats, max(0, recent[move.Partition].Offset-move.To))
-	}
-
-	return nil
-}
-
 // isIntact reports whether the stored state of a partition can be trusted.
 func (i *inspection) isIntact(partition int) bool {
 	_, hasGap := i.gaps[partition]
@@ -129,7 +101,8 @@ func (i *inspection) isIntact(partition int) bool {
 }
 
 // rereadFrom returns, for each intact partition that moves back, the offset from which its records are read again.
-// Their stored copies are then needless. In any other partition, a copy may be all that is left of its record.
+// The copies of its waiting records are then needless. In any other partition, a copy may be all that is left of its
+// record.
 func (i *inspection) rereadFrom(targets map[int]int64) map[int]int64 {
 	reread := maps.Clone(targets)
 	maps.DeleteFunc(reread, func(partition int, _ int64) bool { return !i.isIntact(partition) })

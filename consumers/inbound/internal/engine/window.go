@@ -9,7 +9,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/merge"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // The window is full with this many records, or this many bytes in their keys and values. One slow record stops the
@@ -63,10 +62,7 @@ func (w *window) isFull() bool {
 
 func (w *window) add(inbound string, progress store.Progress, record *kgo.Record) {
 	added := &entry{record: store.Record{TopicID: progress.TopicID, Kafka: record}, finished: make(chan struct{})}
-	if record.Offset < progress.ReplayEndIn(int(record.Partition)) {
-		added.record.Replay = wire.NewReplay(progress.SendsMissing)
-	}
-
+	added.record.ReadAgain = record.Offset < progress.ReplayEndIn(int(record.Partition))
 	added.key = added.record.OrderKey(inbound)
 	w.entries = append(w.entries, added)
 	w.bytes += added.size()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Dropped, or
@@ -34,22 +33,21 @@ type line struct {
 }
 
 type savedRecord struct {
-	Number    int64       `json:"number"`
-	Topic     string      `json:"topic"`
-	Partition int32       `json:"partition"`
-	Offset    int64       `json:"offset"`
-	Epoch     int32       `json:"epoch,omitempty"`
-	Timestamp int64       `json:"timestamp"`
-	Key       []byte      `json:"key"`
-	Value     []byte      `json:"value"`
-	Headers   []header    `json:"headers,omitempty"`
-	Tenant    string      `json:"tenant,omitempty"`
-	Dead      bool        `json:"dead,omitempty"`
-	Reason    string      `json:"reason,omitempty"`
-	Attempts  int         `json:"attempts,omitempty"`
-	Since     time.Time   `json:"since"`
-	Replay    wire.Replay `json:"replay,omitempty"`
-	Hold      wire.Hold   `json:"hold,omitempty"`
+	Number    int64     `json:"number"`
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+	Offset    int64     `json:"offset"`
+	Epoch     int32     `json:"epoch,omitempty"`
+	Timestamp int64     `json:"timestamp"`
+	Key       []byte    `json:"key"`
+	Value     []byte    `json:"value"`
+	Headers   []header  `json:"headers,omitempty"`
+	Tenant    string    `json:"tenant,omitempty"`
+	Dead      bool      `json:"dead,omitempty"`
+	Reason    string    `json:"reason,omitempty"`
+	Attempts  int       `json:"attempts,omitempty"`
+	Since     time.Time `json:"since"`
+	ReadAgain bool      `json:"readAgain,omitempty"`
 }
 
 // droppedRecord is a row of the table dropped.
@@ -75,8 +73,7 @@ func lineOf(inbound string, r Record) line {
 		Reason:    r.Reason,
 		Attempts:  r.Attempts,
 		Since:     r.Since.UTC(),
-		Replay:    r.Replay,
-		Hold:      r.Hold,
+		ReadAgain: r.ReadAgain,
 	}}
 }
 
@@ -95,14 +92,12 @@ func (l *line) record() Record {
 			Value:       saved.Value,
 			Headers:     kafkaHeaders(saved.Headers),
 		},
-		Tenant:   saved.Tenant,
-		Dead:     saved.Dead,
-		Reason:   saved.Reason,
-		Attempts: saved.Attempts,
-		Since:    saved.Since,
-		// No hold stays released: the command may have been decided, and the restored log may not show that any more.
-		Replay: saved.Replay & wire.Replayed,
-		Hold:   saved.Hold,
+		Tenant:    saved.Tenant,
+		Dead:      saved.Dead,
+		Reason:    saved.Reason,
+		Attempts:  saved.Attempts,
+		Since:     saved.Since,
+		ReadAgain: saved.ReadAgain,
 	}
 }
 

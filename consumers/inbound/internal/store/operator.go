@@ -5,8 +5,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // AllDeadLetters selects all dead letters, in place of the ID of one record.
@@ -63,48 +61,35 @@ func (s *Store) Blocker(ctx context.Context, id int64) (blocker int64, err error
 
 // Retry makes the selected records wait from now on, and makes their keys due. It returns the number of records.
 func (s *Store) Retry(ctx context.Context, id int64, now time.Time) (count int, err error) {
-	return s.retry(ctx, `UPDATE {s}.records SET dead = false, since = $3 WHERE `+selected, id, now)
-}
-
-// Apply is like Retry, but selects only the dead letters with a hold, and releases that hold.
-func (s *Store) Apply(ctx context.Context, id int64, hold wire.Hold, now time.Time) (count int, err error) {
-	// The text of a mark is a list of names, so the texts of two marks can be joined.
-	return s.retry(ctx, `UPDATE {s}.records
-		SET dead = false, since = $3, replay = concat_ws(',', nullif(replay, ''), $6::text)
-		WHERE `+selected+` AND dead AND hold = $5`, id, now, hold.String(), wire.Replayed.Release(hold).String())
-}
-
-// retry runs a statement that makes records wait, and makes their keys due. Its further arguments begin with $5.
-func (s *Store) retry(ctx context.Context, update string, id int64, now time.Time, args ...any) (count int, err error) {
 	err = s.transact(ctx, "mark records for a retry", func(t tables) error {
 		if err := s.beginIntervention(ctx, t); err != nil {
 			return err
 		}
 
-		return t.queryRow(ctx, `WITH marked AS (`+update+` RETURNING order_key), due AS (
+		return t.queryRow(ctx, `WITH marked AS (
+				UPDATE {s}.records SET dead = false, since = $3 WHERE `+selected+` RETURNING order_key
+			), due AS (
 				INSERT INTO {s}.waiting_keys (order_key, inbound, due_at)
 				SELECT DISTINCT order_key, $1, $4::timestamptz FROM marked
 				ON CONFLICT (order_key) DO UPDATE SET due_at = excluded.due_at
 			)
-			SELECT count(*) FROM marked`, append([]any{s.name, id, now, Immediately}, args...)...).Scan(&count)
+			SELECT count(*) FROM marked`, s.name, id, now, Immediately).Scan(&count)
 	})
 	return count, err
 }
 
 // Selection selects the records to drop.
 type Selection struct {
-	// ID is the ID of one record, or AllDeadLetters. The other fields apply only to the latter.
+	// ID is the ID of one record, or AllDeadLetters. Waiting applies only to the latter.
 	ID int64
-	// Hold selects only the dead letters with this hold, unless it is 0.
-	Hold wire.Hold
 	// Waiting also selects all waiting records.
 	Waiting bool
 }
 
 // Drop deletes the selected records, and returns their number. They stay dropped in a replay.
 func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err error) {
-	const condition = `(` + selected + ` OR inbound = $1 AND $4) AND ($3 = '' OR hold = $3)`
-	args := []any{selection.ID, selection.Hold.String(), selection.Waiting}
+	const condition = `(` + selected + ` OR inbound = $1 AND $3)`
+	args := []any{selection.ID, selection.Waiting}
 
 	err = s.transact(ctx, "drop records", func(t tables) error {
 		if err := s.beginIntervention(ctx, t); err != nil {
@@ -124,14 +109,15 @@ func (s *Store) Drop(ctx context.Context, selection Selection) (count int, err e
 	return count, err
 }
 
-// WasDropped reports whether an operator has dropped a record before it was read again.
-func (s *Store) WasDropped(ctx context.Context, r *Record) (dropped bool, err error) {
-	err = s.transact(ctx, "look for a dropped record", func(t tables) error {
-		return t.queryRow(ctx, `SELECT EXISTS (SELECT FROM {s}.dropped
-			WHERE (inbound, topic_id, partition, "offset", timestamp_ms) = ($1, $2, $3, $4, $5))`,
-			s.name, r.TopicID[:], r.Kafka.Partition, r.Kafka.Offset, r.Kafka.Timestamp.UnixMilli()).Scan(&dropped)
+// IsDeadOrDropped reports whether a record that is read again is a dead letter, or an operator has dropped it.
+func (s *Store) IsDeadOrDropped(ctx context.Context, r *Record) (found bool, err error) {
+	const isRecord = `(inbound, topic_id, partition, "offset", timestamp_ms) = ($1, $2, $3, $4, $5)`
+	err = s.transact(ctx, "look for a dead or dropped record", func(t tables) error {
+		return t.queryRow(ctx, `SELECT EXISTS (SELECT FROM {s}.dropped WHERE `+isRecord+`)
+			OR EXISTS (SELECT FROM {s}.records WHERE dead AND `+isRecord+`)`,
+			s.name, r.TopicID[:], r.Kafka.Partition, r.Kafka.Offset, r.Kafka.Timestamp.UnixMilli()).Scan(&found)
 	})
-	return dropped, err
+	return found, err
 }
 
 // deleteRecords deletes the records that match a condition, whose arguments follow the inbound's name. Records that
@@ -159,14 +145,14 @@ func (s *Store) deleteRecords(ctx context.Context, t tables, condition string, a
 const (
 	inMoved       = `inbound = $1 AND topic_id = $2 AND partition = ANY ($3::integer[])`
 	isReadAgain   = `"offset" >= ($4::bigint[])[array_position($3::integer[], partition)]`
-	removedBySeek = inMoved + ` AND (` + isReadAgain + ` OR NOT dead)`
+	removedBySeek = inMoved + ` AND NOT dead`
 )
 
 // SeekCounts contains the numbers of the records that a seek concerns.
 type SeekCounts struct {
-	// ReadAgain counts the stored records from the new offsets on, and Dropped the dropped ones.
-	ReadAgain int
-	Dropped   int64
+	// Dead counts the dead letters from the new offsets on, and Dropped the dropped ones.
+	Dead    int
+	Dropped int64
 	// Skipped counts the waiting records before the new offsets.
 	Skipped int64
 }
@@ -175,11 +161,11 @@ type SeekCounts struct {
 func (s *Store) CountForSeek(ctx context.Context, topicID [16]byte, to map[int]int64) (counts SeekCounts, err error) {
 	partitions, offsets := splitOffsets(to)
 	err = s.transact(ctx, "count the stored records", func(t tables) error {
-		return t.queryRow(ctx, `SELECT count(*) FILTER (WHERE `+isReadAgain+`),
+		return t.queryRow(ctx, `SELECT count(*) FILTER (WHERE dead AND `+isReadAgain+`),
 				count(*) FILTER (WHERE NOT dead AND NOT `+isReadAgain+`),
 				(SELECT count(*) FROM {s}.dropped WHERE `+inMoved+` AND `+isReadAgain+`)
 			FROM {s}.records WHERE `+inMoved, s.name, topicID[:], partitions, offsets).
-			Scan(&counts.ReadAgain, &counts.Skipped, &counts.Dropped)
+			Scan(&counts.Dead, &counts.Skipped, &counts.Dropped)
 	})
 	return counts, err
 }

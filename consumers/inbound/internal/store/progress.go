@@ -18,8 +18,6 @@ type Progress struct {
 	// ReplayEnds contains, for each partition, the offset before which an operator has made the records be read again.
 	// It may lack partitions.
 	ReplayEnds []int64
-	// SendsMissing releases wire.HoldMissing for these records.
-	SendsMissing bool
 	Stamp
 }
 
@@ -118,12 +116,11 @@ func (s *Store) readState(ctx context.Context, t tables) (State, error) {
 		leased   bool
 	)
 	err := t.queryRow(ctx, `SELECT topic_id, offsets, epochs, revision, last_loss, interventions, awaited_topic,
-			new_since, owner, problem, lease_until > now(), now() - verified_at, doubt, replay_ends,
-			sends_missing
+			new_since, owner, problem, lease_until > now(), now() - verified_at, doubt, replay_ends
 		FROM {s}.inbounds WHERE name = $1`, s.name).
 		Scan(&topicID, &offsets, &epochs, &state.Revision, &state.LastLoss, &state.Interventions,
 			&state.FirstStart.Topic, &newSince, &state.Owner, &state.Problem, &leased, &state.Age, &state.Doubt,
-			&state.ReplayEnds, &state.SendsMissing)
+			&state.ReplayEnds)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return State{}, nil
 	}
@@ -172,8 +169,8 @@ func (s *Store) Begin(ctx context.Context, first Progress) error {
 }
 
 // Seek replaces the progress with the result of move. It also ends the current lease, so that the owner starts again
-// at the new positions. reread contains, by partition, the offset from which the stored records are deleted.
-// The earlier waiting records of these partitions are skipped.
+// at the new positions. reread contains, by partition, the offset from which records are read again. The
+// waiting records of these partitions are deleted, so the earlier ones are skipped.
 func (s *Store) Seek(ctx context.Context, move func(current Progress) Progress, reread map[int]int64) error {
 	return s.transact(ctx, "change the offsets", func(t tables) error {
 		state, err := s.lockState(ctx, t)
@@ -185,8 +182,8 @@ func (s *Store) Seek(ctx context.Context, move func(current Progress) Progress, 
 			return err
 		}
 
-		partitions, offsets := splitOffsets(reread)
-		if _, err := s.deleteRecords(ctx, t, removedBySeek, state.TopicID[:], partitions, offsets); err != nil {
+		partitions, _ := splitOffsets(reread)
+		if _, err := s.deleteRecords(ctx, t, removedBySeek, state.TopicID[:], partitions); err != nil {
 			return err
 		}
 
@@ -217,11 +214,10 @@ func (s *Store) lockState(ctx context.Context, t tables) (State, error) {
 func (t tables) writeProgress(ctx context.Context, inbound string, progress Progress) error {
 	offsets, epochs := toColumns(progress.Positions)
 	_, err := t.exec(ctx, `INSERT INTO {s}.inbounds
-			(name, topic_id, offsets, epochs, revision, last_loss, replay_ends, sends_missing)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
+			(name, topic_id, offsets, epochs, revision, last_loss, replay_ends)
+		VALUES ($1, $2, $3, $4, $5, $6, $7)
 		ON CONFLICT (name) DO UPDATE
-		SET topic_id = $2, offsets = $3, epochs = $4, revision = $5, last_loss = $6, replay_ends = $7, sends_missing = $8`,
-		inbound, progress.TopicID[:], offsets, epochs, progress.Revision, progress.LastLoss, progress.ReplayEnds,
-		progress.SendsMissing)
+		SET topic_id = $2, offsets = $3, epochs = $4, revision = $5, last_loss = $6, replay_ends = $7`,
+		inbound, progress.TopicID[:], offsets, epochs, progress.Revision, progress.LastLoss, progress.ReplayEnds)
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -12,8 +11,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Record is a record of an inbound topic, with the state of its processing.
@@ -31,10 +28,8 @@ type Record struct {
 	Attempts int
 	// Since is when the record began to wait, or became a dead letter.
 	Since time.Time
-	// Replay is the mark of the record's command. Hold is set if the command is held, or if it differs from an accepted
-	// command with the same ID.
-	Replay wire.Replay
-	Hold   wire.Hold
+	// ReadAgain is true if an operator has made the inbound read the record again.
+	ReadAgain bool
 }
 
 // Identity distinguishes the record from all other records. The offset is not enough, because a partition that has lost
@@ -105,7 +100,7 @@ func printable(message string) string {
 // key.
 const (
 	stateColumns = `id, topic, topic_id, partition, "offset", leader_epoch, timestamp_ms, tenant, dead, reason,
-		attempts, since, replay, hold`
+		attempts, since, read_again`
 	recordColumns  = stateColumns + `, key, value, headers`
 	summaryColumns = stateColumns + `, substring(key FOR 200), NULL::bytea, '[]'`
 )
@@ -114,9 +109,9 @@ func scanRecord(row pgx.CollectableRow) (Record, error) {
 	r := Record{Kafka: &kgo.Record{}}
 	var topicID []byte
 	var timestamp int64
-	var encodedHeaders, replay, hold string
+	var encodedHeaders string
 	err := row.Scan(&r.ID, &r.Kafka.Topic, &topicID, &r.Kafka.Partition, &r.Kafka.Offset, &r.Kafka.LeaderEpoch,
-		&timestamp, &r.Tenant, &r.Dead, &r.Reason, &r.Attempts, &r.Since, &replay, &hold,
+		&timestamp, &r.Tenant, &r.Dead, &r.Reason, &r.Attempts, &r.Since, &r.ReadAgain,
 		&r.Kafka.Key, &r.Kafka.Value, &encodedHeaders)
 	if err != nil {
 		return Record{}, err
@@ -125,10 +120,6 @@ func scanRecord(row pgx.CollectableRow) (Record, error) {
 	var headers []header
 	if err := json.Unmarshal([]byte(encodedHeaders), &headers); err != nil {
 		return Record{}, fmt.Errorf("headers of record %d: %w", r.ID, err)
-	}
-
-	if err := errors.Join(r.Replay.UnmarshalText([]byte(replay)), r.Hold.UnmarshalText([]byte(hold))); err != nil {
-		return Record{}, fmt.Errorf("hold of record %d: %w", r.ID, err)
 	}
 
 	copy(r.TopicID[:], topicID)
@@ -174,7 +165,7 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		ids, offsets, timestamps          []int64
 		dead                              []bool
 		since                             []time.Time
-		replays, holds                    []string
+		readAgain                         []bool
 	)
 	for _, r := range records {
 		orderKey := r.OrderKey(inbound)
@@ -195,18 +186,17 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		reasons = append(reasons, printable(r.Reason))
 		attempts = append(attempts, int32(r.Attempts))
 		since = append(since, r.Since)
-		replays = append(replays, r.Replay.String())
-		holds = append(holds, r.Hold.String())
+		readAgain = append(readAgain, r.ReadAgain)
 	}
 
 	const columns = `order_key, topic, topic_id, partition, "offset", timestamp_ms, key, value, headers, tenant, dead,
-		reason, attempts, since, leader_epoch, replay, hold`
+		reason, attempts, since, leader_epoch, read_again`
 	_, err := t.exec(ctx, `WITH inserted AS (
 			INSERT INTO {s}.records (id, inbound, `+columns+`) OVERRIDING SYSTEM VALUE
 			SELECT coalesce(nullif(id, 0), nextval('{s}.records_id_seq')), $1, `+columns+`
 			FROM unnest($4::bytea[], $5::text[], $6::bytea[], $7::integer[], $8::bigint[], $9::bigint[], $10::bytea[],
 				$11::bytea[], $12::text[], $13::text[], $14::boolean[], $15::text[], $16::integer[], $17::timestamptz[],
-				$18::integer[], $19::text[], $20::text[], $21::bigint[]) WITH ORDINALITY AS given (`+columns+`, id, number)
+				$18::integer[], $19::boolean[], $20::bigint[]) WITH ORDINALITY AS given (`+columns+`, id, number)
 			ORDER BY number
 			ON CONFLICT ("offset", partition, topic_id, inbound, leader_epoch, timestamp_ms) DO NOTHING
 			RETURNING id, order_key, dead, attempts
@@ -216,6 +206,6 @@ func (t tables) insertBatch(ctx context.Context, inbound string, records []Recor
 		FROM inserted WHERE NOT dead ORDER BY order_key, id
 		ON CONFLICT DO NOTHING`,
 		inbound, retryAt, Immediately, orderKeys, topics, topicIDs, partitions, offsets, timestamps, keys, values,
-		headers, tenants, dead, reasons, attempts, since, epochs, replays, holds, ids)
+		headers, tenants, dead, reasons, attempts, since, epochs, readAgain, ids)
 	return err
 }

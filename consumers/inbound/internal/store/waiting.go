@@ -110,7 +110,6 @@ func (l *Lease) Settle(ctx context.Context, results []Retried) error {
 		tenants, reasons []string
 		attempts         []int32
 		since, dueAt     []time.Time
-		replays, holds   []string
 	)
 	for _, r := range results {
 		orderKey := r.OrderKey(l.store.name)
@@ -123,8 +122,6 @@ func (l *Lease) Settle(ctx context.Context, results []Retried) error {
 		attempts = append(attempts, int32(r.Attempts))
 		since = append(since, r.Since)
 		dueAt = append(dueAt, r.DueAt)
-		replays = append(replays, r.Replay.String())
-		holds = append(holds, r.Hold.String())
 	}
 
 	return l.transact(ctx, "store the results of retries", func(t tables) (int64, error) {
@@ -136,18 +133,18 @@ func (l *Lease) Settle(ctx context.Context, results []Retried) error {
 		// The conditions with ANY let every plan use the primary keys.
 		_, err = t.exec(ctx, `WITH result AS (
 				SELECT * FROM unnest($1::bigint[], $2::bytea[], $3::boolean[], $4::boolean[], $5::text[], $6::text[],
-					$7::integer[], $8::timestamptz[], $9::timestamptz[], $10::text[], $11::text[])
-					AS given (id, order_key, done, dead, tenant, reason, attempts, since, due_at, replay, hold)
+					$7::integer[], $8::timestamptz[], $9::timestamptz[])
+					AS given (id, order_key, done, dead, tenant, reason, attempts, since, due_at)
 			), deleted AS (
 				DELETE FROM {s}.records WHERE id = ANY(ARRAY(SELECT id FROM result WHERE done))
 			), updated AS (
 				UPDATE {s}.records AS r SET dead = result.dead, tenant = result.tenant, reason = result.reason,
-					attempts = result.attempts, since = result.since, replay = result.replay, hold = result.hold
+					attempts = result.attempts, since = result.since
 				FROM result WHERE r.id = ANY($1) AND r.id = result.id AND NOT result.done
 			)
 			UPDATE {s}.waiting_keys AS k SET due_at = result.due_at
 			FROM result WHERE k.order_key = ANY($2) AND k.order_key = result.order_key`,
-			ids, orderKeys, done, dead, tenants, reasons, attempts, since, dueAt, replays, holds)
+			ids, orderKeys, done, dead, tenants, reasons, attempts, since, dueAt)
 		if err != nil {
 			return 0, err
 		}

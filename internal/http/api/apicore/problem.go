@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -31,12 +32,22 @@ type Problem struct {
 	Version   *int64          `json:"version,omitempty" doc:"Version of the aggregate when the command was decided. It is 0 if the aggregate does not exist, and absent if the caller may not read the aggregate."`
 	State     json.RawMessage `json:"state,omitempty" doc:"State of the aggregate when the command was decided. It is null if the aggregate does not exist, if the caller may not read the aggregate, and with Prefer: return=minimal. A large state is read from the history, as for an accepted command."`
 
+	EarlierAttempts string `json:"earlierAttempts,omitempty" enum:"unknown" doc:"Present if a request with an idempotency key has got no decision. An earlier request with that key may have been accepted, so do not send the command with a new key."`
+
 	Streams  []StreamState `json:"streams,omitempty" doc:"The unchanged states of the other streams of a rejected transaction; only with Prefer: return=all-states. Streams that the caller may not read are omitted."`
 	Sent     *Sent         `json:"sent,omitempty" doc:"The command itself. Present only if the outcome is requested by the command's ID."`
 	Accepted *Accepted     `json:"accepted,omitempty" doc:"The response to the original command, if it was accepted. The problem then belongs to a command that followed while the caller waited (Cqrs-Await)."`
 
 	// header contains additional headers of the response. See WithHeader.
 	header http.Header
+}
+
+// NoteEarlierAttempts completes the problem of a request with an idempotency key. Only the processor knows whether the
+// key has been used, so any other refusal says nothing about that.
+func (p *Problem) NoteEarlierAttempts() {
+	if p.Outcome == "" && p.Accepted == nil && p.Code != CodeUnknownOutcome {
+		p.EarlierAttempts, p.Detail = httpproblem.WithEarlierAttempts(p.Detail)
+	}
 }
 
 // Error returns the code and the detail, for logs.

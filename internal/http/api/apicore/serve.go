@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
@@ -125,6 +126,10 @@ func (s *Server) writeProblem(call *Call, out *httpwriter.Recorder, err error) {
 	if out.Status != 0 {
 		// The response has already begun, so only a broken connection can show that it is incomplete.
 		panic(http.ErrAbortHandler)
+	}
+
+	if httpproblem.HasIdempotencyKey(call.Request) {
+		problem.NoteEarlierAttempts()
 	}
 
 	header := out.Header()

@@ -184,6 +184,10 @@ func (h *Handler) problemLine(call *apicore.Call, sub submission, err error) []b
 		h.cfg.Logger.Error("line of a batch failed", "path", sub.path, "traceId", call.Trace.TraceID, "error", err)
 	}
 
+	if sub.hasKey {
+		problem.NoteEarlierAttempts()
+	}
+
 	problem.TraceID = call.Trace.TraceID
 	problem.Instance = cmp.Or(sub.path, call.Request.URL.EscapedPath())
 	line, err := apicore.Encode(&problem)
@@ -222,8 +226,10 @@ func (h *Handler) readLine(
 	line []byte,
 	prefer apicore.Preferences,
 	metadata event.Metadata,
-) (submission, error) {
+) (sub submission, _ error) {
 	var input BatchLine
+	defer func() { sub.hasKey = input.CommandID != "" }()
+
 	if int64(len(line)) > h.cfg.MaxBody {
 		return submission{}, apicore.TooLarge(h.cfg.MaxBody)
 	}
@@ -259,8 +265,8 @@ func (h *Handler) readLine(
 	if err != nil {
 		return submission{}, apicore.Malformed("id", apicore.ValidationMessage(err))
 	}
-	if input.CommandID != "" && wire.CheckCommandID(input.CommandID) != nil {
-		return submission{}, apicore.Malformed("commandId", "it must be 1 to 64 printable ASCII characters")
+	if err := checkKey("commandId", input.CommandID); input.CommandID != "" && err != nil {
+		return submission{}, err
 	}
 
 	var expected *event.Version
@@ -274,7 +280,7 @@ func (h *Handler) readLine(
 		expected = new(event.Version(v))
 	}
 
-	sub := submission{aggregate: typ, path: "/v1/" + typ.Plural + "/" + input.ID + "/" + input.Command}
+	sub = submission{aggregate: typ, path: "/v1/" + typ.Plural + "/" + input.ID + "/" + input.Command}
 	sub.command, err = h.newCommand(call, typ, commandType, id, input.CommandID, expected, prefer)
 	if err != nil {
 		return submission{}, err

@@ -34,6 +34,8 @@ type submission struct {
 	body        []byte
 	// path is the URL path for sending this command by itself. Problems in a batch report it as their instance.
 	path string
+	// hasKey is true for a line of a batch whose sender has chosen the command's ID.
+	hasKey bool
 }
 
 // Send is POST /v1/{aggregates}/{id}/{command}. It publishes one command and responds with its outcome. With
@@ -231,8 +233,8 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 	if err != nil {
 		return submission{}, err
 	}
-	if hasKey && wire.CheckCommandID(key) != nil {
-		return submission{}, apicore.Malformed("Idempotency-Key", "it must be 1 to 64 printable ASCII characters")
+	if err := checkKey("Idempotency-Key", key); hasKey && err != nil {
+		return submission{}, err
 	}
 
 	expected, err := expectedVersion(call.Request.Header)
@@ -279,6 +281,19 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 	}
 
 	return sub, h.sign(call, &sub)
+}
+
+// checkKey returns a problem about a header or a field unless a client may choose an idempotency key.
+func checkKey(name, key string) error {
+	if wire.CheckCommandID(key) != nil {
+		return apicore.Malformed(name, "it must be 1 to 64 printable ASCII characters")
+	}
+	if wire.IsPermanentID(key) {
+		return apicore.Malformed(name,
+			"it must not begin with "+queryservice.Quote(wire.PermanentPrefix)+", which is reserved")
+	}
+
+	return nil
 }
 
 // sign signs a command for the request's principal. Nothing may change the command afterwards.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -25,8 +24,13 @@ type SeekRequest struct {
 	All      bool   `json:"all,omitempty"`
 	Yes      bool   `json:"yes,omitempty"`
 
-	SendMissing    bool  `json:"sendMissing,omitempty"`
-	MaxDeadLetters int64 `json:"maxDeadLetters,omitempty"`
+	RepeatRejected string `json:"repeatRejected,omitempty"`
+}
+
+// ResumeRequest asks to end a pause. Yes is the confirmation after a loss.
+type ResumeRequest struct {
+	Consumer string `json:"consumer"`
+	Yes      bool   `json:"yes,omitempty"`
 }
 
 // ForgetRequest asks to delete the state of a removed consumer. Yes is the confirmation.
@@ -50,6 +54,9 @@ var (
 	PauseParams = []apicore.QueryParam{
 		apicore.TextParam("reason", "Why the consumer is paused, for other operators."),
 	}
+	ResumeParams = []apicore.QueryParam{
+		apicore.TextParam("yes", "true confirms what the consumer may repeat. It is required after a loss."),
+	}
 	ForgetParams = []apicore.QueryParam{
 		apicore.TextParam("yes", "true deletes the state. Otherwise the request fails, and says what it would delete."),
 	}
@@ -58,10 +65,7 @@ var (
 			"offsets such as 0=17,2=40. Required."),
 		apicore.TextParam("all", "true moves all partitions, even if only some of them wait for an operator."),
 		apicore.TextParam("yes", "true executes the seek, which requires a pause. Otherwise nothing is changed."),
-		apicore.TextParam("sendMissing", "true lets the repeated events or records send the commands that they have "+
-			"never sent. Otherwise these commands are held as dead letters."),
-		apicore.TextParam("maxDeadLetters", "The seek is executed only if the field old of its plan is at most this "+
-			"number. Default 0."),
+		apicore.TextParam("repeatRejected", "The value of rejected.confirmation in the plan, if the plan has one."),
 	}
 )
 
@@ -139,8 +143,9 @@ func (h *Handler) Pause(call *apicore.Call) error {
 
 // Resume is POST /v1/pipeline/{consumer}/resume.
 func (h *Handler) Resume(call *apicore.Call) error {
+	yes := flagParam(call, "yes")
 	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.pipeline.Resume(ctx, consumer)
+		return Changed{Consumer: consumer}, h.pipeline.Resume(ctx, ResumeRequest{Consumer: consumer, Yes: yes})
 	})
 }
 
@@ -155,17 +160,15 @@ func (h *Handler) Forget(call *apicore.Call) error {
 // Seek is POST /v1/pipeline/{consumer}/seek.
 func (h *Handler) Seek(call *apicore.Call) error {
 	request := SeekRequest{To: call.Params.Text("to"), All: flagParam(call, "all"), Yes: flagParam(call, "yes")}
-	request.SendMissing = flagParam(call, "sendMissing")
-	if text := call.Params.Text("maxDeadLetters"); text != "" {
-		var err error
-		if request.MaxDeadLetters, err = strconv.ParseInt(text, 10, 64); err != nil || request.MaxDeadLetters < 0 {
-			call.Params.Fail("maxDeadLetters", "must be a number, 0 or more")
-		}
-	}
-
+	request.RepeatRejected = call.Params.Text("repeatRejected")
 	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
 		request.Consumer = consumer
-		return h.pipeline.Seek(ctx, request)
+		plan, err := h.pipeline.Seek(ctx, request)
+		if plan.Rejected != nil {
+			plan.Rejected.Commands = nil // The caller may not be permitted to read these streams.
+		}
+
+		return plan, err
 	})
 }
 

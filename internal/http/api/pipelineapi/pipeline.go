@@ -31,7 +31,7 @@ type Pipeline interface {
 	Consumers(ctx context.Context, log string, stream event.StreamKey) ([]Consumer, error)
 	// Pause stops a consumer in all processes, in the name of the principal in ctx. Resume lets it continue.
 	Pause(ctx context.Context, consumer, reason string) error
-	Resume(ctx context.Context, consumer string) error
+	Resume(ctx context.Context, request ResumeRequest) error
 	// Seek moves a paused consumer, or only plans that.
 	Seek(ctx context.Context, request SeekRequest) (seek.Plan, error)
 	// Forget deletes the state of a consumer that was removed from the program.
@@ -92,7 +92,8 @@ type Consumer struct {
 	Name         string               `json:"name" example:"orders"`
 	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline,schedule"`
 	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
-	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator has paused the consumer."`
+	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
+	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What the consumer may repeat when it is resumed. Present only after a loss."`
 	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
 	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
 	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`

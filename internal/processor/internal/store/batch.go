@@ -16,6 +16,7 @@ type Batch struct {
 
 	store      *Store
 	batch      *pebble.Batch
+	permanent  permanentWriter
 	epoch      int64  // the deduplication window's epoch before the batch
 	key, value []byte // reusable buffers
 	err        error  // the first error
@@ -86,7 +87,7 @@ func (b *Batch) Unmark(from, to Cursor, keep []Mark) {
 
 // Remember adds a command to the deduplication window.
 func (b *Batch) Remember(key CommandKey, accepted *Accepted) {
-	epoch := b.Checkpoint.assignEpoch(b.store.window, accepted.Recorded)
+	epoch := b.Checkpoint.assignEpoch(b.store.window, accepted)
 	b.value = accepted.append(b.value[:0])
 	b.set(appendAcceptedKey(b.key[:0], epoch, key), b.value)
 	b.store.filter.add(key, epoch)
@@ -102,6 +103,7 @@ func (b *Batch) Commit() error {
 		b.keepFirstError(expire(b.batch, b.Checkpoint.Epoch))
 	}
 
+	b.keepFirstError(b.permanent.flush())
 	b.set(append(b.key[:0], kindCheckpoint), b.Checkpoint.append(b.value[:0]))
 	if b.err != nil {
 		return b.err

@@ -30,6 +30,8 @@ type Checkpoint struct {
 	Generation int64
 	// Events is the number of events before NextEvent.
 	Events int64
+	// Permanent summarizes the commands of these events that have permanent IDs.
+	Permanent PermanentSummary
 	// Round is the offset of the first event after the last snapshot round began. When a stream first changes after the
 	// round began, the stream gets a Mark with this offset, so that the next round writes the stream's snapshot.
 	Round int64
@@ -47,13 +49,13 @@ type RecordID struct {
 
 const (
 	// storeFormat is the version of the store's format. A store with another version is rebuilt.
-	storeFormat = 9
+	storeFormat = 10
 
 	// An encoded checkpoint consists of storeFormat (1 byte), StateVersion, EventsID, and the int64 fields.
 	stateVersionLen = 4
 	eventsIDLen     = 16
 	numberLen       = 8
-	numberCount     = 20
+	numberCount     = 22
 	checkpointLen   = 1 + stateVersionLen + eventsIDLen + numberCount*numberLen
 )
 
@@ -61,7 +63,7 @@ const (
 func (c *Checkpoint) numbers() [numberCount]*int64 {
 	return [numberCount]*int64{
 		&c.NextEvent, &c.NextOutcome, &c.NextCommand, &c.LastAppend, &c.Epoch, &c.EpochCount,
-		&c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded,
+		&c.EpochBegan, &c.Generation, &c.Events, &c.Round, &c.Recorded, &c.Permanent.Count, &c.Permanent.Checksum,
 		&c.LastEvent.Next, &c.LastEvent.ProducerID, &c.LastEvent.ProducerEpoch,
 		&c.LastOutcome.Next, &c.LastOutcome.ProducerID, &c.LastOutcome.ProducerEpoch,
 		&c.LastSnapshot.Next, &c.LastSnapshot.ProducerID, &c.LastSnapshot.ProducerEpoch,

@@ -1,6 +1,6 @@
 // Package store is the processor's local store of one partition: a cache of the log in a Pebble database. It contains
-// the state of each stream, the deduplication window, the unique index, and a checkpoint that records how much of the
-// log this data reflects. The key layout (keys.go) is private to this package.
+// the state of each stream, the deduplication window, the permanent IDs, the unique index, and a checkpoint that
+// records how much of the log this data reflects. The key layout (keys.go) is private to this package.
 //
 // There are three ways to write. A Batch writes the changes that one Kafka transaction has committed. A Loader writes
 // the events that a restore reads from the log. A SnapshotLoader writes the records that a restore reads from the

@@ -15,6 +15,8 @@ import (
 //	e <stream> 0 <version> an event after the snapshot
 //	d <offset> <stream>    marks a stream that has changed since the snapshot round that began at an event's offset
 //	w <epoch> <hash>       an accepted command, by stream, principal and ID
+//	p <hash>               a command with a permanent ID that has appended events
+//	q <number>             a PermanentPage that the snapshots topic may lack, by the number after its last command
 //	x <hash> <stream>      an entry of the unique index: the stream may have the value
 //	i <stream>             marks a stream that a loader has written, and whose values are not in that index yet; the
 //	                       value is the stream's version before that, as a varint
@@ -28,6 +30,8 @@ const (
 	kindEvent      = 'e'
 	kindChanged    = 'd'
 	kindAccepted   = 'w'
+	kindPermanent  = 'p'
+	kindUnwritten  = 'q'
 	kindClaim      = 'x'
 	kindUnindexed  = 'i'
 	kindForgotten  = 'f'

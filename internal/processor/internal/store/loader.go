@@ -27,8 +27,11 @@ type Loader struct {
 	fresh bool
 	// streams sorts the events by stream and version. accepted sorts the accepted commands by epoch and key.
 	streams, accepted *sorter
-	key, value        []byte // reusable buffers
-	remove            func() // removes the temporary files
+	// permanent sorts the output of permanentWriter.
+	permanent       *sorter
+	permanentWriter permanentWriter
+	key, value      []byte // reusable buffers
+	remove          func() // removes the temporary files
 }
 
 const (
@@ -50,13 +53,16 @@ func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 		s.filter = newFilter(s.window.Count)
 	}
 
+	permanent := newSorter(dir, streamSortBytes)
 	return &Loader{
-		Checkpoint: cp,
-		store:      s,
-		fresh:      fresh,
-		remove:     remove,
-		streams:    newSorter(dir, streamSortBytes),
-		accepted:   newSorter(dir, acceptedSortBytes),
+		Checkpoint:      cp,
+		store:           s,
+		fresh:           fresh,
+		remove:          remove,
+		streams:         newSorter(dir, streamSortBytes),
+		accepted:        newSorter(dir, acceptedSortBytes),
+		permanent:       permanent,
+		permanentWriter: permanentWriter{set: permanent.add},
 	}, nil
 }
 
@@ -64,6 +70,7 @@ func (s *Store) NewLoader(cp Checkpoint, fresh bool) (*Loader, error) {
 func (l *Loader) Close() {
 	l.streams.close()
 	l.accepted.close()
+	l.permanent.close()
 	l.remove()
 }
 
@@ -80,7 +87,7 @@ func (l *Loader) Add(e *event.Envelope) error {
 
 // Remember adds a command to the deduplication window.
 func (l *Loader) Remember(key CommandKey, accepted *Accepted) error {
-	epoch := l.Checkpoint.assignEpoch(l.store.window, accepted.Recorded)
+	epoch := l.Checkpoint.assignEpoch(l.store.window, accepted)
 	l.store.filter.add(key, epoch)
 	l.key = appendAcceptedKey(l.key[:0], epoch, key)
 	l.value = accepted.append(l.value[:0])
@@ -167,7 +174,26 @@ func (l *Loader) write(ctx context.Context, to entryWriter) error {
 		return err
 	}
 
+	if err := l.permanentWriter.flush(); err != nil {
+		return err
+	}
+
+	if err := writeLatest(ctx, l.permanent, to); err != nil {
+		return err
+	}
+
 	return to.Set([]byte{kindCheckpoint}, l.Checkpoint.append(nil), nil)
+}
+
+// writeLatest writes the last entry of each key in a sorter.
+func writeLatest(ctx context.Context, entries *sorter, to entryWriter) error {
+	return entries.eachLatest(func(key, value []byte) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+
+		return to.Set(key, value, nil)
+	})
 }
 
 // streamWriter writes the sorted events of a Loader, and updates the head of each stream after its last event.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -78,7 +79,12 @@ func (s *Store) runPurges(ctx context.Context) {
 // whether that has succeeded.
 func (s *Store) compactAll(ctx context.Context) bool {
 	const parallelize = false
-	err := s.db.Compact(ctx, []byte{0}, []byte{0xff}, parallelize)
+
+	// The permanent IDs have no personal data, and can be most of the store.
+	err := errors.Join(
+		s.db.Compact(ctx, []byte{0}, []byte{kindPermanent}, parallelize),
+		s.db.Compact(ctx, []byte{kindUnwritten + 1}, []byte{0xff}, parallelize),
+	)
 	if err != nil && ctx.Err() == nil {
 		s.opts.Logger.Errorf("cannot remove erased personal data from the files in %s; trying again: %v", s.dir, err)
 	}

@@ -1,12 +1,13 @@
 package store
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"maps"
 	"math"
 	"os"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -24,9 +25,10 @@ type SnapshotLoader struct {
 	tables            *tableWriter
 	key, value        []byte // reusable buffers
 	remove            func() // removes the temporary files
-	// pageFile is a temporary file with the commands of the pages, in the order of pages.
-	pageFile *os.File
-	pages    []savedPage
+	// pageFile is a temporary file with the commands of all saved pages, and pageFileBytes is its size.
+	pageFile              *os.File
+	pageFileBytes         int64
+	pages, permanentPages []savedPage
 }
 
 // PageID identifies the contents of a page in the snapshots topic.
@@ -37,7 +39,11 @@ type PageID struct {
 
 // savedPage is a page in SnapshotLoader.pageFile.
 type savedPage struct {
+	// id is set for a page of the window, and first for a permanent page.
 	id    PageID
+	first int64
+	// start and bytes locate the page in the file.
+	start int64
 	bytes int
 }
 
@@ -112,26 +118,81 @@ func (l *SnapshotLoader) Add(id event.StreamKey, head Head, state []byte, inline
 // SavePage keeps the commands of a page for AddPages. They cannot be added yet, because only the marker at the end of
 // the topic determines which pages are needed, and in which epochs.
 func (l *SnapshotLoader) SavePage(id PageID, commands []byte) error {
-	l.pages = append(l.pages, savedPage{id: id, bytes: len(commands)})
+	l.pages = append(l.pages, savedPage{id: id, start: l.pageFileBytes, bytes: len(commands)})
+	return l.writePage(commands)
+}
+
+// SavePermanentPage keeps the commands of a PermanentPage for AddPermanentPages.
+func (l *SnapshotLoader) SavePermanentPage(first int64, commands []byte) error {
+	l.permanentPages = append(l.permanentPages, savedPage{first: first, start: l.pageFileBytes, bytes: len(commands)})
+	return l.writePage(commands)
+}
+
+func (l *SnapshotLoader) writePage(commands []byte) error {
+	l.pageFileBytes += int64(len(commands))
 	_, err := l.pageFile.Write(commands)
 	return err
+}
+
+func (l *SnapshotLoader) readPage(saved savedPage) ([]byte, error) {
+	commands := make([]byte, saved.bytes)
+	_, err := l.pageFile.ReadAt(commands, saved.start)
+	return commands, err
+}
+
+// AddPermanentPages adds the permanent entries that a marker summarizes. It reports false if the saved pages do not
+// have exactly these entries.
+func (l *SnapshotLoader) AddPermanentPages(ctx context.Context, want PermanentSummary) (intact bool, err error) {
+	// The keys are hashes, so separate runs would all overlap, and a lookup would have to search each of them.
+	entries := newSorter(l.tables.dir, streamSortBytes)
+	defer entries.close()
+
+	slices.SortFunc(l.permanentPages, func(a, b savedPage) int { return cmp.Compare(a.first, b.first) })
+	var got PermanentSummary
+	for _, saved := range l.permanentPages {
+		commands, err := l.readPage(saved)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return false, err
+		}
+
+		for number := saved.first; len(commands) > 0 && number < want.Count; number++ {
+			key, value, rest, ok := cutPageEntry(commands)
+			if !ok || number > got.Count {
+				return false, nil
+			}
+
+			commands = rest
+			if number < got.Count { // An earlier page has this entry, too.
+				continue
+			}
+
+			got.add(key)
+			l.key = appendKey(l.key[:0], kindPermanent, key[:])
+			if err := entries.add(l.key, value); err != nil {
+				return false, err
+			}
+		}
+	}
+
+	if got != want {
+		return false, nil
+	}
+
+	return true, writeLatest(ctx, entries, l.tables)
 }
 
 // AddPages adds the given pages to the deduplication window, each in the given epoch. It reports false if one of these
 // pages was not saved, or is damaged.
 func (l *SnapshotLoader) AddPages(epochs map[PageID]int64) (intact bool, err error) {
 	missing := maps.Clone(epochs)
-	var end int64
 	for _, saved := range l.pages {
-		start := end
-		end += int64(saved.bytes)
 		epoch, isNeeded := missing[saved.id]
 		if !isNeeded {
 			continue
 		}
 
-		page := Page{Epoch: epoch, Commands: make([]byte, saved.bytes)}
-		if _, err := l.pageFile.ReadAt(page.Commands, start); err != nil {
+		page := Page{Epoch: epoch}
+		if page.Commands, err = l.readPage(saved); err != nil {
 			return false, err
 		}
 
@@ -147,26 +208,19 @@ func (l *SnapshotLoader) AddPages(epochs map[PageID]int64) (intact bool, err err
 
 // addPage implements AddPages for one page.
 func (l *SnapshotLoader) addPage(page Page) (intact bool, err error) {
-	// Each entry of a page consists of a CommandKey, the length of the value as a varint, and the value.
-	const keyLen = len(CommandKey{})
-	for rest := page.Commands; len(rest) > 0; {
-		if len(rest) < keyLen {
+	for commands := page.Commands; len(commands) > 0; {
+		key, value, rest, ok := cutPageEntry(commands)
+		if !ok {
 			return false, nil
 		}
 
-		valueLen, varintLen := binary.Uvarint(rest[keyLen:])
-		if varintLen <= 0 || valueLen > uint64(len(rest)-keyLen-varintLen) {
-			return false, nil
-		}
-
-		l.key = appendAcceptedKey(l.key[:0], page.Epoch, CommandKey(rest))
-		l.store.filter.add(CommandKey(rest), page.Epoch)
-		value := rest[keyLen+varintLen:][:valueLen]
+		l.key = appendAcceptedKey(l.key[:0], page.Epoch, key)
+		l.store.filter.add(key, page.Epoch)
 		if err := l.add(l.accepted, acceptedSortBytes, value); err != nil {
 			return true, err
 		}
 
-		rest = rest[keyLen+varintLen+len(value):]
+		commands = rest
 	}
 
 	return true, nil

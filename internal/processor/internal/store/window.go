@@ -3,15 +3,14 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Window is the size of the deduplication window. The window contains a command at least as long as it is among the
@@ -36,9 +35,21 @@ type Accepted struct {
 	// the entry was restored from its events.
 	Digest    Digest
 	HasDigest bool
-	// Hold is the reason for which a replay of the command was or would be held. It is usually 0.
-	Hold wire.Hold
+	Kind      EntryKind
 }
+
+// EntryKind says what an entry of the window stands for.
+type EntryKind byte
+
+const (
+	// AcceptedCommand is the ID of an accepted command. Only these entries count towards Window.Count, so that commands
+	// without an effect cannot shorten the window.
+	AcceptedCommand EntryKind = iota
+	// RefusedSignature is the signature of a command that was not accepted.
+	RefusedSignature
+	// AcceptedSignature is the signature of a command whose outcome was "accepted", such as a repetition.
+	AcceptedSignature
+)
 
 // Digest distinguishes a repeated command from another one with the same ID.
 type Digest [16]byte
@@ -67,7 +78,7 @@ func (a *Accepted) Refs() []event.Ref {
 }
 
 // digestLengthBits is the number of low bits that the length of the digest has in its byte. The other bits contain the
-// hold.
+// kind.
 const digestLengthBits = 5
 
 // append appends the encoded entry to b.
@@ -76,11 +87,11 @@ func (a *Accepted) append(b []byte) []byte {
 		b = binary.AppendVarint(b, n)
 	}
 
-	hold := byte(a.Hold) << digestLengthBits
+	kind := byte(a.Kind) << digestLengthBits
 	if a.HasDigest {
-		b = append(append(b, hold|byte(len(a.Digest))), a.Digest[:]...)
+		b = append(append(b, kind|byte(len(a.Digest))), a.Digest[:]...)
 	} else {
-		b = append(b, hold)
+		b = append(b, kind)
 	}
 
 	for _, eventType := range a.Types {
@@ -119,7 +130,7 @@ func parseAccepted(data []byte) (Accepted, error) {
 		return accepted, errUndecodable
 	}
 
-	accepted.Hold = wire.Hold(data[0] >> digestLengthBits)
+	accepted.Kind = EntryKind(data[0] >> digestLengthBits)
 	digestEnd := 1 + int(data[0]&(1<<digestLengthBits-1))
 	if len(data) < digestEnd {
 		return accepted, errUndecodable
@@ -210,29 +221,11 @@ func (s *Store) Accepted(currentEpoch int64, key CommandKey) (accepted Accepted,
 	return accepted, ok, err
 }
 
-// CompleteSince returns a time after which no command has left the window. It is zero if no epoch has expired.
-func (s *Store) CompleteSince(currentEpoch int64) (since time.Time, err error) {
-	if currentEpoch < windowEpochs {
-		return time.Time{}, nil
-	}
-
-	// Every entry that remains is newer than the expired epochs, so the first entry of the oldest epoch will do.
-	var parseErr error
-	since = time.Now()
-	err = s.scan(EpochStart(currentEpoch-windowEpochs+1), []byte{kindAccepted + 1}, func(_, value []byte) bool {
-		var first Accepted
-		first, parseErr = parseAccepted(value)
-		since = time.Unix(0, first.Recorded)
-		return false
-	})
-	return since, errors.Join(err, parseErr)
-}
-
-// assignEpoch returns the epoch for the next command of the window, and counts the command. decidedAt is the command's
-// recorded time in nanoseconds since 1970. If the current epoch has ended, it begins a new epoch. The caller must then
-// call expire.
-func (c *Checkpoint) assignEpoch(window Window, decidedAt int64) int64 {
-	if c.EpochCount == 0 {
+// assignEpoch returns the epoch for the next entry of the window, and counts the entry if it is a command. If the
+// current epoch has ended, it begins a new epoch. The caller must then call expire.
+func (c *Checkpoint) assignEpoch(window Window, entry *Accepted) int64 {
+	decidedAt := entry.Recorded
+	if c.EpochCount == 0 && c.EpochBegan == 0 {
 		c.EpochBegan = decidedAt
 	}
 
@@ -245,7 +238,10 @@ func (c *Checkpoint) assignEpoch(window Window, decidedAt int64) int64 {
 		c.EpochBegan = decidedAt
 	}
 
-	c.EpochCount++
+	if entry.Kind == AcceptedCommand {
+		c.EpochCount++
+	}
+
 	return c.Epoch
 }
 
@@ -290,12 +286,31 @@ func (s *Store) Page(from Cursor, minOffset int64) (page Page, next Cursor, err 
 
 		if offset, _ := binary.Varint(value); offset >= minOffset {
 			page.Epoch = epoch
-			page.Commands = append(page.Commands, key[numberedPrefixLen:]...)
-			page.Commands = binary.AppendUvarint(page.Commands, uint64(len(value)))
-			page.Commands = append(page.Commands, value...)
+			page.Commands = appendPageEntry(page.Commands, CommandKey(key[numberedPrefixLen:]), value)
 		}
 
 		return true
 	})
 	return page, next, err
+}
+
+// appendPageEntry appends a command to the commands of a page.
+func appendPageEntry(commands []byte, key CommandKey, value []byte) []byte {
+	commands = append(commands, key[:]...)
+	commands = binary.AppendUvarint(commands, uint64(len(value)))
+	return append(commands, value...)
+}
+
+// cutPageEntry returns the first command of a page, and the remaining commands. ok is false if the page is damaged.
+func cutPageEntry(commands []byte) (key CommandKey, value, rest []byte, ok bool) {
+	if len(commands) < len(key) {
+		return key, nil, nil, false
+	}
+
+	value, size := protowire.ConsumeBytes(commands[len(key):])
+	if size < 0 {
+		return key, nil, nil, false
+	}
+
+	return CommandKey(commands), value, commands[len(key)+size:], true
 }

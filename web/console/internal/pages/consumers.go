@@ -137,7 +137,7 @@ var consumerActions = map[string][]string{
 	"retry":   {"aggregate", "stream", "record"},
 	"rebuild": nil,
 	"pause":   {"reason"},
-	"resume":  nil,
+	"resume":  {"yes"},
 	"forget":  {"yes"},
 }
 
@@ -182,10 +182,9 @@ func (c *call) postToConsumer(action string, fields []string, out any) error {
 
 // seekData is the data of the page that moves a consumer.
 type seekData struct {
-	SendMissing bool
-	Consumer    *consumer
-	To          string
-	All         bool
+	Consumer *consumer
+	To       string
+	All      bool
 	// Plan is nil before the form is sent, and if there is a Problem.
 	Plan    *seek.Plan
 	Problem *problem
@@ -200,10 +199,9 @@ func (c *call) seek() error {
 	}
 
 	data := &seekData{Consumer: found, To: c.r.PostForm.Get("to"), All: c.r.PostForm.Get("all") == "true"}
-	data.SendMissing = c.r.PostForm.Get("sendMissing") == "true"
 	result := page{Title: "Seek " + found.Name, Active: "consumers", Data: data}
 	if c.r.Method == http.MethodPost {
-		err := c.postToConsumer("seek", []string{"to", "all", "yes", "sendMissing", "maxDeadLetters"}, &data.Plan)
+		err := c.postToConsumer("seek", []string{"to", "all", "yes", "repeatRejected"}, &data.Plan)
 		if ignoreRejection(err) != nil {
 			return err
 		}

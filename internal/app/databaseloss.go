@@ -1,0 +1,93 @@
+package app
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+)
+
+// watchDatabase pauses the consumers with effects whenever PostgreSQL has been lost or restored. The first check comes
+// before any consumer of this process starts.
+func (p *Process) watchDatabase(ctx context.Context) error {
+	if len(p.Program.NamesWithEffects()) == 0 {
+		return nil
+	}
+
+	check := func(ctx context.Context) {
+		if err := p.checkDatabase(ctx); err != nil { // Other components report an outage of a server.
+			p.Log.Debug("cannot check whether PostgreSQL was lost", "error", err)
+		}
+	}
+	check(ctx)
+	p.Group.Go(lifecycle.Drain, "identity of the database", func(ctx context.Context) error {
+		for backoff.Sleep(ctx, lossCheckInterval) == nil {
+			check(ctx)
+		}
+
+		return nil
+	})
+	return nil
+}
+
+// DatabaseAndPauseCheck is like PauseCheck, for a consumer whose progress is in PostgreSQL. Such a consumer must not
+// work on a restored database until the next check of watchDatabase.
+func (p *Process) DatabaseAndPauseCheck(consumer string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := p.checkDatabase(ctx); err != nil {
+			return err
+		}
+
+		return p.supervisor.CheckPause(ctx, consumer)
+	}
+}
+
+// checkDatabase compares the identity of the database with its copy in Kafka, and updates both.
+func (p *Process) checkDatabase(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lossCheckInterval)
+	defer cancel()
+
+	identity, err := p.Store.Identity(ctx)
+	if err != nil {
+		return err
+	}
+
+	_, state := p.supervisor.snapshot()
+	if identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt) {
+		return p.Store.RenewIdentity(ctx, identity)
+	}
+
+	return p.recordDatabase(ctx)
+}
+
+// recordDatabase replaces the copy of the identity. If that copy shows a loss, it first pauses the consumers.
+func (p *Process) recordDatabase(ctx context.Context) error {
+	// The copy is read first. Otherwise it could be newer than the identity, which would look like a loss.
+	state, err := p.supervisor.Refresh(ctx)
+	if err != nil {
+		return err
+	}
+
+	identity, err := p.Store.Identity(ctx)
+	if err != nil {
+		return err
+	}
+
+	states := p.consumers.States
+	known := state.Database
+	if known.ID != "" && (identity.ID != known.ID || identity.RenewedAt.Before(known.SettledAt)) {
+		const loss = "PostgreSQL was lost, or restored to an earlier time"
+		if err := states.PauseAfterLoss(ctx, p.Program.NamesWithEffects(), loss); err != nil {
+			return err
+		}
+	}
+
+	current := consumerstate.Database{ID: identity.ID, SettledAt: identity.SettledAt.UTC()}
+	if err := states.RecordDatabase(ctx, current); err != nil {
+		return err
+	}
+
+	_, err = p.supervisor.Refresh(ctx)
+	return err
+}

@@ -1,0 +1,73 @@
+package producer
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+var errIDInSubscriber = consumers.DeadLetter(fmt.Errorf("%w: a subscriber cannot use producer.WithID, because its "+
+	"commands get permanent IDs from its event; remove the option, or use producer.WithIdempotencyKey",
+	event.ErrInvalid))
+
+// errDifferentAwait is the error for a subscriber that awaits the events of a command that it cannot repeat.
+var errDifferentAwait = consumers.DeadLetter(fmt.Errorf("%w: the command differs from the one that an earlier call "+
+	"for this event has sent, so the events of that command cannot be awaited; derive the command from the event "+
+	"alone",
+	event.ErrInvalid))
+
+// errorForSubscriber returns the error that a handler gets for a command whose outcome has a kind, or 0 if it has none.
+// A rejection ends the call.
+func errorForSubscriber(caused *cause.Cause, kind event.Kind, err error) error {
+	if refusal := caused.Refusal(); refusal != nil { // A concurrent command has ended the call.
+		return refusal
+	}
+
+	rejection, isRejection := errors.AsType[*event.Rejection](err)
+	switch {
+	case !isRejection && errors.Is(err, event.ErrInvalid):
+		return cause.Final(err)
+	case !isRejection:
+		return err
+	}
+
+	refusal := errors.New(err.Error()) // hides the rejection
+	if !showsThatIDIsUnused(kind, rejection.Code) {
+		refusal = fmt.Errorf("%w (an earlier attempt may have been accepted)", refusal)
+	}
+
+	switch {
+	case slices.Contains(transientCodes, rejection.Code):
+	case !caused.CanWait: // Until the state changes, the event would stop its whole partition.
+		refusal = consumers.DeadLetter(refusal)
+	case slices.Contains(lastingCodes, rejection.Code):
+		refusal = cause.Final(refusal)
+	}
+
+	return caused.Refuse(refusal)
+}
+
+// showsThatIDIsUnused reports whether a command fails in this way only if it is no repetition.
+func showsThatIDIsUnused(kind event.Kind, code string) bool {
+	precedesDecision := code == wire.CodeStreamUndecodable || code == wire.CodeRejectedByOperator
+	return kind != event.Invalid && kind != event.Denied && !precedesDecision
+}
+
+var (
+	// transientCodes end when the next call reads another version, or with a rolling update or the rotation of a key.
+	transientCodes = []string{
+		wire.CodeVersionConflict, wire.CodePrincipalExpired, wire.CodePrincipalInvalid, wire.CodeUnknownCommand,
+		wire.CodeUnknownField, wire.CodeNotPrepared, wire.CodeStreamUndecodable,
+	}
+	// lastingCodes do not depend on a state that can change.
+	lastingCodes = []string{
+		wire.CodeStreamDeleted, wire.CodeInvalid, wire.CodeInvalidDataSubject, wire.CodeMalformed,
+		wire.CodeCommandIDReused, wire.CodeEventTooLarge, wire.CodeTransactionTooLarge, wire.CodeOutsideBoundary,
+		wire.CodeOutsideKey, wire.CodeStepOnly, wire.CodeTenantRequired, wire.CodeRejectedByOperator,
+	}
+)
