@@ -39,6 +39,8 @@ type rowReader struct {
 	// check gets the status at the time of each read, and can fail the read. A crash of PostgreSQL can lose rows at any
 	// time, and their outdated documents would stay in the index until the streams change again.
 	check func(status) error
+	// ignores, if set, reports whether the content of a row of the index's list is not needed.
+	ignores func(event.Address, event.Version) bool
 }
 
 func (r rowReader) table(list *listing.List) string {
@@ -132,6 +134,10 @@ func (r rowReader) read(ctx context.Context, addresses []event.Address) ([]*row,
 		stored := new(scanned)
 		stored.address = list.Type.At(stored.Tenant, stored.ID)
 		found[stored.address] = stored
+		if join < 0 && r.ignores != nil && r.ignores(stored.address, stored.Version) {
+			return nil
+		}
+
 		return r.decode(list, stored, content)
 	})
 	if err != nil {

@@ -51,6 +51,7 @@ func newWriter(reader rowReader, batch *runner.Batch) *writer {
 		lastEvents: make(map[event.Address]*event.Recorded, len(batch.Events)),
 		rejected:   map[event.Address]error{},
 	}
+	w.ignores = w.isSkipped
 	for i := range batch.Events {
 		e := &batch.Events[i]
 		w.lastEvents[e.Address()] = e
@@ -65,14 +66,22 @@ func newWriter(reader rowReader, batch *runner.Batch) *writer {
 // write sends all documents that the batch changes, and then the copy of its checkpoint.
 func (w *writer) write(ctx context.Context) error {
 	add := func(addresses []event.Address) error { return w.addRows(ctx, addresses) }
-	if err := w.eachChanged(ctx, w.index.List, add); err != nil {
-		return err
+	for page := range slices.Chunk(w.changed(w.index.List), rowsPerRead) {
+		if err := add(page); err != nil {
+			return err
+		}
 	}
 
 	for _, join := range w.index.joins() {
-		addReferrers := func(streams []event.Address) error { return w.eachReferrer(ctx, join, streams, add) }
-		if err := w.eachChanged(ctx, join.List, addReferrers); err != nil {
-			return err
+		for page := range slices.Chunk(w.changed(join.List), rowsPerRead) {
+			streams, err := w.withoutSkipped(ctx, join.List, page)
+			if err != nil {
+				return err
+			}
+
+			if err := w.eachReferrer(ctx, join, streams, add); err != nil {
+				return err
+			}
 		}
 	}
 
@@ -96,9 +105,8 @@ func (w *writer) write(ctx context.Context) error {
 	return w.index.Client.Refresh(ctx, w.status.name)
 }
 
-// eachChanged calls visit with the batch's streams of a list, in pages, except for the streams that can be skipped.
-func (w *writer) eachChanged(ctx context.Context, list *listing.List, visit func([]event.Address) error) error {
-	var streams []event.Address
+// changed returns the batch's streams of a list.
+func (w *writer) changed(list *listing.List) (streams []event.Address) {
 	for address := range w.lastEvents {
 		if address.Aggregate == list.Type.Name {
 			streams = append(streams, address)
@@ -106,34 +114,36 @@ func (w *writer) eachChanged(ctx context.Context, list *listing.List, visit func
 	}
 
 	slices.SortFunc(streams, func(a, b event.Address) int { return cmp.Compare(a.Stream, b.Stream) })
-	for page := range slices.Chunk(streams, rowsPerRead) {
-		page, err := w.withoutSkipped(ctx, list, page)
-		if err != nil {
-			return err
-		}
-
-		if err := visit(page); err != nil {
-			return err
-		}
-	}
-
-	return nil
+	return streams
 }
 
-// withoutSkipped removes the streams whose documents a later batch will send (see skipAge).
+// maySkip reports whether a stream is skipped if it has later events (see skipAge).
+func (w *writer) maySkip(stream event.Address) bool {
+	// When dead letters are retried, the later events of their streams may already have been read.
+	if w.status.isFilled || len(w.batch.RemoveDeadLetters) > 0 {
+		return false
+	}
+
+	last := w.lastEvents[stream]
+	return last != nil && time.Since(last.RecordedTime) > skipAge
+}
+
+// isSkipped reports whether a later batch will send the documents of a stream, whose row has the given version.
+func (w *writer) isSkipped(stream event.Address, version event.Version) bool {
+	return w.maySkip(stream) && version > w.lastEvents[stream].Version
+}
+
+// withoutSkipped removes the streams that are skipped.
 func (w *writer) withoutSkipped(
 	ctx context.Context, list *listing.List, streams []event.Address,
 ) ([]event.Address, error) {
-	isOld := func(stream event.Address) bool { return time.Since(w.lastEvents[stream].RecordedTime) > skipAge }
-	// When dead letters are retried, the later events of their streams may already have been read.
-	if w.status.isFilled || len(w.batch.RemoveDeadLetters) > 0 || !slices.ContainsFunc(streams, isOld) {
+	if !slices.ContainsFunc(streams, w.maySkip) {
 		return streams, nil
 	}
 
 	versions, err := w.versions(ctx, list, streams)
-	return slices.DeleteFunc(streams, func(stream event.Address) bool {
-		return isOld(stream) && versions[stream] > w.lastEvents[stream].Version
-	}), err
+	isSkipped := func(stream event.Address) bool { return w.isSkipped(stream, versions[stream]) }
+	return slices.DeleteFunc(streams, isSkipped), err
 }
 
 // addRows adds the documents of some rows to the request, and sends the request whenever it is full.
@@ -144,6 +154,10 @@ func (w *writer) addRows(ctx context.Context, addresses []event.Address) error {
 	}
 
 	for _, source := range rows {
+		if w.isSkipped(source.address, source.Version) {
+			continue
+		}
+
 		version, err := source.externalVersion()
 		if err != nil {
 			return err
