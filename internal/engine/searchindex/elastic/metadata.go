@@ -3,7 +3,6 @@ package elastic
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -77,12 +76,26 @@ func AppendCustom(buf []byte, metadata Metadata, fields []byte) ([]byte, error) 
 		}
 	}
 
-	encoded, err := json.Marshal(metadata)
-	if err != nil {
-		return nil, err
+	buf = append(buf, bytes.TrimSuffix(fields, []byte("}"))...)
+	buf = metadata.appendJSON(appendKey(buf, metadataField))
+	return append(buf, '}'), nil
+}
+
+func (m Metadata) appendJSON(buf []byte) []byte {
+	buf = append(buf, '{')
+	buf = gjson.AppendJSONString(appendKey(buf, "id"), string(m.ID))
+	if m.Tenant != "" {
+		buf = gjson.AppendJSONString(appendKey(buf, "tenant"), m.Tenant)
 	}
 
-	buf = append(buf, bytes.TrimSuffix(fields, []byte("}"))...)
-	buf = append(appendKey(buf, metadataField), encoded...)
-	return append(buf, '}'), nil
+	if len(m.Joined) > 0 {
+		buf = append(appendKey(buf, "joined"), '[')
+		for _, address := range m.Joined {
+			buf = append(gjson.AppendJSONString(buf, address), ',')
+		}
+
+		buf[len(buf)-1] = ']'
+	}
+
+	return append(buf, '}')
 }
