@@ -134,9 +134,9 @@ func PublicList() AggregateOption {
 //
 // The command usually arrives within a second or two after the time. Deadlines are found in the list, which can lag
 // behind. The command's handler is therefore called only if the deadline is still due in the stream's current state.
-// The command's events must clear or change the field. Otherwise an error is logged, and each running process sends the
-// command at most once for that time. A command that appends no events is sent again within a minute. The "api" role
-// sends the command, with the principal "service:react".
+// The command's events must clear or change the field. Otherwise the command is rejected with the code
+// "deadline_unchanged". A command that appends no events is sent again within a minute. The "api" role sends the
+// command, with the principal "service:react".
 func Deadline(field string, command proto.Message) AggregateOption {
 	return AggregateOption{func(p *program.Part) {
 		p.Deadlines = append(p.Deadlines, program.Deadline{Field: field, Command: command})

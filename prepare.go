@@ -30,7 +30,7 @@ import (
 // ([principal.Tenant]). Queries with this context have the sender's permissions, and queries with context.Background()
 // fail. The context ends after five seconds.
 //
-// If the function fails, the command is not sent:
+// If the function fails, the command is not sent, but an earlier attempt with its ID may have been accepted:
 //
 //   - An error from [event.Reject] reaches the sender with its code and message. Over HTTP, the status is 422.
 //   - After a timeout, a network error or an error that wraps [event.ErrUnavailable], the sender gets

@@ -27,8 +27,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata"
+	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -207,14 +207,17 @@ func TestSubscriberReadsTheStateBeforeAnErasure(t *testing.T) {
 	assert.Equal(t, "Ada", <-names)
 }
 
-func TestASubscribersCommandForAnErasedEventCannotBeApplied(t *testing.T) {
+func TestASubscribersCommandForAnErasedEventIsARepetition(t *testing.T) {
 	t.Parallel()
 	guests := new(effects).guests()
 	results := make(chan error, 10)
+	var isRepetition atomic.Bool
 	register := func(ctx context.Context, _ *event.Recorded, booked *hotelv1.Booked) error {
 		client, err := cqrsflow.Client(cqrsflow.FromContext(ctx), guests)
 		if err == nil {
-			_, err = client.Do(ctx, "payee", &hotelv1.Register{Name: booked.Contact.GetName()})
+			var result producer.Result[*hotelv1.Guest]
+			result, err = client.Do(ctx, "payee", &hotelv1.Register{Name: booked.Contact.GetName()})
+			isRepetition.Store(result.Replayed)
 		}
 
 		results <- err
@@ -235,27 +238,15 @@ func TestASubscribersCommandForAnErasedEventCannotBeApplied(t *testing.T) {
 	admin := processOf(t, s.App).Consumers()
 	_, err := admin.Pause(ctx, consumeradmin.PauseRequest{Consumer: "payments"})
 	require.NoError(t, err)
-	toStart := pipelineapi.SeekRequest{Consumer: "payments", To: "start", Yes: true, MaxDeadLetters: 9}
+	toStart := pipelineapi.SeekRequest{Consumer: "payments", To: "start", Yes: true}
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
 		_, err := admin.Seek(ctx, toStart)
 		assert.NoError(t, err)
 	}, erasureTimeout, erasureTick)
-	_, err = admin.Resume(ctx, consumeradmin.ConsumerRequest{Consumer: "payments"})
+	_, err = admin.Resume(ctx, pipelineapi.ResumeRequest{Consumer: "payments"})
 	require.NoError(t, err)
-	require.ErrorContains(t, <-results, "held: different")
-
-	var letters []consumeradmin.DeadLetter
-	require.Eventually(t, func() bool {
-		letters, _ = admin.DeadLetters(ctx, "payments") // an error leaves the list empty
-		return len(letters) > 0
-	}, erasureTimeout, erasureTick)
-	assert.Contains(t, letters[0].Reason, "have been erased")
-
-	stored := admin.Stored()
-	payments := stored[slices.IndexFunc(stored, func(s *consumeradmin.Stored) bool { return s.Name() == "payments" })]
-	_, err = payments.Apply(ctx, consumeradmin.DeadLetterRequest{All: true, Hold: wire.HoldDifferent})
-	require.NoError(t, err)
-	require.ErrorContains(t, <-results, "held: different")
+	require.NoError(t, <-results)
+	assert.True(t, isRepetition.Load())
 }
 
 func TestErasureDoesNotChangeEffects(t *testing.T) {

@@ -24,8 +24,8 @@ type Command[C proto.Message] struct {
 	// Stream receives the command. Required.
 	Stream event.StreamID
 	// ID is the record's own ID, such as the bank's ID of a payment, in any format. Of several records with the same ID
-	// and stream, only the first accepted one has an effect, within the deduplication window (24 hours by default).
-	// A later record becomes a dead letter if its command differs from the accepted one.
+	// and stream, only one appends events, without a time limit. A later record becomes a dead letter if its command
+	// differs from the accepted one, or can no longer be compared with it, as after the deduplication window.
 	//
 	// If ID is empty, the record is identified by its position, so a record that was sent twice counts twice.
 	ID string

@@ -171,8 +171,7 @@ func traceParentOf(record *kgo.Record) string {
 const maxTimestampLead = time.Hour
 
 // sourceTime returns the wire.Command.SourceTime for a record: the earliest time at which it can have been written. A
-// record whose timestamp is missing or evidently wrong counts as old, so that it can neither bring erased data back,
-// nor pass for a record whose command the deduplication window would still know.
+// record whose timestamp is missing or evidently wrong counts as old, so that it cannot bring erased data back.
 func sourceTime(record *kgo.Record, now time.Time) time.Time {
 	const logAppendTime = 1 // the broker has set the timestamp
 	earliest := record.Timestamp

@@ -34,7 +34,7 @@ type Spec struct {
 	// repetitions. So set AcceptErased only if the erased fields do not determine which commands are sent.
 	AcceptErased bool
 	// On contains the handlers. If several handlers have the same event type, an event causes the commands of all of
-	// them, in this order. The IDs of the commands depend on the order, so add new handlers at the end.
+	// them, in this order. The commands of one type to one stream are numbered, so add new handlers at the end.
 	On []Handler
 }
 
@@ -80,7 +80,7 @@ func On[E, C proto.Message](react func(e *event.Recorded, body E) (event.StreamI
 }
 
 // OnEach is like [On], but for an event that causes several commands, such as one for each line of an order. The
-// IDs of the commands depend on their order.
+// IDs of several commands to one stream depend on their order.
 func OnEach[E, C proto.Message](react func(e *event.Recorded, body E) iter.Seq2[event.StreamID, C]) Handler {
 	if react == nil {
 		return Handler{Event: codec.NameOf[E](), Command: codec.NameOf[C]()} // reported when the application starts

@@ -96,7 +96,8 @@ type Handler struct {
 //
 // ctx ends after [Spec.Timeout], and when the process stops. To read states and lists or to run queries, get the App
 // from cqrsflow.FromContext. Calls with ctx run in the event's tenant, and continue its trace. A command that is sent
-// with ctx is a consequence of the event, and has its effect once (see producer.Client.Do).
+// with ctx is a consequence of the event, and appends events at most once. If it is rejected, ctx ends, and f must
+// return the error (see producer.Client.Do).
 func On[E proto.Message](f func(ctx context.Context, e *event.Recorded, body E) error) Handler {
 	if f == nil {
 		return Handler{Event: codec.NameOf[E]()} // reported when the application starts

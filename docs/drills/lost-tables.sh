@@ -12,4 +12,6 @@ say "the tables are gone"
 until [ "$(sql -c 'SELECT count(*) FROM cqrsflow_views.orders')" = 3 ]; do sleep 0.2; done
 say "the orders are back"
 until do_ ready >/dev/null; do sleep 0.2; done
+# Within a few seconds, the loss pauses the consumers with effects.
+until do_ consumer resume --all --yes 2>/dev/null | grep 'no longer paused'; do sleep 0.5; done
 verify a b c

@@ -34,13 +34,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/web/console"
 )
 
+// orders clears the time of the payment when an order is shipped, because that time serves as a deadline.
+var orders = order.Aggregate.With(decider.Apply(func(s *orderv1.OrderState, _ *orderv1.OrderShipped) {
+	s.Status = orderv1.OrderStatus_ORDER_STATUS_SHIPPED
+	s.PaidAt = nil
+}))
+
 // The system has more than the school, so that each kind of part runs with tenants: orders outside the boundary, which
 // expire at once, customers that all tenants share, a reactor that sends a transaction, a subscriber, a composite route
 // and the console.
 func TestMain(m *testing.M) {
 	cqrsflowtest.Main(m, cqrsflow.Config{Authenticate: login}, append(school.Parts(), console.Part(), accounts.Part(),
 		school.CardWebhook(cardSecret), school.MonthlyFees(),
-		cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer", "paid_at"),
+		cqrsflow.Aggregate(orders, cqrsflow.List("customer", "paid_at"),
 			cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
 		cqrsflow.Aggregate(customer.Aggregate.With(decider.Shared()), cqrsflow.List()),
 		reactor.Part(reactor.Spec{Name: "welcome", BeginAt: consumers.Start, On: []reactor.Handler{
@@ -80,9 +86,6 @@ func gift(ctx context.Context, e *event.Recorded, body *schoolv1.CourseJoined) e
 	wallets, err := cqrsflow.Client(cqrsflow.FromContext(ctx), school.Wallets)
 	if err == nil && body.Course == "intro" {
 		_, err = wallets.Do(ctx, e.Stream, &schoolv1.OpenWallet{Balance: 7})
-	}
-	if errors.As(err, new(*event.Rejection)) {
-		return nil
 	}
 
 	return err
@@ -254,7 +257,7 @@ func TestConsequencesStayInTheTenant(t *testing.T) {
 	for _, tenant := range []event.StreamID{"two", "three"} {
 		cqrsflowtest.Await(t, school.Courses, tenant+"/intro", func(c *schoolv1.Course) bool { return c.Taken == 1 })
 		cqrsflowtest.Await(t, school.Wallets, tenant+"/ada", func(w *schoolv1.Wallet) bool { return w.Balance == 7 })
-		cqrsflowtest.Await(t, order.Aggregate, tenant+"/o-1", func(o *orderv1.OrderState) bool {
+		cqrsflowtest.Await(t, orders, tenant+"/o-1", func(o *orderv1.OrderState) bool {
 			return o.Customer == string(tenant) && o.Status == orderv1.OrderStatus_ORDER_STATUS_SHIPPED
 		})
 	}

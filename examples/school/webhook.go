@@ -68,8 +68,7 @@ func hasSignature(body []byte, secret, signature string) bool {
 	return secret != "" && hmac.Equal([]byte(signature), []byte(hex.EncodeToString(mac.Sum(nil))))
 }
 
-// topUp ignores a payment that the wallet already has. An idempotency key would not be enough, because a provider may
-// deliver a webhook again after the deduplication window.
+// topUp ignores a payment that the wallet already has, whoever reports it again.
 func topUp(c decider.CommandInfo, s *schoolv1.Wallet, cmd *schoolv1.TopUp) (decider.Events, error) {
 	switch {
 	case c.Version == 0:

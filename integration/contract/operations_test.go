@@ -198,6 +198,8 @@ func TestRecover(t *testing.T) {
 	s.must(t, "recover", "--lost", s.Topic("booking.events"))
 	recovered := time.Now().Format(time.RFC3339Nano)
 	s.start()
+	s.requirePausedByLoss("the log was recovered")
+	s.must(t, "consumer", "resume", "--all", "--yes")
 	s.feed("after")
 
 	forEach(t, exemptions{
@@ -218,7 +220,7 @@ func TestRecover(t *testing.T) {
 	})
 
 	s.must(t, "projection", "rebuild", "--all")
-	s.seek(t, reactor, recovered, "--send-missing")
+	s.seek(t, reactor, recovered)
 	s.seek(t, outbound, recovered)
 	s.seek(t, inbound, "committed")
 	s.awaitDone(t, "before", "after")

@@ -98,9 +98,7 @@ func TestOneEventRefundsManyOrders(t *testing.T) {
 	t.Logf("%d refunds took %v, with %d calls to the provider", orders, time.Since(began), allCalls)
 }
 
-// The remaining commands of an unfinished event are new effects, so they need an operator's consent in a replay. After
-// a restore, an event with a rejected command counts as a replay (docs/adr/0079).
-func TestOneConsentFinishesAReplayedEventThatContinues(t *testing.T) {
+func TestAnEventThatContinuesIsFinishedAfterARestoreOrASeek(t *testing.T) {
 	const orders = 450
 	for name, replay := range map[string]func(*system){
 		"restore": func(s *system) { s.restoreBackup() },
@@ -117,10 +115,7 @@ func TestOneConsentFinishesAReplayedEventThatContinues(t *testing.T) {
 			replay(s)
 			s.functions.behave(orderID(100), succeed)
 			s.awaitIdle(t, consumer{"orders", "projection"})
-			s.must(t, "consumer", "resume", refunds.name)
-			s.awaitStatus(t, refunds.name, "the event is held", hasDeadLetter)
-
-			s.must(t, "dead-letters", "apply", refunds.name, "all")
+			s.must(t, "consumer", "resume", refunds.name, "--yes")
 			s.requireRefundedOnce(orders)
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,22 +38,12 @@ var withoutCommands = func() exemptions {
 	return exempt
 }()
 
-// awaitHeld waits until the only unfinished work of a consumer is one dead letter with the given hold. After a
-// restore, a reactor's pending event also counts as a dead letter until the reactor has retried it.
-func (s *system) awaitHeld(t *testing.T, c consumer, hold string) {
-	t.Helper()
-	s.awaitStatus(t, c.name, "it has one dead letter with the hold "+hold, func(got status) bool {
-		hasOnlyOne := got.DeadLetters == 1 && got.Lag == 0 && got.Waiting == 0
-		return hasOnlyOne && strings.Contains(s.must(t, "dead-letters", "list", c.name), "held: "+hold)
-	})
-}
-
 // seek pauses a consumer, moves it and resumes it.
 func (s *system) seek(t *testing.T, c consumer, to string, flags ...string) {
 	t.Helper()
 	s.must(t, "consumer", "pause", c.name)
 	s.must(t, append([]string{"consumer", "seek", c.name, "--to", to, "--yes"}, flags...)...)
-	s.must(t, "consumer", "resume", c.name)
+	s.must(t, "consumer", "resume", c.name, "--yes")
 }
 
 // timeOf returns the time at which the booking of an input was recorded.
@@ -120,7 +111,7 @@ func TestSeekForward(t *testing.T) {
 	forEach(t, immovable, func(t *testing.T, c consumer) { s.requireNoEffect(t, c, "unwanted") })
 }
 
-// In a replay, an unchanged command has no second effect, and a corrected command is never discarded silently.
+// In a replay, a command has no second effect, even if it has changed.
 func TestReplay(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("wrong", "a wrong text")
@@ -146,97 +137,9 @@ func TestReplay(t *testing.T) {
 			return
 		}
 
-		s.awaitHeld(t, c, "different")
+		s.awaitIdle(t, c)
 		s.awaitEffects(t, c, "unchanged", 1)
 		s.awaitEffects(t, c, "wrong", 1)
-
-		s.must(t, "dead-letters", "apply", c.name, "all")
-		s.awaitEffects(t, c, "wrong", 2)
-		s.awaitIdle(t, c)
-
-		s.seek(t, c, since)
-		s.awaitCalls(t, c, "wrong", 4)
-		s.awaitIdle(t, c)
-		s.awaitEffects(t, c, "wrong", 2)
-	})
-}
-
-// The log of the guests has personal fields, so its backup has no digests.
-func TestACommandIsCorrectedOnceAcrossARestore(t *testing.T) {
-	s := newSystem(t)
-	s.functions.behave("paid", "the original text")
-	s.feed("paid")
-	s.awaitDone(t, "paid")
-
-	s.functions.behave("paid", "the corrected text")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.seek(t, c, "start")
-		s.awaitHeld(t, c, "different")
-		s.must(t, "dead-letters", "apply", c.name, "all")
-		s.awaitEffects(t, c, "paid", 2)
-		s.awaitIdle(t, c)
-	})
-
-	s.restoreBackup()
-	s.functions.behave("paid", "the original text")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.seek(t, c, "start", "--max-dead-letters", "1")
-		s.awaitHeld(t, c, "corrected")
-
-		refused := s.run(t, "dead-letters", "apply", c.name, "all")
-		assert.Contains(t, refused.Stderr, "corrected at most once")
-		s.must(t, "dead-letters", "drop", c.name, "all", "--held", "corrected")
-		s.awaitIdle(t, c)
-		s.awaitEffects(t, c, "paid", 2)
-	})
-}
-
-// Otherwise, an apply of all dead letters after the next seek would send what an operator has declined.
-func TestADroppedCorrectionStaysDropped(t *testing.T) {
-	s := newSystem(t)
-	s.functions.behave("declined", "the original text")
-	s.feed("declined")
-	s.awaitDone(t, "declined")
-
-	s.functions.behave("declined", "another text")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.seek(t, c, "start")
-		s.awaitHeld(t, c, "different")
-		s.must(t, "dead-letters", "drop", c.name, "all", "--held", "different")
-		s.awaitIdle(t, c)
-
-		plan := s.must(t, "consumer", "seek", c.name, "--to", "start", "--send-missing")
-		assert.Contains(t, plan, "stay dropped")
-		s.seek(t, c, "start")
-	})
-
-	s.feedTopics("later")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.awaitEffects(t, c, "later", 1)
-		s.awaitIdle(t, c)
-		s.awaitEffects(t, c, "declined", 1)
-	})
-}
-
-// The operator may have settled a rejection in another way.
-func TestAReplayHoldsRejectedCommands(t *testing.T) {
-	s := newSystem(t)
-	s.functions.behave("settled", "rejected")
-	s.feedTopics("settled")
-	s.awaitStatus(t, subscriber.name, "the rejection does not stop the partition", hasDeadLetter)
-	s.feedTopics("later")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) { s.awaitEffects(t, c, "later", 1) })
-
-	s.pauseAll()
-	s.functions.behave("settled", succeed)
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.seek(t, c, "start", "--send-missing")
-		s.awaitHeld(t, c, "failed")
-		s.requireNoEffect(t, c, "settled")
-
-		s.must(t, "dead-letters", "apply", c.name, "all", "--held", "failed")
-		s.awaitEffects(t, c, "settled", 1)
-		s.awaitIdle(t, c)
 	})
 }
 
@@ -256,22 +159,20 @@ func TestACommandToADeletedStreamIsADeadLetter(t *testing.T) {
 	})
 }
 
-func TestAnAppliedCommandBringsNoErasedDataBack(t *testing.T) {
+func TestACommandThatIsReadAgainBringsNoErasedDataBack(t *testing.T) {
 	s := newSystem(t)
-	s.functions.behave("eve", "personal first")
-	s.feedTopics("eve")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.awaitCalls(t, c, "eve", 1)
-		s.awaitIdle(t, c)
-	})
+	for _, c := range []consumer{reactor, subscriber, retrying, inbound} {
+		s.must(t, "consumer", "pause", c.name)
+	}
 
 	s.functions.behave("eve", "personal second")
+	s.feedTopics("eve")
+	forEach(t, withoutCommands, func(t *testing.T, c consumer) { s.seek(t, c, "end") })
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
 		guest := c.name + "-eve"
+		s.post(t, "/v1/guests/"+guest+"/note", `{"text": "personal first"}`)
 		require.Contains(t, s.erase(t, guest), `"status":"complete"`)
 		s.seek(t, c, "start")
-		s.awaitHeld(t, c, "different")
-		s.must(t, "dead-letters", "apply", c.name, "all")
 
 		var history string
 		poll.Eventually(t, harness.Timeout, "the erasure is repeated", func() error {
@@ -321,21 +222,71 @@ func TestAForgedCauseHasNoEffect(t *testing.T) {
 	s.awaitIdle(t, reactor)
 }
 
-// A command that has never been sent needs the operator's consent, too.
-func TestAReplayHoldsMissingCommands(t *testing.T) {
+func TestAReplaySendsTheCommandsThatWereSkipped(t *testing.T) {
 	s := newSystem(t)
 	s.pauseAll()
 	s.feedTopics("skipped")
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
 		s.seek(t, c, "end")
-		s.seek(t, c, "start")
-		s.awaitHeld(t, c, "missing")
 		s.requireNoEffect(t, c, "skipped")
 
-		plan := s.must(t, "consumer", "seek", c.name, "--to", "start", "--send-missing")
-		assert.Contains(t, plan, "its effect in the old stream remains")
-		s.seek(t, c, "start", "--send-missing")
+		plan := s.must(t, "consumer", "seek", c.name, "--to", "start")
+		assert.Contains(t, plan, "in addition to the former one")
+		s.seek(t, c, "start")
 		s.awaitEffects(t, c, "skipped", 1)
+		s.awaitIdle(t, c)
+	})
+}
+
+// Somebody may have acted on the rejection.
+func TestAReactorRepeatsRejectedCommandsOnlyIfTheyAreConfirmed(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave("settled", "rejected")
+	s.feedTopics("settled")
+	s.awaitStatus(t, subscriber.name, "the rejection does not stop the partition", hasDeadLetter)
+	s.feedTopics("later")
+	s.awaitEffects(t, reactor, "later", 1)
+	s.functions.behave("settled", succeed)
+	s.seek(t, reactor, s.timeOf(t, "later"))
+
+	s.must(t, "consumer", "pause", reactor.name)
+	toStart := []string{"consumer", "seek", reactor.name, "--to", "start"}
+	for _, flags := range [][]string{{"--yes"}, {"--yes", "--repeat-rejected", "0123456789ab"}} {
+		assert.Contains(t, s.run(t, slices.Concat(toStart, flags)...).Stderr, "1 rejected commands")
+	}
+
+	plan := s.must(t, toStart...)
+	require.Contains(t, plan, "guest/"+reactor.name+"-settled")
+	s.requireNoEffect(t, reactor, "settled")
+	s.seek(t, reactor, "start", strings.Fields(regexp.MustCompile(`--repeat-rejected \w+`).FindString(plan))...)
+	s.awaitEffects(t, reactor, "settled", 1)
+	assert.NotContains(t, s.must(t, toStart...), "--repeat-rejected")
+}
+
+func TestASeekLeavesDeadLetters(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave(projection.name, succeed)
+	s.functions.behave("dead", deadLetter)
+	s.feedTopics("dead")
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+	})
+
+	s.functions.behave("dead", succeed)
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "stay as they are: 1")
+		s.seek(t, c, "start")
+	})
+
+	s.feedTopics("later")
+	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitEffects(t, c, "later", 1)
+		s.awaitStatus(t, c.name, "it has read all", func(got status) bool { return got.Lag == 0 && hasDeadLetter(got) })
+		calls, _ := s.functions.count(call{c.name, "dead"})
+		assert.Equal(t, 1, calls)
+
+		s.must(t, "dead-letters", "retry", c.name)
+		s.awaitEffects(t, c, "dead", 1)
 		s.awaitIdle(t, c)
 	})
 }
@@ -355,7 +306,7 @@ func TestADroppedInputStaysDropped(t *testing.T) {
 	replayAll := func(marker string) {
 		forEach(t, immovable, func(t *testing.T, c consumer) {
 			assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "stay dropped")
-			s.seek(t, c, "start", "--send-missing", "--max-dead-letters", "9")
+			s.seek(t, c, "start")
 		})
 
 		s.feedTopics(marker)
@@ -386,16 +337,8 @@ func TestAReplayAfterARestore(t *testing.T) {
 	})
 
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		refused := s.run(t, "consumer", "seek", c.name, "--to", since, "--yes")
-		require.NotZero(t, refused.Code, "the seek must be refused")
-		assert.Contains(t, refused.Stderr, "--max-dead-letters 1")
-
-		s.seek(t, c, since, "--send-missing", "--max-dead-letters", "1")
-		s.awaitHeld(t, c, "restored")
-
-		refused = s.run(t, "dead-letters", "drop", c.name, "all")
-		assert.Contains(t, refused.Stderr, "--held restored")
-		s.must(t, "dead-letters", "drop", c.name, "all", "--held", "restored")
+		s.seek(t, c, since)
+		s.awaitCalls(t, c, "newer", 2)
 		s.awaitIdle(t, c)
 		s.awaitEffects(t, c, "newer", 1)
 	})
@@ -415,12 +358,9 @@ func TestAnInboundCorrectionAfterARestoreIsNotLost(t *testing.T) {
 	s.restoreBackup()
 
 	write("the corrected text")
-	s.awaitHeld(t, inbound, "restored")
+	s.awaitStatus(t, inbound.name, "it has a dead letter", hasDeadLetter)
+	assert.Contains(t, s.must(t, "dead-letters", "list", inbound.name), "a correction needs a new ID")
 	s.awaitEffects(t, inbound, "paid", 1)
-
-	s.must(t, "dead-letters", "apply", inbound.name, "all")
-	s.awaitEffects(t, inbound, "paid", 2)
-	s.awaitIdle(t, inbound)
 }
 
 func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
@@ -442,7 +382,7 @@ func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
 	feedWaiting("dropped-1", "dropped-2")
 	assert.NotZero(t, s.run(t, "dead-letters", "drop", retrying.name, "all").Code, "they are no dead letters")
 	assert.Contains(t, s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting"),
-		"2 events dropped; a running attempt can still succeed")
+		"2 events dropped; that stops further attempts")
 	s.awaitIdle(t, retrying)
 
 	s.functions.behave(retrying.name, succeed)
@@ -478,7 +418,7 @@ func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 	})
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.must(t, "consumer", "pause", c.name)
-		s.must(t, "consumer", "seek", c.name, "--to", "start", "--send-missing", "--yes")
+		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes")
 	})
 
 	// An orderly stop stores everything that the process still has.

@@ -4,7 +4,6 @@ package contract_test
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -89,20 +88,8 @@ func TestAReplayContinuesAfterARestore(t *testing.T) {
 			return
 		}
 
-		s.awaitHeld(t, c, "restored")
-		s.awaitEffects(t, c, "wrong", 1)
-	})
-
-	// No further restore sends a held command.
-	s.restoreBackup()
-	s.feed("later")
-	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.awaitEffects(t, c, "later", 1)
-		s.awaitStatus(t, c.name, "the dead letter remains", hasDeadLetter)
-		s.must(t, "dead-letters", "retry", c.name)
-		s.awaitStatus(t, c.name, "it is held again", func(status) bool {
-			return strings.Contains(s.must(t, "dead-letters", "list", c.name), "held: restored: a command")
-		})
+		s.awaitCalls(t, c, "wrong", 2)
+		s.awaitIdle(t, c)
 		s.awaitEffects(t, c, "wrong", 1)
 	})
 }

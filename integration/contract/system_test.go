@@ -140,12 +140,19 @@ func (s *system) deploy(without ...string) {
 // restoreBackup takes a backup, loses all topics and the database, and starts the restored system.
 // The release that takes the backup lacks the given consumers.
 func (s *system) restoreBackup(unknown ...string) {
+	s.restorePaused(func() {}, unknown...)
+	s.must(s.t, "consumer", "resume", "--all", "--yes")
+}
+
+// restorePaused is like restoreBackup, but resumes nothing. It calls meanwhile between the backup and the loss.
+func (s *system) restorePaused(meanwhile func(), unknown ...string) {
 	dir := s.t.TempDir()
 	files := []string{filepath.Join(dir, "backup"), "--key-file", filepath.Join(dir, "keys")}
 	deployed := s.without
 	s.without = slices.Concat(deployed, unknown)
 	s.must(s.t, append([]string{"backup"}, files...)...)
 	s.without = deployed
+	meanwhile()
 	require.NoError(s.t, s.process.Kill9())
 
 	s.usePrefix(s.Prefix + "r")
@@ -224,7 +231,7 @@ func (s *system) pauseAll() {
 
 func (s *system) resumeAll() {
 	for _, c := range allConsumers {
-		s.must(s.t, "consumer", "resume", c.name)
+		s.must(s.t, "consumer", "resume", c.name, "--yes")
 	}
 }
 

@@ -76,6 +76,7 @@ func (r *run) restore(s step) {
 	}
 
 	r.restoreIncrement(s, r.backup.increments[max(0, len(r.backup.increments)-1-laterIncrements)])
+	r.callers.Go(func() { r.resumeAfterLoss(s) })
 	r.repeatUndoneErasures(s)
 }
 

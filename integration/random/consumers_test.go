@@ -6,11 +6,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"math"
 	"net/http"
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -30,6 +31,14 @@ func (r *run) pauseConsumer(s step) {
 func pausedBy(s step) string {
 	names := slices.Concat(movable, []string{"statements", "payouts", "personal_data", "payout.closesAt", "interest"})
 	return names[s.choice%len(names)]
+}
+
+// resumeAfterLoss confirms what the consumers may repeat. If a fault prevents that, the operator does it later.
+func (r *run) resumeAfterLoss(s step) {
+	r.awaitRestore()
+	for _, name := range slices.Concat(movable, []string{"payout.closesAt", "interest"}) {
+		r.post(r.processes[s.process].ops+"/consumers/resume", harness.Object{"consumer": name, "yes": true})
+	}
 }
 
 // seekPlan is the response to a seek.
@@ -72,15 +81,13 @@ func (r *run) seek(s step) {
 }
 
 // move pauses a consumer, moves it, and resumes it. It tries again while a process is starting or still runs the
-// consumer, or if another step has ended the pause.
-func (r *run) move(p *process, consumer, to string, sendMissing bool) (got seekPlan) {
+// consumer, or if another step has ended the pause. It repeats rejected commands only if repeatsRejected is set.
+func (r *run) move(p *process, consumer, to string, repeatsRejected bool) (got seekPlan) {
 	named := harness.Object{"consumer": consumer}
-	defer r.post(p.ops+"/consumers/resume", named)
+	defer r.post(p.ops+"/consumers/resume", harness.Object{"consumer": consumer, "yes": true})
 
 	const attempts = 15
-	request := harness.Object{
-		"consumer": consumer, "to": to, "yes": true, "sendMissing": sendMissing, "maxDeadLetters": math.MaxInt32,
-	}
+	request := harness.Object{"consumer": consumer, "to": to, "yes": true}
 	hiddenSkips := 0
 	for range attempts {
 		r.awaitRestore()
@@ -105,6 +112,14 @@ func (r *run) move(p *process, consumer, to string, sendMissing bool) (got seekP
 			if to != "start" {
 				hiddenSkips = unknownSkips
 			}
+		case bytes.Contains(resp.Body, []byte("--repeat-rejected")):
+			if !repeatsRejected {
+				return seekPlan{Skips: hiddenSkips}
+			}
+
+			r.journal.record(func(f *facts) { f.performed["repeat-rejected"] = true })
+			listed, _ := r.postForResponse(p.ops+"/consumers/seek", harness.Object{"consumer": consumer, "to": to})
+			request["repeatRejected"] = gjson.GetBytes(listed.Body, "rejected.confirmation").Str
 		case bytes.Contains(resp.Body, []byte("erasure")): // a subscriber with personal data must not skip one
 			return seekPlan{Skips: hiddenSkips}
 		}

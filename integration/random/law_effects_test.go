@@ -153,9 +153,17 @@ func checkWaivers(f facts, log eventLog) error {
 	// A second attempt can be on its way while the operator drops the dead letter of the first one.
 	mayOverlap := f.wasInterrupted() || f.performedAny("retry")
 
+	// A seek decides a reactor's rejected commands again if the operator confirms that, or the history has lost them.
+	mayDecideAgain := f.performedAny("repeat-rejected") || (f.performedAny("seek") && f.performedAny("restore"))
+
 	var errs []error
 	for _, w := range f.waivers {
-		isBinding := f.stands(w.decided) && (w.consumer == bank.Reactor || !mayOverlap)
+		isExcused := mayOverlap
+		if w.consumer == bank.Reactor {
+			isExcused = mayDecideAgain
+		}
+
+		isBinding := f.stands(w.decided) && !isExcused
 		if isBinding && log.countCredits(w.ref) > 0 {
 			errs = append(errs,
 				lawEffects.violated("%s has carried out %s after its rejection was settled", w.consumer, w.ref))

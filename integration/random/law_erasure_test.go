@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
-	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
 
 // The places in PostgreSQL that a receipt can list as remaining copies.

@@ -109,6 +109,16 @@ var mutants = []mutant{
 		}},
 	},
 	{
+		name: "a permanent ID ends with the window",
+		laws: []law{lawEffects},
+		edits: []edit{{
+			file: "internal/processor/permanent.go",
+			old:  "if !found {",
+			new:  "if !found || MUTANT {",
+		}},
+		needs: func(p plan) bool { return p.has(shortWindowAction) },
+	},
+	{
 		name: "a new owner does not index the unique values",
 		laws: []law{lawOutcomes},
 		edits: []edit{{

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // remedy is what the operator does if the system reports a certain problem.
@@ -40,7 +39,9 @@ func hasRolledBack(f facts) bool { return f.performedAny("rollback") }
 
 func hasChangedReleases(f facts) bool { return f.performedAny("update", "rollback") }
 
-func hasPaused(f facts) bool { return f.performedAny("pause", "seek") || mayHaveLostDecisions(f) }
+func hasPaused(f facts) bool {
+	return f.performedAny("pause", "seek", "restore") || mayHaveLostDecisions(f)
+}
 
 func hasLostTheDatabase(f facts) bool { return f.performedAny("lose-database") }
 
@@ -48,19 +49,6 @@ func hasLostTheDatabase(f facts) bool { return f.performedAny("lose-database") }
 // a position.
 func mayHaveLostDecisions(f facts) bool {
 	return hasLostTheDatabase(f) || (f.performedAny("failover") && f.performedAny("drop", "retry", "seek"))
-}
-
-// mayHold reports whether the steps explain that a command is held.
-func mayHold(f facts, letter deadLetter) bool {
-	hasReplayed := f.performedAny("seek") || mayHaveLostDecisions(f)
-	switch letter.Hold {
-	case wire.HoldDifferent: // Only the first release copies the payer's nickname into a refund.
-		return hasReplayed && hasChangedReleases(f)
-	case wire.HoldRestored: // The inbound topic also holds a duplicate of a restored deposit.
-		return (hasReplayed || letter.Consumer == bank.Inbound) && f.performedAny("restore")
-	default:
-		return hasReplayed
-	}
 }
 
 // mayHaveLostRestoredKeys reports whether the database is lost after a restore. Kafka has no copies of restored keys.
@@ -86,12 +74,16 @@ func (r *run) operate(current status) {
 	}
 
 	r.dropForgeries(f, current)
-	r.decideHolds(f, current)
 	retried := map[string]bool{}
 	for _, letter := range current.deadLetters {
 		_, isOverdraft := findOverdraft(letter.Reason)
 		switch {
-		case letter.Unverified, letter.Hold != 0:
+		case letter.Unverified:
+		case strings.Contains(letter.Reason, "can no longer be compared"):
+			// A late duplicate has had its effect, so its drop excuses nothing.
+			if r.hasShortWindow || f.performedAny("restore") {
+				r.postDrop(r.processes[0], letter)
+			}
 		case isOverdraft:
 			r.requestDrop(r.processes[0], letter)
 		case strings.Contains(letter.Reason, "personal fields of the event have been erased"):
@@ -105,44 +97,6 @@ func (r *run) operate(current status) {
 			retried[letter.Consumer] = true
 			r.requestRetry(r.processes[0], letter.Consumer)
 		}
-	}
-}
-
-// decideHolds sends the held commands that were missing, and drops the others.
-func (r *run) decideHolds(f facts, current status) {
-	type group struct {
-		consumer string
-		hold     wire.Hold
-	}
-
-	held := map[group][]queue{}
-	for _, letter := range current.deadLetters {
-		if letter.Hold != 0 && mayHold(f, letter) {
-			g := group{letter.Consumer, letter.Hold}
-			held[g] = append(held[g], letter.queue())
-		}
-	}
-
-	for g, queues := range held {
-		request := harness.Object{"consumer": g.consumer, "all": true, "hold": g.hold}
-		if g.hold == wire.HoldMissing {
-			r.post(r.processes[0].ops+"/dead-letters/apply", request)
-			continue
-		}
-
-		// Only these two holds leave it open whether the first command has had its effect. The drop also concerns the
-		// events behind a held one.
-		if g.hold == wire.HoldFailed || g.hold == wire.HoldUnknown {
-			r.journal.record(func(f *facts) {
-				for _, letter := range current.deadLetters {
-					if slices.Contains(queues, letter.queue()) {
-						f.drops[letter.queue()]++
-					}
-				}
-			})
-		}
-
-		r.post(r.processes[0].ops+"/dead-letters/drop", request)
 	}
 }
 
@@ -177,7 +131,7 @@ func (r *run) cancelRebuild(match []string) {
 
 // resumeInbound also asks the topic's owner for the recent records again, because dead letters may be lost.
 func (r *run) resumeInbound([]string) {
-	r.move(r.processes[0], bank.Inbound, "committed", true)
+	r.move(r.processes[0], bank.Inbound, "committed", false)
 	for _, c := range r.journal.read().calls {
 		if c.deposit != nil && !c.deposit.Old {
 			r.produce(*c.deposit)
@@ -185,10 +139,10 @@ func (r *run) resumeInbound([]string) {
 	}
 }
 
-func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start", true) }
+func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start", false) }
 
 func (r *run) endPause(match []string) {
-	r.post(r.processes[0].ops+"/consumers/resume", harness.Object{"consumer": match[1]})
+	r.post(r.processes[0].ops+"/consumers/resume", harness.Object{"consumer": match[1], "yes": true})
 }
 
 func (r *run) importKeys([]string) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // status is what the system tells an operator.
@@ -30,7 +29,6 @@ type deadLetter struct {
 	Record     int64
 	Key        string
 	Reason     string
-	Hold       wire.Hold
 	Unverified bool
 }
 

@@ -32,9 +32,9 @@ func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
 		"an invalid signature": addHeader("cqrs-auth", "invalid"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := &replayEnv{testEnv: newTestEnv(t, partitions), t: t, keys: signature.Unkeyed(), sourceTime: time.Now()}
+			e := &causedEnv{testEnv: newTestEnv(t, partitions), t: t, keys: signature.Unkeyed(), sourceTime: time.Now()}
 			e.startProcessor(func(c *Config) { c.Principals = e.keys })
-			original := signed(t, e.keys, reactorService, time.Now(), e.caused("credit", "deposit", 0), amount(5))
+			original := signed(t, e.keys, reactorService, time.Now(), e.caused("credit", "deposit"), amount(5))
 			requireNewEffect(t, e.do(e.publisher(), original, amount(5)))
 
 			partition := topology.PartitionOf(original.RecordKey(), partitions)
@@ -55,8 +55,8 @@ func TestACopyOfAnAcceptedCommandIsNotDeadLettered(t *testing.T) {
 }
 
 func TestACopyInAnotherLogIsUnverified(t *testing.T) {
-	e := newReplayEnv(t, nil)
-	original := e.caused("credit", "deposit", 0)
+	e := newCausedEnv(t, nil)
+	original := e.caused("credit", "deposit")
 	original.Aggregate = "wallet"
 	copied := signed(t, e.keys, reactorService, time.Now(), original, amount(5))
 	copied.Aggregate = "account"
@@ -66,23 +66,10 @@ func TestACopyInAnotherLogIsUnverified(t *testing.T) {
 	require.True(t, outcome.Unverified)
 }
 
-func TestACopyOfARetryRemovesNoDeadLetter(t *testing.T) {
-	e := newReplayEnv(t, nil)
-	retry := e.caused("credit", "deposit", 0)
-	retry.Cause.Failures = 1
-	retry = signed(t, e.keys, reactorService, time.Now(), retry, amount(5))
-	requireNewEffect(t, e.do(e.commands, retry, amount(5)))
-	requireHeld(t, wire.HoldDifferent, e.react("credit", "deposit", 6, wire.Replayed))
-	e.failOver()
-
-	requireRepetition(t, e.do(e.commands, retry, amount(5)))
-	require.Len(t, e.deadLetters(), 1)
-}
-
 // The key of such a dead letter could not be parsed, which would hide all dead letters of the reactor.
 func TestACauseWithTheSeparatorOfKeysIsMalformed(t *testing.T) {
-	e := newReplayEnv(t, nil)
-	forged := e.caused("forged", "panic", 0)
+	e := newCausedEnv(t, nil)
+	forged := e.caused("forged", "panic")
 	forged.Cause.Event.Aggregate = "a#b"
 
 	require.Equal(t, wire.CodeMalformed, e.do(e.commands, forged, amount(1)).Code)

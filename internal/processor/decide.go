@@ -139,7 +139,7 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 	}
 
 	s.describeSender(cmd, outcome)
-	s.rememberSignature(part, cmd, outcome)
+	s.rememberSignature(part, outcome)
 	if part.overlay.lastAppend >= 0 {
 		outcome.Position = event.Position{
 			Aggregate: part.typ.Name,

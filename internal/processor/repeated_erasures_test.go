@@ -20,8 +20,8 @@ func TestOnlyAReplayedRecordIsOlderThanItsTime(t *testing.T) {
 		isNewer bool
 	}{
 		"a record":          {wire.Command{}, true},
-		"a replayed record": {wire.Command{Replay: wire.Replayed}, false},
-		"a replayed event":  {wire.Command{Replay: wire.Replayed, CausationID: "guest/ada/1"}, true},
+		"a replayed record": {wire.Command{ReadAgain: true}, false},
+		"a replayed event":  {wire.Command{ReadAgain: true, CausationID: "guest/ada/1"}, true},
 	} {
 		test.command.SourceTime = erasedAt.Add(time.Second)
 		assert.Equal(t, test.isNewer, isNewerThan(&test.command, erasedAt), name)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,8 +24,8 @@ const refundsPerCall = 100
 // carried out twice appends two events. Anonymized stands for the cancellation of a concert.
 var orders = decider.New[*hotelv1.Commented]("order",
 	decider.Handle(func(_ decider.CommandInfo, _ *hotelv1.Commented, cmd *hotelv1.Note) (decider.Events, error) {
-		if cmd.Text == "rejected" {
-			return nil, event.Reject("disputed", "the order cannot be refunded")
+		if cmd.Text == "rejected" { // The refusal is an event, so that the subscriber can go on.
+			return decider.Events{&hotelv1.Commented{Text: "disputed"}}, nil
 		}
 
 		return decider.Events{&hotelv1.Commented{Text: cmd.Text}}, nil
@@ -87,9 +86,5 @@ func refund(ctx context.Context, order event.StreamID) error {
 	}
 
 	_, err = client.Do(ctx, order, &hotelv1.Note{Text: status}, producer.WithIdempotencyKey("refund"))
-	if errors.As(err, new(*event.Rejection)) {
-		_, err = client.Do(ctx, order, &hotelv1.Note{Text: "disputed"}, producer.WithIdempotencyKey("dispute"))
-	}
-
 	return err
 }

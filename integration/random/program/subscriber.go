@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"time"
 
@@ -40,16 +39,8 @@ func bonuses() cqrsflow.Part {
 	return subscriber.Part(spec)
 }
 
-// chargeFee names an overdraft in its error, for the operator. If the process dies between a rejection and its dead
-// letter, the next call gets only the code of that rejection.
 func chargeFee(ctx context.Context, paid *bankv1.Paid) error {
-	fee := &bankv1.Credit{Ref: paid.Ref + "/fee", Amount: -paid.Amount}
-	err := sendCredit(ctx, event.StreamID(paid.Account), fee)
-	if rejection, ok := errors.AsType[*event.Rejection](err); ok && rejection.Code == "insufficient_funds" {
-		return fmt.Errorf("%s cannot take %d from %s (%w)", fee.Ref, paid.Amount, paid.Account, err)
-	}
-
-	return err
+	return sendCredit(ctx, event.StreamID(paid.Account), &bankv1.Credit{Ref: paid.Ref + "/fee", Amount: -paid.Amount})
 }
 
 func payBonus(ctx context.Context, account event.StreamID, ref string) error {
@@ -64,7 +55,7 @@ func sendCredit(ctx context.Context, account event.StreamID, command *bankv1.Cre
 	}
 
 	_, err = client.Do(ctx, account, command)
-	if _, rejected := errors.AsType[*event.Rejection](err); rejected {
+	if err != nil && errors.Is(context.Cause(ctx), err) { // The operator deals with a refusal, also with RetryFor.
 		return consumers.DeadLetter(err)
 	}
 

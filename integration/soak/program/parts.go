@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -38,7 +37,7 @@ func refund(e *event.Recorded, _ *schoolv1.CourseLeft) (event.StreamID, *schoolv
 	return e.Stream, &schoolv1.ReceivePayment{Amount: 7}
 }
 
-// gift opens the wallet of a new student. A subscriber can be called again, and the wallet then rejects the command.
+// gift opens the wallet of a new student.
 func gift(ctx context.Context, e *event.Recorded, _ *schoolv1.StudentRegistered) error {
 	wallets, err := cqrsflow.Client(cqrsflow.FromContext(ctx), school.Wallets)
 	if err != nil {
@@ -46,10 +45,6 @@ func gift(ctx context.Context, e *event.Recorded, _ *schoolv1.StudentRegistered)
 	}
 
 	_, err = wallets.Do(ctx, e.Stream, &schoolv1.OpenWallet{Balance: 500})
-	if _, rejected := errors.AsType[*event.Rejection](err); rejected {
-		return nil
-	}
-
 	return err
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -161,7 +160,7 @@ func TestSweepAfterAFailure(t *testing.T) {
 	}
 
 	_, ids := w.take()
-	if first := reactors.CommandID("order.placedAt", &event.Envelope{
+	if first := CommandID("order.placedAt", &event.Envelope{
 		Aggregate: "order",
 		Stream:    "o-1",
 		Version:   1,

@@ -259,7 +259,7 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("commands because of %v, want %v", got, want)
 	}
-	if countByID(commands(t, log))[reactors.CommandID("purchases", &events[0], 0)] != 1 {
+	if countByID(commands(t, log))[reactors.CommandID("purchases", &events[0], "customer.v1.RecordPurchase")] != 1 {
 		t.Error("the command of a dead-lettered event has a different ID")
 	}
 

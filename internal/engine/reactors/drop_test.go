@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -37,11 +36,6 @@ func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
 			require.NoError(t, err)
 			assert.Zero(t, sent)
 		},
-		"by a release of its hold": func(t *testing.T, _ reactors.Config, r *reactors.Reactor) {
-			sent, err := r.Apply(t.Context(), "", "", wire.HoldFailed)
-			require.NoError(t, err)
-			assert.Zero(t, sent)
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -52,7 +46,7 @@ func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
 			require.NoError(t, err)
 			letter := record.DeadLetter{
 				Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada",
-				Hold: wire.HoldFailed, Automatic: true,
+				Automatic: true,
 			}
 			fail := func() {
 				letter.Cause.Failures++

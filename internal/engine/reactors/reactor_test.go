@@ -218,7 +218,7 @@ func TestAPaidOrderIsRecordedWithItsCustomer(t *testing.T) {
 	}
 
 	want := wire.Command{
-		ID:          reactors.CommandID("purchases", &events[1], 0),
+		ID:          reactors.CommandID("purchases", &events[1], "customer.v1.RecordPurchase"),
 		Type:        "customer.v1.RecordPurchase",
 		Aggregate:   "customer",
 		Stream:      "c-9",
@@ -315,15 +315,8 @@ func TestReactionsAreSigned(t *testing.T) {
 }
 
 func TestCommandIDsNeverChange(t *testing.T) {
-	e := event.Envelope{Aggregate: "order", Stream: "cdnow-1", Version: 2}
-	if got, want := reactors.CommandID("purchases", &e, 0), "adfc4e82-94be-52df-ae5f-b3cccf4dfeb0"; got != want {
-		t.Errorf("the first command's ID is %s, want %s, or else a replay is not deduplicated",
-			got, want)
-	}
-
-	if reactors.CommandID("purchases", &e, 0) == reactors.CommandID("purchases", &e, 1) {
-		t.Error("two commands of one event have the same ID")
-	}
+	e := event.Envelope{Aggregate: "order", Stream: "cdnow-1", Version: 2, RecordedTime: time.UnixMicro(5)}
+	assert.Equal(t, "once:a8c43971-548d-56bf-b4fb-c3ff2a310a05", reactors.CommandID("purchases", &e, "a.v1.B"))
 }
 
 func TestReactorWithoutAStartingPointWaitsForASeek(t *testing.T) {
@@ -390,7 +383,7 @@ func TestOverlappingSeeksLeaveNoRepeatedEventUnmarked(t *testing.T) {
 	require.Len(t, sent, 2)
 	repeated, _, err := record.ParseCommand(sent[1], "customer", false, nil)
 	require.NoError(t, err)
-	assert.NotZero(t, repeated.Replay, "the mark of the command")
+	assert.True(t, repeated.ReadAgain, "the mark of the command")
 }
 
 func TestTwoMembersSendEachCommandOnce(t *testing.T) {

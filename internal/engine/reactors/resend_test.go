@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -311,9 +312,9 @@ func TestAForgedCauseDoesNotStopARetry(t *testing.T) {
 
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
-	_, err = r.RetryUnverified(t.Context())
-	require.ErrorContains(t, err, "0 of 3 dead-lettered commands were sent again")
-	require.ErrorContains(t, err, "the log has no event at order/77@0; drop the command")
+	_, err = r.RetryUnverified(t.Context(), "customer", "ada")
+	require.ErrorContains(t, err, "0 of 1 dead-lettered commands were sent again")
+	require.ErrorContains(t, err, "the log has no event at")
 }
 
 // addUnverified adds unverified dead letters that name the cause of the reactor's first command, one for each stream.
@@ -340,7 +341,7 @@ func TestAPlainRetryLeavesUnverifiedCommands(t *testing.T) {
 	require.Len(t, commands(t, log), 1)
 	require.True(t, listDeadLetters(t, r)[0].Unverified)
 
-	_, err = r.RetryUnverified(t.Context())
+	_, err = r.RetryUnverified(t.Context(), "customer", "ada")
 	require.NoError(t, err)
 	require.Len(t, commands(t, log), 2)
 	require.Empty(t, listDeadLetters(t, r))
@@ -354,7 +355,7 @@ func TestARetryOfUnverifiedCommandsDoesNotCountDroppedOnes(t *testing.T) {
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
 
-	count, err := r.RetryUnverified(t.Context())
+	count, err := r.RetryUnverified(t.Context(), "customer", "ada")
 	require.NoError(t, err)
 	require.Zero(t, count)
 	require.Len(t, commands(t, log), 1)
@@ -364,13 +365,14 @@ func TestARetryOfUnverifiedCommandsDoesNotCountDroppedOnes(t *testing.T) {
 func TestTheErrorOfARetryOfUnverifiedCommands(t *testing.T) {
 	t.Parallel()
 	log, cfg := reactOnce(t, crediting("10"), "")
-	addUnverified(t, log, "a", "b", "c", "d", "e", "f", "g")
+	addUnverified(t, log, "a", "b")
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
 
-	_, err = r.RetryUnverified(t.Context())
+	_, err = r.RetryUnverified(t.Context(), "", "")
+	require.ErrorContains(t, err, "one at a time")
+	_, err = r.RetryUnverified(t.Context(), "customer", "a")
 	require.ErrorContains(t, err, "may be unrelated")
-	require.ErrorContains(t, err, "and 2 more")
 }
 
 func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
@@ -378,10 +380,10 @@ func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
 	log, cfg := reactOnce(t, crediting("10"), "")
 	sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
 	require.NoError(t, err)
-	held := record.DeadLetter{
-		Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada", Hold: wire.HoldFailed,
+	letter := record.DeadLetter{
+		Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada",
 	}
-	commit(t, log, held.Record(topology.TopicsOf("", "customer").DeadLetters))
+	commit(t, log, letter.Record(topology.TopicsOf("", "customer").DeadLetters))
 
 	errPaused := errors.New("paused")
 	cfg.CheckPause = func(context.Context) error { return errPaused }
@@ -390,7 +392,23 @@ func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
 
 	_, err = r.Retry(t.Context(), "", "")
 	require.ErrorIs(t, err, errPaused)
-	_, err = r.Apply(t.Context(), "", "", wire.HoldFailed)
-	require.ErrorIs(t, err, errPaused)
 	require.Len(t, commands(t, log), 1)
+}
+
+func TestASeekDoesNotSendADeadCommand(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10", "20"), "")
+	dead, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
+	require.NoError(t, err)
+	letter := record.DeadLetter{Cause: dead.Cause, CommandID: dead.ID, Command: dead.Type, Stream: "ada"}
+	commit(t, log, letter.Record(topology.TopicsOf("", "customer").DeadLetters))
+
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	_, err = r.Seek(t.Context(), seek.Request{To: seek.Target{Name: seek.Start}, Execute: true})
+	require.NoError(t, err)
+
+	start(t, cfg)
+	poll.Until(t, "the other command is sent again", func() bool { return len(commands(t, log)) > 2 })
+	require.Equal(t, 1, countByID(commands(t, log))[dead.ID])
 }

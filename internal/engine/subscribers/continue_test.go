@@ -76,8 +76,7 @@ func TestACommandCanEndAHandlerThatContinues(t *testing.T) {
 	}{
 		"no key":     {producer.CommandOption{}, wire.Outcome{Kind: event.Accepted}, "WithIdempotencyKey"},
 		"repetition": {withKey, wire.Outcome{Kind: event.Accepted, Replayed: true}, "only repeated earlier commands"},
-		"rejection":  {withKey, wire.Outcome{Kind: event.Rejected, Code: "frozen"}, "only repeated earlier commands"},
-		"hold":       {withKey, wire.Outcome{Kind: event.Conflict, Code: wire.CodeHeld}, wire.CodeHeld},
+		"rejection":  {withKey, wire.Outcome{Kind: event.Rejected, Code: "frozen"}, "frozen"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -93,24 +92,6 @@ func TestACommandCanEndAHandlerThatContinues(t *testing.T) {
 			assert.Contains(t, f.awaitDeadLetter().Reason, tc.reason)
 		})
 	}
-}
-
-func TestContinueMakesARejectionFinal(t *testing.T) {
-	t.Parallel()
-	f, b := newFixture(t), newBank(t)
-	w := calling(func(ctx context.Context, call int32) error {
-		err := b.pay(ctx, "target", producer.WithIdempotencyKey("order-1"))
-		if call == 1 {
-			return consumers.Continue
-		}
-
-		return err
-	})
-	w.retryFor = time.Hour
-	f.ship("a")
-	f.run(w, consumers.Start)
-	f.awaitDeadLetter()
-	assert.Empty(t, b.paid())
 }
 
 func TestAnOperatorSeesAndDropsAnEventThatNeverEnds(t *testing.T) {

@@ -4,6 +4,7 @@ package backup
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -125,38 +127,35 @@ func TestReusedCommandIDIsRejectedAfterRestore(t *testing.T) {
 	}
 }
 
-func TestACommandIsCorrectedOnceAcrossRestores(t *testing.T) {
+func TestPermanentIDsSurviveRestores(t *testing.T) {
 	t.Parallel()
-	applied := wire.Replayed.Release(wire.HoldDifferent).Release(wire.HoldRestored)
-	pay := func(l *fixture, amount int32) wire.Outcome {
-		return l.sendMarked("pay", "purse/a", &schoolv1.Transfer{To: "b", Amount: amount}, applied)
-	}
-
+	pay := &schoolv1.Transfer{To: "b", Amount: 1}
 	l := newFixture(t, 1, saga.Parts(false))
 	l.startProcessor(t.TempDir())
 	l.send("open", "purse/a", &schoolv1.OpenWallet{})
-	l.send("pay", "purse/a", &schoolv1.Transfer{To: "b", Amount: 1})
-	if o := pay(l, 2); !o.Correction {
-		t.Fatalf("got %+v, want a correction", o)
-	}
+	require.NotEmpty(t, l.send("once:pay", "purse/a", pay).Events)
 
 	for range 2 { // The second backup is taken from a restored log.
 		dir := t.TempDir()
 		l.take(dir)
-		l = newFixture(t, 1, saga.Parts(false))
+		l = newFixture(t, 3, saga.Parts(false))
 		l.restore(Options{Path: dir})
 		l.startProcessor(t.TempDir())
-
-		if o := pay(l, 1); !o.Replayed {
-			t.Errorf("got %+v, want a repetition of the original", o)
-		}
-		if o := pay(l, 2); !o.Replayed {
-			t.Errorf("got %+v, want a repetition of the correction", o)
-		}
-		if o := pay(l, 3); o.Hold != wire.HoldCorrected {
-			t.Errorf("got %+v, want the hold %s", o, wire.HoldCorrected)
-		}
+		require.True(t, l.send("once:pay", "purse/a", pay).Replayed)
 	}
+}
+
+func TestABackupWithoutPermanentIDsIsRefused(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/format-2")))
+	text := []byte(`{"format": 1}`)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "000001", manifestFile), text, 0o600))
+	sum := fmt.Appendf(nil, "%x  %s\n", sha256.Sum256(text), manifestFile)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "000001", sumFile), sum, 0o600))
+
+	_, err := readManifests(dir, 0)
+	require.ErrorContains(t, err, "an earlier build")
 }
 
 // Pending reactions happen once after a restore. The purses also move into a boundary and into a tenant, which changes
@@ -339,7 +338,7 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 		}
 	}
 
-	for f := 1; f <= formatVersion; f++ {
+	for f := 2; f <= formatVersion; f++ {
 		l := newFixture(t, 3, school.Parts())
 		r := l.restore(Options{Path: fmt.Sprint("testdata/format-", f)})
 		l.startProcessor(t.TempDir())
@@ -353,7 +352,7 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 
 func TestInvalidBackupsAndOptionsAreRejected(t *testing.T) {
 	t.Parallel()
-	const good = "testdata/format-1"
+	const good = "testdata/format-2"
 	l := newFixture(t, 1, school.Parts())
 	events, _ := filepath.Glob(good + "/000002/*.zst")
 	edit := func(f func([]byte) []byte) func(string) error {

@@ -99,7 +99,7 @@ func TestRemainsOfATenant(t *testing.T) {
 func TestAggregatesAreRemovedFromTransactions(t *testing.T) {
 	t.Parallel()
 	l := newFixture(t, 1, school.Parts())
-	restored := l.restore(Options{Path: "testdata/format-1", WithoutAggregates: []string{"student", "invoice"}})
+	restored := l.restore(Options{Path: "testdata/format-2", WithoutAggregates: []string{"student", "invoice"}})
 	require.EqualValues(t, 12, restored.LeftOut)
 
 	for _, e := range l.events() {

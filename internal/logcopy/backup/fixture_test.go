@@ -167,15 +167,9 @@ func (l *fixture) startReactor() (r *reactors.Reactor, stop func()) {
 // send sends a command to "[tenant/]aggregate/id" and returns its outcome.
 func (l *fixture) send(id, stream string, body proto.Message) wire.Outcome {
 	l.t.Helper()
-	return l.sendMarked(id, stream, body, 0)
-}
-
-// sendMarked is send for a command with the mark of a replay.
-func (l *fixture) sendMarked(id, stream string, body proto.Message, mark wire.Replay) wire.Outcome {
-	l.t.Helper()
 	parts := strings.Split(stream, "/")
 	t, _ := l.Program.Lookup(parts[len(parts)-2])
-	c := wire.Command{ID: id, Type: codec.Name(body), ReturnState: true, Replay: mark}
+	c := wire.Command{ID: id, Type: codec.Name(body), ReturnState: true}
 	c.SendTo(t.At(parts[0], event.StreamID(parts[len(parts)-1])), t.Keyed)
 	data, _ := proto.Marshal(body)
 	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)

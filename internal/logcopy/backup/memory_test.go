@@ -32,7 +32,7 @@ func TestStreamsBeyondTheMemoryNeedATemporaryFolder(t *testing.T) {
 	t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
 
 	t.Run("a backup is not reported as damaged", func(t *testing.T) {
-		_, err := Verify(t.Context(), l.System, "testdata/format-1")
+		_, err := Verify(t.Context(), l.System, "testdata/format-2")
 		require.ErrorContains(t, err, "set TMPDIR")
 		require.NotErrorIs(t, err, event.ErrCorrupt)
 	})

@@ -30,7 +30,7 @@ type forgery struct {
 
 func newForgery(t *testing.T) *forgery {
 	f := &forgery{t: t, dir: filepath.Join(t.TempDir(), "backup")}
-	require.NoError(t, os.CopyFS(f.dir, os.DirFS("testdata/format-1")))
+	require.NoError(t, os.CopyFS(f.dir, os.DirFS("testdata/format-2")))
 	var err error
 	f.manifests, err = readManifests(f.dir, 0)
 	require.NoError(t, err)

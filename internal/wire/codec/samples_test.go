@@ -81,8 +81,7 @@ func samples() []proto.Message {
 			DeadLettered:     true,
 			Streams:          []*cqrsflowv1.StreamState{other},
 			Unverified:       true,
-			Hold:             "failed",
-			Correction:       true,
+			Uncompared:       true,
 			Restricted:       true,
 
 			ReceivedUnixMicro: 1_790_000_000_000_000,

@@ -122,8 +122,8 @@ func TestEveryFieldIsSigned(t *testing.T) {
 			f.Set(reflect.ValueOf(v.Add(step)))
 		case wire.Cause:
 			f.Set(reflect.ValueOf(wire.Cause{Reactor: v.Reactor + "x"}))
-		case wire.Replay:
-			f.Set(reflect.ValueOf(v.Release(wire.HoldFailed)))
+		case bool:
+			f.SetBool(!v)
 		case []byte:
 			f.SetBytes(append(slices.Clone(v), ' '))
 		default:

@@ -21,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -108,7 +109,7 @@ func (s *system) pause(name string) {
 
 func (s *system) resume(name string) {
 	s.t.Helper()
-	_, err := s.consumers().Resume(s.t.Context(), consumeradmin.ConsumerRequest{Consumer: name})
+	_, err := s.consumers().Resume(s.t.Context(), pipelineapi.ResumeRequest{Consumer: name, Yes: true})
 	require.NoError(s.t, err)
 }
 

@@ -3,7 +3,6 @@
 package keybackup_test
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -30,12 +29,10 @@ func startWithPausedPortal(t *testing.T) *system {
 	return s
 }
 
-// seekPortal moves the paused inbound topic, and releases the commands that it has never sent.
+// seekPortal moves the paused inbound topic.
 func (s *system) seekPortal(to string) {
 	s.t.Helper()
-	_, err := s.consumers().Seek(s.t.Context(), pipelineapi.SeekRequest{
-		Consumer: "portal", To: to, Yes: true, SendMissing: true, MaxDeadLetters: math.MaxInt32,
-	})
+	_, err := s.consumers().Seek(s.t.Context(), pipelineapi.SeekRequest{Consumer: "portal", To: to, Yes: true})
 	require.NoError(s.t, err)
 }
 

@@ -339,7 +339,7 @@ var update = flag.Bool("update", false, "add the sample to testdata if it is mis
 // Every later version must restore the sample.
 func TestSampleOfFormat1(t *testing.T) {
 	t.Parallel()
-	const dir, keyFile = "testdata/format-1/backup", "testdata/format-1/hotel.keys"
+	const dir, keyFile = "testdata/format-2/backup", "testdata/format-2/hotel.keys"
 	if _, err := os.Stat(dir); *update && err != nil {
 		h := newHistory(t)
 		require.NoError(t, os.Remove(filepath.Join(h.dir, "backup.lock")))

@@ -222,19 +222,8 @@ func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
 }
 
 func TestRepeatedRecordWithoutIDIsADuplicate(t *testing.T) {
-	if got := resultOfReusedID(Command{}, 0).verdict; got != duplicate {
+	if got := resultOfUsedID(Command{}, false).verdict; got != duplicate {
 		t.Errorf("got %s, want %s", got, duplicate)
-	}
-}
-
-func TestSecondCorrectionIsNotOfferedForApply(t *testing.T) {
-	t.Parallel()
-	got := resultOfReusedID(Command{RecordID: "a1"}, wire.HoldCorrected)
-	if got.hold != wire.HoldCorrected {
-		t.Errorf("got the hold %s, want %s", got.hold, wire.HoldCorrected)
-	}
-	if strings.Contains(got.reason.Error(), "dead-letters apply") {
-		t.Errorf("got the reason %q, want no advice to apply the record", got.reason)
 	}
 }
 
@@ -544,30 +533,11 @@ func TestCommandIDs(t *testing.T) {
 		Kafka:   &kgo.Record{Partition: 2, Offset: 3, LeaderEpoch: 4, Timestamp: time.UnixMilli(5)},
 	}
 	for recordID, want := range map[string]string{
-		"p-1": "175c90c0-8b52-5a91-ac75-74c963ea1458",
-		"":    "dea6cc9c-5194-5b4a-850d-6833797de491",
+		"p-1": "once:46fb9cd7-ea09-52fa-8d4d-6e7b3181ee73",
+		"":    "once:b23e0bdd-5b80-5ca8-8453-12e0d0d5e928",
 	} {
 		if got := commandID("scans", record, recordID); got != want {
 			t.Errorf("the record ID %q: got %s, want %s", recordID, got, want)
 		}
 	}
-}
-
-func TestRejectedCorrectionIsHeldAgain(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t, 1)
-	f.reject("a1", wire.CodeCommandIDReused)
-	f.write("a1")
-	f.start()
-	f.awaitStored(0, 1)
-
-	f.reject("a1", "frozen")
-	_, err := f.operator.Apply(t.Context(), consumeradmin.DeadLetterRequest{Hold: wire.HoldDifferent})
-	require.NoError(t, err)
-
-	stored, err := f.cfg.Store.Get(t.Context(), f.awaitStored(0, 1)[0].ID)
-	require.NoError(t, err)
-	require.Equal(t, wire.HoldDifferent, stored.Hold)
-	require.Equal(t, wire.Replayed, stored.Replay, "a plain retry must not have the consent")
-	require.Contains(t, stored.Reason, "the correction was rejected")
 }

@@ -3,11 +3,9 @@
 package engine
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -333,9 +331,6 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 	start := func(t *testing.T) (f *fixture, failOver func()) {
 		t.Parallel()
 		f = newFixture(t, 1)
-		f.cfg.RemembersCommands = func(_ context.Context, age time.Duration) (bool, error) {
-			return age < time.Hour, nil
-		}
 		f.reject("b1", "invalid")
 		f.write("a1", "b1")
 		f.start()

@@ -87,8 +87,7 @@ type Deposit struct {
 	Amount   int32  `json:"amount"`
 	PersonID string `json:"personId"`
 	Name     string `json:"name"`
-	// Old marks a record that stands for those from before the deduplication window, also in the runs whose window is
-	// long. The processor never recognizes the command of an old record.
+	// Old marks a record that was written two days ago, and that its owner does not write again after a loss.
 	Old bool `json:"old"`
 }
 

@@ -47,7 +47,7 @@ const (
 	AcceptedCommand EntryKind = iota
 	// RefusedSignature is the signature of a command that was not accepted.
 	RefusedSignature
-	// AcceptedSignature is the signature of a command whose outcome was "accepted", such as a repetition.
+	// AcceptedSignature is the signature of a repetition.
 	AcceptedSignature
 )
 

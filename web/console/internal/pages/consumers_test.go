@@ -142,13 +142,13 @@ func TestSeek(t *testing.T) {
 		expectPosts(t, b, "")
 	})
 
-	t.Run("dead letters and missing commands need consent", func(t *testing.T) {
+	t.Run("rejected commands need a confirmation", func(t *testing.T) {
 		b := newConsumersFixture(t)
-		b.api.responses["/v1/pipeline/billing/seek"] = `{"old":12,` + plan
-		form := url.Values{"to": {"start"}, "sendMissing": {"true"}, "maxDeadLetters": {"12"}}
+		b.api.responses["/v1/pipeline/billing/seek"] = `{"rejected":{"count":12,"confirmation":"abc"},` + plan
+		form := url.Values{"to": {"start"}, "repeatRejected": {"abc"}}
 		expectPage(t, b.post("/console/pipeline/billing/seek", form), http.StatusOK,
-			`name="maxDeadLetters" value="12"`, `type="hidden" name="sendMissing"`)
-		expectPosts(t, b, "/v1/pipeline/billing/seek?maxDeadLetters=12&sendMissing=true&to=start")
+			`name="repeatRejected" value="abc" required`, "Decide 12")
+		expectPosts(t, b, "/v1/pipeline/billing/seek?repeatRejected=abc&to=start")
 	})
 
 	t.Run("the plan comes first", func(t *testing.T) {

@@ -1,0 +1,77 @@
+//go:build integration || full
+
+package contract_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+)
+
+// requirePausedByLoss requires that each consumer with effects is paused until an operator has read about a loss.
+func (s *system) requirePausedByLoss(loss string) {
+	for _, c := range []consumer{reactor, outbound, subscriber, retrying, inbound, deadline, schedule} {
+		s.awaitStatus(s.t, c.name, "it is paused", func(got status) bool { return got.State == "paused" })
+		refused := s.run(s.t, "consumer", "resume", c.name)
+		require.NotZero(s.t, refused.Code)
+		require.Regexp(s.t, loss+".*--yes", refused.Stderr)
+	}
+
+	require.NotZero(s.t, s.run(s.t, "consumer", "resume", "--all").Code)
+}
+
+func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
+	s := newSystem(t)
+	s.functions.behave(retrying.name, unavailable)
+	s.feedTopics("payout")
+	s.awaitCalls(t, retrying, "payout", 1)
+
+	var callsBefore int
+	s.restorePaused(func() {
+		s.functions.behave(retrying.name, succeed)
+		s.awaitEffects(t, retrying, "payout", 1)
+		callsBefore, _ = s.functions.count(call{retrying.name, "payout"})
+	})
+	s.requirePausedByLoss("was restored")
+
+	s.must(t, "dead-letters", "drop", retrying.name, "booking/payout")
+	s.must(t, "consumer", "resume", "--all", "--yes")
+	s.feedTopics("later")
+	s.awaitEffects(t, retrying, "later", 1)
+	s.awaitIdle(t, retrying)
+	calls, _ := s.functions.count(call{retrying.name, "payout"})
+	assert.Equal(t, callsBefore, calls)
+}
+
+func TestALossOfPostgreSQLPauses(t *testing.T) {
+	s := newSystem(t)
+	conn, err := s.SQL(t.Context())
+	require.NoError(t, err)
+	defer conn.Close(t.Context())
+
+	var table string
+	require.NoError(t, conn.QueryRow(t.Context(), `SELECT oid::regclass::text FROM pg_class WHERE relname = 'identity'`).
+		Scan(&table))
+	for _, restore := range []string{
+		// to an earlier time
+		`UPDATE {table} SET renewed_at = now() - interval '1 hour', settled_at = now() - interval '2 hours'`,
+		// from a dump
+		`CREATE TEMPORARY TABLE dump AS TABLE {table}; DROP TABLE {table}; CREATE TABLE {table} AS TABLE dump`,
+	} {
+		_, err := conn.Exec(t.Context(), strings.ReplaceAll(restore, "{table}", table))
+		require.NoError(t, err)
+		s.requirePausedByLoss("PostgreSQL was lost")
+		s.must(t, "consumer", "resume", "--all", "--yes")
+	}
+
+	s.feed("before")
+	s.awaitDone(t, "before")
+	s.process.Terminate(t)
+	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"empty")
+	s.start()
+	s.requirePausedByLoss("PostgreSQL was lost")
+}

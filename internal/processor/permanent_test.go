@@ -1,0 +1,123 @@
+package processor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
+)
+
+// withShortWindow makes leaveWindow possible.
+func withShortWindow(c *Config) {
+	c.WindowCount = 4
+	c.SignatureValid = time.Nanosecond
+}
+
+// leaveWindow pushes all commands out of the deduplication window.
+func (e *causedEnv) leaveWindow() {
+	for range 12 {
+		e.deposit(1)
+	}
+}
+
+func TestAPermanentIDOutlastsTheWindow(t *testing.T) {
+	t.Parallel()
+	e := newCausedEnv(t, withShortWindow)
+	requireNewEffect(t, e.react("once:credit", "deposit", 5))
+	assert.False(t, e.react("once:credit", "deposit", 5).Uncompared)
+	assert.Equal(t, wire.CodeCommandIDReused, e.react("once:credit", "deposit", 6).Code)
+	requireNewEffect(t, e.react("ordinary", "deposit", 5))
+	e.leaveWindow()
+
+	for range 2 { // The second processor has only the events.
+		late := e.react("once:credit", "withdraw", 1)
+		requireRepetition(t, late)
+		assert.True(t, late.Uncompared)
+		require.Len(t, late.Events, 1)
+		assert.EqualValues(t, 1, late.Events[0].Version)
+		e.failOver()
+	}
+
+	requireNewEffect(t, e.react("ordinary", "deposit", 5))
+	assert.Empty(t, e.deadLetters())
+}
+
+func TestAPermanentIDIsUsedUpOnlyByTheEventsOfItsSender(t *testing.T) {
+	t.Parallel()
+	e := newCausedEnv(t, nil)
+	require.Equal(t, event.Rejected, e.react("once:debit", "withdraw", 5).Kind)
+
+	ofAnotherSender := command("alice", "deposit")
+	ofAnotherSender.ID = "once:debit"
+	requireNewEffect(t, e.sendAs(ada, ofAnotherSender, 5))
+	requireNewEffect(t, e.react("once:debit", "withdraw", 5))
+}
+
+func TestSnapshotsHaveThePermanentIDs(t *testing.T) {
+	t.Parallel()
+	e := newCausedEnv(t, func(c *Config) {
+		withShortWindow(c)
+		c.RoundEvents = 1
+	})
+	for owner := range 3 {
+		requireNewEffect(t, e.react(fmt.Sprint("once:", owner), "deposit", 5))
+		e.leaveWindow()
+		e.awaitPermanentCount(owner + 1)
+		e.failOver()
+	}
+
+	for owner := range 3 {
+		requireRepetition(t, e.react(fmt.Sprint("once:", owner), "deposit", 5))
+	}
+
+	var pages []string
+	for _, rec := range e.committedRecords(accountTopics.Snapshots) {
+		if numbers, isPage := strings.CutPrefix(string(rec.Key), permanentKeyPrefix); isPage {
+			pages = append(pages, numbers)
+		}
+	}
+
+	assert.Equal(t, []string{"0-1", "1-2", "2-3"}, pages, "an owner that has read all events writes all IDs again")
+}
+
+// awaitPermanentCount waits until a snapshot round has covered a number of permanent IDs.
+func (e *causedEnv) awaitPermanentCount(count int) {
+	poll.Until(e.t, "a marker has the permanent IDs", func() bool {
+		return slices.ContainsFunc(e.committedRecords(accountTopics.Snapshots), func(rec *kgo.Record) bool {
+			var marker cqrsflowv1.CheckpointMarker
+			isMarker := string(rec.Key) == markerKey && proto.Unmarshal(rec.Value, &marker) == nil
+			return isMarker && marker.PermanentCount == int64(count)
+		})
+	})
+}
+
+func TestCommandsWithoutEffectDoNotShortenTheWindow(t *testing.T) {
+	t.Parallel()
+	authorizer := &fakeAuthorizer{decide: allowAll}
+	e := newCausedEnv(t, func(c *Config) {
+		withShortWindow(c)
+		c.Authorize = authorizer
+	})
+	requireNewEffect(t, e.react("credit", "deposit", 5))
+	for range 12 {
+		authorizer.setDecision(denyAll)
+		require.Equal(t, event.Denied, e.deposit(1).Kind)
+		authorizer.setDecision(allowAll)
+		require.Equal(t, event.Rejected, e.sendAs(bob, command("bob", "withdraw"), 1).Kind)
+		requireRepetition(t, e.react("credit", "deposit", 5))
+	}
+
+	e.failOver()
+	requireRepetition(t, e.react("credit", "deposit", 5))
+}
