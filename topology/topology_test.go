@@ -432,7 +432,7 @@ func TestRecordAmongOthers(t *testing.T) {
 		c.Produce(testContext(t), &kgo.Record{
 			Topic: topic,
 			Key:   []byte(RecordKey),
-			Value: []byte(`{"format":1,"partitions":99,"topics":{"x":"y"}}`),
+			Value: []byte(`{"format":2,"partitions":99,"topics":{"x":"y"}}`),
 		}, nil)
 		if err := c.Flush(testContext(t)); err != nil {
 			t.Fatal(err)
@@ -494,10 +494,12 @@ func TestRecordThatCannotBeRead(t *testing.T) {
 
 	put([]byte("no JSON"))
 	checkFails(t, top, event.ErrCorrupt, "!topology", "not JSON")
-	put([]byte(`{"format":1}`))
-	checkFails(t, top, event.ErrCorrupt, "lacks")
 	put([]byte(`{"format":2}`))
-	checkFails(t, top, event.ErrConfig, "format 2", "later cqrsflow")
+	checkFails(t, top, event.ErrCorrupt, "lacks")
+	put([]byte(`{"format":3}`))
+	checkFails(t, top, event.ErrConfig, "format 3", "later cqrsflow")
+	put([]byte(`{"format":1}`))
+	checkFails(t, top, event.ErrConfig, "earlier build", "--reset")
 	put(nil)
 	checkFails(t, top, event.ErrConfig, "never been recorded")
 }

@@ -44,8 +44,8 @@ func recovered(_ context.Context, system app.BackupSystem, loss app.LogLoss) (no
 	for _, spec := range app.Items[Spec](system.Program) {
 		notes = append(notes, fmt.Sprintf("The inbound %s may have processed records whose events are lost, and "+
 			"`consumer list` shows whether it waits. To read these records again, use `consumer seek %[1]s --all --to "+
-			"%s`, but with no time before its first start. Records whose events remain are recognized as duplicates, "+
-			"but only within the deduplication window.", spec.Name, from))
+			"%s`, but with no time before its first start. Records whose events remain are recognized as duplicates.",
+			spec.Name, from))
 	}
 
 	return notes, nil

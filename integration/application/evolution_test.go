@@ -86,6 +86,14 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 		moveTo(t, 2020)
 		require.Equal(t, wire.CodeNotDue, fire(t, "renamed").Code)
 	})
+	t.Run("events that leave the deadline as it is are rejected", func(t *testing.T) {
+		moveTo(t, 2020)
+		command := wire.Command{Type: "order.v1.PayOrder", Stream: "t-1", Deadline: "paidAt"}
+		command.Time = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+		outcome, err := internalapp.Of(app).Do(ctx, command, "timer", codec.ContentTypeJSON, []byte("{}"))
+		require.NoError(t, err)
+		require.Equal(t, wire.CodeDeadlineUnchanged, outcome.Code)
+	})
 	t.Run("a deadline that is due fires once", func(t *testing.T) {
 		moveTo(t, 2020)
 		require.Equal(t, event.Accepted, fire(t, "paidAt").Kind)

@@ -106,7 +106,7 @@ func (s *supervisor) Refresh(ctx context.Context) (*consumerstate.State, error) 
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state == before { // Otherwise a concurrent call may have applied a later state.
+	if s.state == before || state.IsLaterThan(s.state) { // A concurrent call may have applied another state.
 		s.state = state
 		for _, gate := range s.gates {
 			s.applyLocked(gate)

@@ -57,7 +57,8 @@ var metricSections = []struct {
 	},
 	{
 		"Consumers",
-		"A process exports these metrics for the consumers that it runs. While a consumer is paused, its only gauge " +
+		"A process exports these metrics for the consumers that it runs. If an operator has paused a consumer, " +
+			"its only gauge " +
 			"in this section is `cqrsflow_consumer_paused`. Deadlines and schedules have no partitions, so they " +
 			"have no lag and no checkpoints.",
 		[]string{"consumer_", "reactor_", "outbound_"},

@@ -62,7 +62,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 			return err
 		}
 
-		isDone = accepted != nil
+		isDone = accepted != nil && (accepted.HasEvents() || !cmd.ReadAgain)
 	}
 
 	letter := record.DeadLetter{

@@ -139,7 +139,7 @@ func (s *step) processCommand(part *partition, rec *kgo.Record, now time.Time) (
 	}
 
 	s.describeSender(cmd, outcome)
-	s.rememberSignature(part, outcome)
+	s.rememberSignature(part, cmd, outcome)
 	if part.overlay.lastAppend >= 0 {
 		outcome.Position = event.Position{
 			Aggregate: part.typ.Name,
@@ -233,6 +233,11 @@ func (s *step) decide(
 	previous, err := part.findAccepted(key, cmd.ID)
 	if err != nil {
 		return err
+	}
+
+	// An operator repeats an input because its effect is missing. A copy of the record is no such request.
+	if cmd.ReadAgain && previous != nil && !previous.HasEvents() && !s.scratch.sender.wasRepetition {
+		previous = nil
 	}
 
 	// Another release may have accepted this command, or a rule may depend on the time. If a retry were refused, its

@@ -24,17 +24,18 @@ const permanentKeyPrefix = "!permanent/"
 // findAccepted returns the accepted command with a key and an ID, or nil. An error means that the store has failed.
 func (p *partition) findAccepted(key store.CommandKey, id string) (*store.Accepted, error) {
 	recent, err := p.lookup(key)
-	if recent != nil || err != nil || !wire.IsPermanentID(id) {
+	if err != nil || !wire.IsPermanentID(id) || (recent != nil && recent.HasEvents()) {
 		return recent, err
 	}
 
+	// An entry without events can be outdated, because its command may have been decided again.
 	accepted, found, err := p.store.Permanent(key)
 	if err != nil {
 		p.damaged = true
 		return nil, err
 	}
 	if !found {
-		return nil, nil
+		return recent, nil
 	}
 
 	return new(accepted), nil

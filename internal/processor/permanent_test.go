@@ -64,6 +64,19 @@ func TestAPermanentIDIsUsedUpOnlyByTheEventsOfItsSender(t *testing.T) {
 	requireNewEffect(t, e.react("once:debit", "withdraw", 5))
 }
 
+func TestACommandWithoutEventsIsDecidedAnewIfItIsReadAgain(t *testing.T) {
+	t.Parallel()
+	e := newCausedEnv(t, nil)
+	requireNewEffect(t, e.react("once:credit", "nothing", 0))
+	requireRepetition(t, e.react("once:credit", "nothing", 0))
+
+	repaired := e.caused("once:credit", "deposit")
+	repaired.ReadAgain = true
+	require.Len(t, e.sendAs(reactorService, repaired, 5).Events, 1)
+	e.failOver()
+	requireRepetition(t, e.sendAs(reactorService, repaired, 5))
+}
+
 func TestSnapshotsHaveThePermanentIDs(t *testing.T) {
 	t.Parallel()
 	e := newCausedEnv(t, func(c *Config) {

@@ -238,10 +238,11 @@ func (s *step) describeSender(cmd *wire.Command, outcome *wire.Outcome) {
 }
 
 // rememberSignature adds the signature of a command to the deduplication window, unless the command has just been
-// accepted. Such a command is remembered by its ID instead.
-func (s *step) rememberSignature(part *partition, outcome *wire.Outcome) {
+// accepted. Such a command is remembered by its ID instead. That does not suffice for a command that is read again,
+// which is decided anew unless it has appended events.
+func (s *step) rememberSignature(part *partition, cmd *wire.Command, outcome *wire.Outcome) {
 	signer := &s.scratch.sender
-	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed) {
+	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed || cmd.ReadAgain) {
 		outcome.Signature = signer.signature[:]
 		part.remember(signer.signature, signatureEntryOf(outcome))
 	}

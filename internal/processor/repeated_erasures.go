@@ -105,7 +105,7 @@ func (s *step) checkNoNewerData(part *partition, key *personal.Key) error {
 
 	return event.Reject(wire.CodeInvalidDataSubject, "the command's personal data of the subject %s counts as older "+
 		"than an erasure, and erasing it again would also erase the subject's newer data in %s; drop the dead letter, "+
-		"and if the command is still needed, send it yourself with the current data", key.Subject, key.Address)
+		"and publish a new command with the current data if it is still needed", key.Subject, key.Address)
 }
 
 // findErasures calls Config.FindErasures. An error aborts the transaction, whose commands are then decided again.

@@ -171,8 +171,8 @@ func (d *dev) describeReset(log string) string {
 	}
 
 	if len(targets) > 0 {
-		text += fmt.Sprintf("  The commands that its reactors have sent to %s remain, and count as repeated if the\n"+
-			"  same stream IDs cause them again. Use new IDs, or reset those aggregates, too.\n",
+		text += fmt.Sprintf("  The commands that its reactors have sent to %s remain, and new events add to their\n"+
+			"  effects. To undo them, reset those aggregates, too.\n",
 			strings.Join(slices.Sorted(maps.Keys(targets)), ", "))
 	}
 

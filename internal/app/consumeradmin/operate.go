@@ -114,16 +114,18 @@ func (a *Admin) Resume(ctx context.Context, request pipelineapi.ResumeRequest) (
 
 // repetitions says what the consumers of each kind may repeat after a loss.
 var repetitions = map[contract.Kind]string{
-	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss, also for events that " +
-		"were dropped then. `dead-letters list` shows the events that were waiting; drop those that must not be repeated.",
-	contract.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. Their new " +
-		"events are new inputs for all consumers.",
+	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss, also for events " +
+		"that were dropped then. `dead-letters list` shows the events that were waiting; drop those that must not be " +
+		"repeated.",
+	contract.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. Their " +
+		"new events are new inputs for all consumers.",
 	contract.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",
 	contract.Inbound: "It may read records again whose events were lost, or that were rejected or dropped. Their new " +
 		"events are new inputs for all consumers.",
 	contract.Deadline: "It sends the commands of all streams that are due, also if their events or the events that " +
 		"ended the deadline were lost.",
-	contract.Schedule: "It may run occurrences again that ran before the loss, and repeat their calls to other systems.",
+	contract.Schedule: "It may run occurrences again that ran before the loss, and repeat their calls to other " +
+		"systems.",
 }
 
 // describeRepetitions returns the value of MayRepeat for a status.

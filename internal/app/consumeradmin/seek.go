@@ -79,8 +79,8 @@ func (a *Admin) explain(plan *seek.Plan, request seek.Request, kind contract.Kin
 
 	plan.Note("A command that has appended events has no second effect, even if its content has changed. A command " +
 		"that was rejected, had no events or was never sent is decided now.")
-	plan.Note("Warning: a command is new, and takes effect in addition to the former one, if a release has changed its " +
-		"stream or its key, or for a reactor its type or its number. The same applies to the inputs from before " +
+	plan.Note("Warning: a command is new, and takes effect in addition to the former one, if a release has changed " +
+		"its stream or its key, or for a reactor its type or its number. The same applies to the inputs from before " +
 		"signatures were enabled, and from before an import or a restore with --tenant or --rename-aggregate.")
 	if plan.Rejected != nil {
 		plan.Note("Warning: %d rejected commands are decided again, and may now be accepted. Confirm that with "+

@@ -16,7 +16,7 @@ var (
 	partitionLabels = []string{"consumer", "kind", "version", "aggregate", "source", "partition"}
 
 	pausedDesc = prometheus.NewDesc("cqrsflow_consumer_paused",
-		"1 if an operator has paused the consumer, otherwise 0.", consumerLabels, nil)
+		"1 if an operator or a loss has paused the consumer, otherwise 0.", consumerLabels, nil)
 	failingDesc = prometheus.NewDesc("cqrsflow_consumer_failing",
 		"1 if a problem stops the consumer or one of its partitions, otherwise 0.", consumerLabels, nil)
 	deadLettersDesc = prometheus.NewDesc("cqrsflow_consumer_dead_letters",

@@ -177,7 +177,7 @@ func (q Queue) Backlog(ctx context.Context) (backlog runner.Backlog, err error) 
 // isDueLetter is a condition on a row of dead_letters, in a query with the window ofStream. It is true if the event is
 // retried without an operator.
 const (
-	isDueLetter = `bool_or(retry) OVER of_stream OR first_value(attempts) OVER of_stream = 0`
+	isDueLetter = `bool_or(retry) OVER of_stream OR max(attempts) OVER (PARTITION BY aggregate, stream ORDER BY "offset") = 0`
 	ofStream    = ` WINDOW of_stream AS (PARTITION BY aggregate, stream ORDER BY "offset"
 		ROWS BETWEEN UNBOUNDED PRECEDING AND UNBOUNDED FOLLOWING)`
 	// lettersWithDue selects the offsets of a partition's dead letters, and isDueLetter.

@@ -116,6 +116,8 @@ func (r *Reactor) sign(command *outgoing) error {
 type outgoing struct {
 	wire.Command
 	body Command
+	// position is the index of the command among all commands of its event.
+	position int
 }
 
 // record returns the command's record. partitions contains the number of partitions of each target.
@@ -191,7 +193,7 @@ func (r *Reactor) deriveCommands(recorded *sourceEvent) ([]outgoing, error) {
 		}
 		envelope.SendTo(command.To, command.Keyed)
 		earlier[group]++
-		out = append(out, outgoing{envelope, command})
+		out = append(out, outgoing{Command: envelope, body: command, position: len(out)})
 	}
 
 	return out, r.setOthers(out, recorded)

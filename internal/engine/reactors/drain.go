@@ -23,11 +23,19 @@ func (t *transactor) drain(ctx context.Context, partitions []*assignment) error 
 	for _, assigned := range partitions {
 		for ctx.Err() == nil {
 			due := assigned.deadLetters.due(t.limit.apply(drainLimit))
+
+			// After a seek, a dead letter waits until its event has been passed. Otherwise it would be handled twice.
+			due = slices.DeleteFunc(due, func(ptr pointer) bool {
+				return ptr.Offset >= assigned.next && assigned.deadLetters.isReadAgain(ptr.Offset)
+			})
 			if len(due) == 0 {
 				break
 			}
 
 			events, err := t.reread(ctx, assigned, due)
+			if err == nil && slices.ContainsFunc(due, func(ptr pointer) bool { return ptr.isReadAgain }) {
+				err = t.deadCommands.update(ctx, t.reactor)
+			}
 			if err != nil {
 				if ctx.Err() == nil {
 					t.reactor.cfg.Logger.Warn("reading dead letters again failed; retrying", "error", err)

@@ -108,13 +108,7 @@ func (s droppedSet) coversEvent(ptr pointer) bool {
 // if its event does.
 func (s droppedSet) coversCommand(letter record.DeadLetter) bool {
 	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
-	if letter.Unverified {
-		return s.contains(name) || s.contains(droppedEvent(letter.Cause.Event.Offset))
-	}
-
-	// After a loss of events, a new event can cause a command with the ID of a dropped one.
-	dropped := s[name].Command
-	return dropped != nil && dropped.Event == letter.Cause.Event
+	return s.contains(name) || (letter.Unverified && s.contains(droppedEvent(letter.Cause.Event.Offset)))
 }
 
 // removeLost removes and returns the drops from before a loss of events that concern the offsets from firstNew on.

@@ -10,7 +10,8 @@ import (
 
 // errPartlyErased is the reason why single commands are not derived from an event with erased fields.
 var errPartlyErased = errors.New("personal fields of the event have been erased after some of its commands were " +
-	"sent, so the remaining commands cannot be identified: drop the dead letter, and send them yourself")
+	"sent, so the remaining commands cannot be identified: check their streams, drop the dead letter, and " +
+	"publish the commands that are missing")
 
 // decrypt decrypts the personal fields of events, and sets their field Erased.
 func (r *Reactor) decrypt(ctx context.Context, events ...*sourceEvent) error {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -113,11 +112,9 @@ func (d *deadLetteredCommands) list(keep func(record.DeadLetter) bool) (out []re
 
 	slices.SortFunc(out, func(a, b record.DeadLetter) int {
 		// Restored dead letters have no offset.
-		_, indexOfA := cause.SplitID(a.CommandID)
-		_, indexOfB := cause.SplitID(b.CommandID)
 		return cmp.Or(cmp.Compare(a.Aggregate, b.Aggregate), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(a.Offset, b.Offset), comparePositions(a.Cause.Event, b.Cause.Event),
-			cmp.Compare(indexOfA, indexOfB), cmp.Compare(a.Stream, b.Stream))
+			cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.CommandID, b.CommandID))
 	})
 	return out
 }
@@ -242,8 +239,8 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error
 			return err
 		}
 
-		var enc record.Encoder
-		var commands, tombstones []*kgo.Record
+		var derived []*outgoing
+		var tombstones []*kgo.Record
 		for _, letter := range chunk {
 			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event])
 			if err != nil && letter.Unverified {
@@ -256,13 +253,19 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error
 				continue
 			}
 
-			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
+			derived = insertInOrder(derived, command)
 			// The processor removes a dead letter when it decides the command, but does not know the key of an
 			// unverified one.
 			if letter.Unverified {
 				tombstones = append(tombstones,
 					letter.Tombstone(topology.TopicsOf(r.cfg.Prefix, letter.Aggregate).DeadLetters))
 			}
+		}
+
+		var enc record.Encoder
+		var commands []*kgo.Record
+		for _, command := range derived {
+			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
 		}
 
 		if err := r.write(ctx, commands); err != nil {
@@ -286,6 +289,16 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error
 
 	return fmt.Errorf("%w: %d of %d dead-lettered commands were sent again; the others cannot be sent:\n%w",
 		event.ErrInvalid, sent, len(letters), errors.Join(failures...))
+}
+
+// insertInOrder appends a command, but before the later commands of its event. Restored dead letters lack that order.
+func insertInOrder(commands []*outgoing, added *outgoing) []*outgoing {
+	i := len(commands)
+	for i > 0 && commands[i-1].Cause.Event == added.Cause.Event && commands[i-1].position > added.position {
+		i--
+	}
+
+	return slices.Insert(commands, i, added)
 }
 
 // readCauses reads the events that caused dead-lettered commands. Events that are not in the log are left out.

@@ -142,7 +142,14 @@ func (d *deadLetterIndex) due(source Source, limit int) []DeadLetter {
 			first = max(0, slices.IndexFunc(entry.letters, isMarked))
 		}
 
-		due = append(due, entry.letters[first:]...)
+		// Only an operator has a failed event retried. After a restore, it can follow events that were never tried.
+		letters := entry.letters[first:]
+		firstFailed := slices.IndexFunc(letters, func(letter DeadLetter) bool { return letter.Attempts > 0 })
+		if firstFailed >= 0 && !slices.ContainsFunc(letters, isMarked) {
+			letters = letters[:firstFailed]
+		}
+
+		due = append(due, letters...)
 	}
 
 	slices.SortFunc(due, compareLetters)

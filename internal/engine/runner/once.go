@@ -226,7 +226,7 @@ func (r *Runner) afterLostProgress(
 
 	reason := fmt.Sprintf("PostgreSQL was lost or restored to an earlier time, and a partition had %d dead letters "+
 		"or waiting events", state.DeadLetters)
-	return r.markDoubt(ctx, p, point, end, reason)
+	return r.markDoubt(ctx, p, point, max(end, state.FirstDeadLetter+1), reason)
 }
 
 // IsRecentOffset reports whether a subscriber may handle the events from an offset on again without an operator.

@@ -36,6 +36,8 @@ const (
 	pollInterval = 500 * time.Millisecond
 	// reviewInterval is how often it asks for pgstore.Demand.ReviewsKeys.
 	reviewInterval = 30 * time.Second
+	// databaseCheckAge is how long the result of CheckDatabase is valid. No restore of PostgreSQL is that fast.
+	databaseCheckAge = 250 * time.Millisecond
 	// exchangeTimeout limits each transaction.
 	exchangeTimeout = 30 * time.Second
 	// drainTimeout is how long the calls in progress may continue when the partition is given up.
@@ -64,10 +66,11 @@ type dispatcher struct {
 	lastErr atomic.Pointer[error]
 
 	// The following fields belong to the goroutine.
-	running    map[int64]pgstore.Call // the events whose handlers have not returned, by offset
-	results    []pgstore.Attempt      // the results that have not been stored
-	calls      sync.WaitGroup
-	reviewedAt time.Time
+	running           map[int64]pgstore.Call // the events whose handlers have not returned, by offset
+	results           []pgstore.Attempt      // the results that have not been stored
+	calls             sync.WaitGroup
+	reviewedAt        time.Time
+	databaseCheckedAt time.Time
 }
 
 // callResult is a message from the goroutine of a call.
@@ -135,6 +138,9 @@ func (d *dispatcher) run(ctx context.Context) {
 			cancelCalls()
 			break
 		}
+		if err == nil && len(due) > 0 {
+			err = d.checkDatabase(ctx)
+		}
 		if err != nil {
 			_ = backoff.Sleep(ctx, pollInterval) // the loop checks ctx
 			continue
@@ -148,6 +154,21 @@ func (d *dispatcher) run(ctx context.Context) {
 	}
 
 	d.drain(callsCtx, cancelCalls)
+}
+
+// checkDatabase must precede calls. In a restored database, events are due that have been handled or dropped since.
+func (d *dispatcher) checkDatabase(ctx context.Context) error {
+	if d.subscriber.CheckDatabase == nil || time.Since(d.databaseCheckedAt) < databaseCheckAge {
+		return nil
+	}
+
+	began := time.Now()
+	if err := d.subscriber.CheckDatabase(ctx); err != nil {
+		return err
+	}
+
+	d.databaseCheckedAt = began
+	return nil
 }
 
 // demand describes the events for which there is room.

@@ -219,7 +219,7 @@ func (e Effects) resumeOffset(
 		return max(checkpoint, min(state.Checkpoint, committed.At)), nil
 	}
 
-	repeatFrom := max(checkpoint, state.FirstDeadLetter)
+	repeatFrom := min(max(checkpoint, state.FirstDeadLetter), state.Checkpoint)
 	isRecent, err := runner.IsRecentOffset(ctx, system.Client, committed.Topic, partition.Partition, repeatFrom)
 	if err != nil || (hasCheckpoint && isRecent) {
 		return repeatFrom, err

@@ -29,7 +29,8 @@ import (
 // defaultTimeout limits the handlers of an event if the subscriber sets no timeout.
 const defaultTimeout = 30 * time.Second
 
-// Subscriber is a subscriber with what it needs from its process. All fields except Cipher are required.
+// Subscriber is a subscriber with what it needs from its process. All fields except Cipher and CheckDatabase are
+// required.
 type Subscriber struct {
 	subscriber.Spec
 	// HandlerContext derives the context for each call of a handler.
@@ -39,7 +40,9 @@ type Subscriber struct {
 	Cipher     personal.Cipher
 	// TimeAt converts a time of PostgreSQL's clock to the application's time, which tests can advance.
 	TimeAt func(time.Time) time.Time
-	Log    *slog.Logger
+	// CheckDatabase returns an error if a loss of PostgreSQL has paused the subscriber.
+	CheckDatabase func(context.Context) error
+	Log           *slog.Logger
 }
 
 // errErased dead-letters an event whose personal fields have been erased.

@@ -151,7 +151,8 @@ func TestWithoutRetryForARejectionIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	f, b := newFixture(t), newBank(t)
 	f.ship("a")
-	f.run(calling(func(ctx context.Context, _ int32) error { return consumers.Later(b.pay(ctx, "target")) }), consumers.Start)
+	w := calling(func(ctx context.Context, _ int32) error { return consumers.Later(b.pay(ctx, "target")) })
+	f.run(w, consumers.Start)
 	assert.Contains(t, f.awaitDeadLetter().Reason, "frozen")
 	assert.Empty(t, b.paid())
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -177,4 +179,27 @@ func TestBadBatches(t *testing.T) {
 		!strings.Contains(responses[1], `"status":409`) {
 		t.Errorf("a large line: %.300s", r.body)
 	}
+}
+
+func TestARefusalBeforeTheProcessorLeavesEarlierAttemptsOpen(t *testing.T) {
+	f := newFixture(t)
+	const path = "/v1/orders/o1/pay"
+	assert.Empty(t, f.do(http.MethodPost, path, "{").want(400).problem().EarlierAttempts)
+
+	retried := f.do(http.MethodPost, path, "{", "Idempotency-Key", "k").want(400).problem()
+	assert.Equal(t, "unknown", retried.EarlierAttempts)
+	assert.Contains(t, retried.Detail, "may have been accepted")
+
+	const line = `{"aggregate":"order","id":"o1","command":"unknown","commandId":"k"}`
+	assert.Contains(t, f.do(http.MethodPost, "/v1/commands", line, "Content-Type", ndjson).body, "earlierAttempts")
+}
+
+func TestAClientCannotChooseAPermanentID(t *testing.T) {
+	f := newFixture(t)
+	assert.Contains(t, f.do(http.MethodPost, "/v1/orders/o1/pay", "{}", "Idempotency-Key", "once:k").want(400).body,
+		"reserved")
+
+	const line = `{"aggregate":"order","id":"o1","command":"pay","commandId":"once:k"}`
+	assert.Contains(t, f.do(http.MethodPost, "/v1/commands", line, "Content-Type", ndjson).body, "reserved")
+	assert.Empty(t, f.processor.mu.published)
 }

@@ -59,6 +59,9 @@ type State struct {
 	next int64
 }
 
+// IsLaterThan reports whether the state includes more records than another state.
+func (s *State) IsLaterThan(other *State) bool { return s.next > other.next }
+
 // Problem returns the current problem of a consumer, or "".
 func (s *State) Problem(consumer string) string {
 	reported := s.problems[consumer]

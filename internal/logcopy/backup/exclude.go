@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Exclusions counts the effects of Options.WithoutTenants and Options.WithoutAggregates.
@@ -195,7 +196,10 @@ func (x *excluder) removeCause(e *event.Envelope) {
 		e.Principal = ""
 	}
 
-	e.CausationID = ""
+	if !wire.IsPermanentID(e.CausationID) { // That ID is a hash, and its input may be restored.
+		e.CausationID = ""
+	}
+
 	e.CorrelationID = ""
 	e.TraceParent = ""
 	e.Metadata = nil

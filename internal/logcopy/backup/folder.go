@@ -197,7 +197,8 @@ func readNextManifest(dir string, earlier []*manifest) (*manifest, error) {
 
 	if next.Format == 1 {
 		return nil, fmt.Errorf("%w: an earlier build of cqrsflow has written %s, whose commands have no permanent "+
-			"IDs, so consumers could repeat their effects; restore it with that build, and use a new folder for new backups",
+			"IDs, so consumers could repeat their effects; restore it with that build, and use a new folder for new "+
+			"backups",
 			event.ErrConfig, next.dir)
 	}
 

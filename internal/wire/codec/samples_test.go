@@ -97,6 +97,8 @@ func samples() []proto.Message {
 			Generation:               1795536000000,
 		},
 		&cqrsflowv1.CheckpointMarker{
+			PermanentCount:       3,
+			PermanentChecksum:    -5,
 			EventOffset:          123_456,
 			Events:               120_000,
 			AppendOffset:         699_998,
@@ -109,6 +111,7 @@ func samples() []proto.Message {
 			Window:               window,
 		},
 		window,
+		&cqrsflowv1.PermanentCommands{First: 3, Generation: 1, Commands: []byte("commands")},
 		&cqrsflowv1.KnownCommands{Epoch: 7, Generation: 1795536000000, Commands: []byte{1, 2, 3}},
 
 		&cqrsflowv1.Personal{Subject: "guest_id"},

@@ -337,7 +337,7 @@ func TestRestoreUnderDev(t *testing.T) {
 var update = flag.Bool("update", false, "add the sample to testdata if it is missing; a sample must never change")
 
 // Every later version must restore the sample.
-func TestSampleOfFormat1(t *testing.T) {
+func TestSampleOfFormat2(t *testing.T) {
 	t.Parallel()
 	const dir, keyFile = "testdata/format-2/backup", "testdata/format-2/hotel.keys"
 	if _, err := os.Stat(dir); *update && err != nil {

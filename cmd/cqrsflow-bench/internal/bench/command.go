@@ -124,6 +124,7 @@ type benchCommandsCmd struct {
 	Rate        int                 `xor:"latency" help:"Measure latency at this many commands per second, without waiting for earlier responses (an open loop)."`
 	Latency     int                 `xor:"latency" help:"Measure the latency of this many commands, with one in flight at a time."`
 	Guarded     bool                `help:"Sign the commands as a user, so that the processor verifies the signature and the permission of each command."`
+	Permanent   bool                `help:"Give the commands permanent IDs, like those of reactors and subscribers."`
 	Partitions  int                 `default:"2" help:"Partitions of each topic."`
 	Workers     int                 `default:"1" help:"Concurrent transactions of the processor."`
 	Replication int                 `default:"1" help:"Replicas of the benchmark's topics."`
@@ -159,7 +160,7 @@ func (c *benchCommandsCmd) Run(env *subcommand.Env) error {
 		return RunCommands(env.Ctx, Commands{
 			Run: run, Kafka: opts, Count: c.Commands, Partitions: c.Partitions,
 			Workers: c.Workers, Replication: int16(c.Replication), Rounds: c.Rounds,
-			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded,
+			Limit: c.Limit, Latency: c.Latency, Rate: c.Rate, Guarded: c.Guarded, Permanent: c.Permanent,
 		})
 	})
 }

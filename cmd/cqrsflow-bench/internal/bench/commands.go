@@ -51,6 +51,8 @@ type Commands struct {
 	Rate int
 	// Guarded signs the commands as a user. The processor then checks signature and permission before it decides them.
 	Guarded bool
+	// Permanent gives the commands permanent IDs, like those of consumers.
+	Permanent bool
 }
 
 func (c Commands) withDefaults() Commands {
@@ -71,6 +73,9 @@ func (c Commands) withDefaults() Commands {
 // inputs returns the settings that the report lists.
 func (c Commands) inputs() map[string]any {
 	in := map[string]any{"commands": c.Count, "partitions": c.Partitions, "workers": c.Workers, "rounds": c.Rounds}
+	if c.Permanent {
+		in["permanent"] = true
+	}
 	if c.Guarded {
 		in["guarded"] = true
 	}
@@ -227,6 +232,10 @@ func (t *traffic) next() (command wire.Command, body []byte, err error) {
 	t.published++
 	command, message := t.source()
 	command.ID = "c-" + strconv.Itoa(t.published)
+	if t.Permanent {
+		command.ID = wire.PermanentPrefix + command.ID
+	}
+
 	body, err = proto.Marshal(message)
 	if err != nil {
 		return command, body, err

@@ -25,7 +25,7 @@
 //     processor remembers only accepted commands, so a failure that is not stored could turn into a success after a
 //     crash, and follow the effects of later records.
 //   - Every attempt at a record has the same command ID, so an attempt that is repeated after a crash, or by a former
-//     owner, has no second effect within the deduplication window.
+//     owner, has no second effect.
 //   - The consumer group is never newer than the store, unless PostgreSQL has lost data. Neither loop attempts a record
 //     before the session has checked that.
 //   - An unavailable server never makes a record a dead letter.

@@ -71,6 +71,13 @@ func (s *session) retryBatch(
 		return 0, 0, err
 	}
 
+	// In a restored database, records are due that have been dropped since.
+	if s.cfg.CheckPause != nil {
+		if err := s.cfg.CheckPause(readCtx); err != nil {
+			return 0, 0, err
+		}
+	}
+
 	results := make([]result, len(records))
 	var attempts sync.WaitGroup
 	for i := range records {

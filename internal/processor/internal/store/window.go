@@ -47,7 +47,7 @@ const (
 	AcceptedCommand EntryKind = iota
 	// RefusedSignature is the signature of a command that was not accepted.
 	RefusedSignature
-	// AcceptedSignature is the signature of a repetition.
+	// AcceptedSignature is the signature of a repetition, or of an accepted command that was read again.
 	AcceptedSignature
 )
 
@@ -62,6 +62,9 @@ func (a *Accepted) SetDigest(digest []byte) {
 		a.Digest = Digest(digest)
 	}
 }
+
+// HasEvents reports whether the command has appended events.
+func (a *Accepted) HasEvents() bool { return len(a.Types)+len(a.Steps) > 0 }
 
 // Refs returns the events that the command appended.
 func (a *Accepted) Refs() []event.Ref {
