@@ -231,8 +231,8 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	d.changeExecutable()
 	d.start()
 	d.expect(t, 0, `publish booking/ada book {"guestId":"ada","contact":{"name":"Other"}}`, "accepted")
-	t.Run("another command from a reused stream ID is a dead letter", func(t *testing.T) {
-		d.awaitOutput(t, "dead-letters list", "hotel.v1.Register")
+	t.Run("a reused stream ID causes a new command", func(t *testing.T) {
+		d.awaitOutput(t, "stream show guest/ada", "Other")
 	})
 	d.expect(t, 0, "consumer pause greet", "greet")
 	d.expect(t, 0, "consumer pause register", "register")

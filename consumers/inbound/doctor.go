@@ -74,15 +74,16 @@ func newPool(ctx context.Context, settings *config.Settings) (*pgxpool.Pool, err
 func newInspector(system app.BackupSystem, pool *pgxpool.Pool, spec Spec) *engine.Engine {
 	prefix := system.Settings.General.Prefix
 	return engine.New(engine.Config{
-		Name:        spec.Name,
-		Topic:       spec.Topic,
-		Declared:    declaredNames(system.Program),
-		Store:       storeIn(pool, system.Settings, spec),
-		Client:      system.Client,
-		Prefix:      prefix,
-		MarkerTopic: topology.SchemasTopic(prefix),
-		Metrics:     engine.NewMetrics(),
-		Log:         slog.New(slog.DiscardHandler),
+		Name:         spec.Name,
+		Topic:        spec.Topic,
+		Declared:     declaredNames(system.Program),
+		Store:        storeIn(pool, system.Settings, spec),
+		Client:       system.Client,
+		Prefix:       prefix,
+		MarkerTopic:  topology.SchemasTopic(prefix),
+		Metrics:      engine.NewMetrics(),
+		Log:          slog.New(slog.DiscardHandler),
+		MaxRepeatAge: maxRepeatAge,
 	})
 }
 

@@ -141,6 +141,7 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 		Timeout:       cmp.Or(spec.Timeout, defaultTimeout),
 		Handle:        handle,
 		Commands:      process.As(spec.service()),
+		MaxRepeatAge:  maxRepeatAge,
 		CheckPause:    process.DatabaseAndPauseCheck(spec.Name),
 		Store:         store.New(process.Store.Pool(), spec.Name),
 		Client:        process.Client,
@@ -169,6 +170,9 @@ func traceParentOf(record *kgo.Record) string {
 // maxTimestampLead is how far the clock of a foreign producer may be ahead. Since Kafka 4, brokers reject more by
 // default (message.timestamp.after.max.ms).
 const maxTimestampLead = time.Hour
+
+// maxRepeatAge is short, because the rejected commands of the repeated records are decided again.
+const maxRepeatAge = time.Hour
 
 // sourceTime returns the wire.Command.SourceTime for a record: the earliest time at which it can have been written. A
 // record whose timestamp is missing or evidently wrong counts as old, so that it cannot bring erased data back.

@@ -236,6 +236,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		t.Run(fmt.Sprint("increment ", n+1), func(t *testing.T) {
 			s := harness.NewSystemWithoutTopics(t, fmt.Sprint(live.Prefix, "-", n), servers)
 			t.Log(s.Must(t, "restore", dir, "--increment", strconv.Itoa(n+1), "--partitions", partitions))
+			s.ResumeAfterLoss(t)
 			s.Serve(t, "command,react").AwaitReady(t)
 			b := connect(t, s)
 			var ids map[string]bool

@@ -217,6 +217,7 @@ func (s *scenario) restoreFirstIncrement(t *testing.T) {
 	}
 	restored.cli(t, "restore", s.backupDir, "--increment", "1", "--key-file", s.keyFile)
 	restored.bookedCents.Store(s.centsAtFirstBackup)
+	restored.ResumeAfterLoss(t)
 	restored.start(t)
 	restored.checkStatesInProcessor(t)
 	restored.awaitReadModels(t)

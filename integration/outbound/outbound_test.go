@@ -382,6 +382,7 @@ func (s *scenario) restore(core *harness.Role, publishers []*harness.Role) {
 		s.t.Errorf("restore: %s; want %q", restored, want)
 	}
 
+	s.ResumeAfterLoss(s.t)
 	s.awaitReady(s.Serve(s.t, "command,api,project,react"))
 	changeAll()
 	s.awaitPublished(2 * students)

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// appendingStream is a stream whose deadline command always appends an event.
+// appendingStream is a stream whose deadline command appends an event. Like the processor, it rejects an event that leaves the deadline unchanged.
 type appendingStream struct {
 	version      event.Version
 	due, updated time.Time
@@ -40,6 +40,10 @@ func (s *appendingStream) Due(
 }
 
 func (s *appendingStream) do(context.Context, wire.Command, string, string, []byte) (wire.Outcome, error) {
+	if s.move(s.due, s.now).Equal(s.due) {
+		return wire.Outcome{Kind: event.Rejected, Code: wire.CodeDeadlineUnchanged, Version: s.version}, nil
+	}
+
 	s.version++
 	s.due = s.move(s.due, s.now)
 	s.updated = s.now
@@ -74,28 +78,18 @@ func TestCommandThatLeavesItsDeadline(t *testing.T) {
 	}
 	unchanged := func(due, _ time.Time) time.Time { return due }
 
-	t.Run("is sent once, and reported once", func(t *testing.T) {
+	t.Run("is reported at once, and only once", func(t *testing.T) {
 		stream := newStream(unchanged)
-		require.Equal(t, 1, stream.run(t, 600, stream.newProcess(t)))
+		process := stream.newProcess(t)
+		stream.run(t, 2, process)
+		require.Contains(t, stream.logs.String(), "streams stay due")
+		stream.run(t, 600, process)
 		require.Equal(t, 1, strings.Count(stream.logs.String(), "streams stay due"))
 	})
 	t.Run("is not sent again while the list is behind", func(t *testing.T) {
-		stream := newStream(unchanged)
+		stream := newStream(func(_, now time.Time) time.Time { return now })
 		stream.frozenAt = stream.version
 		require.Equal(t, 1, stream.run(t, 600, stream.newProcess(t)))
-	})
-	t.Run("is sent again for a new time", func(t *testing.T) {
-		stream := newStream(unchanged)
-		process := stream.newProcess(t)
-		stream.run(t, 10, process)
-		stream.version++
-		stream.due = stream.now
-		stream.updated = stream.now
-		require.Equal(t, 1, stream.run(t, 600, process))
-	})
-	t.Run("is sent at most once by each process", func(t *testing.T) {
-		stream := newStream(unchanged)
-		require.LessOrEqual(t, stream.run(t, 600, stream.newProcess(t), stream.newProcess(t)), 2)
 	})
 	for name, move := range map[string]func(due, now time.Time) time.Time{
 		"the current time":    func(_, now time.Time) time.Time { return now },

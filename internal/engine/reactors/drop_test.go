@@ -68,26 +68,6 @@ func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
 	}
 }
 
-func TestTheDropOfALostEventsCommandDoesNotCoverANewOne(t *testing.T) {
-	t.Parallel()
-	log, cfg := reactOnce(t, crediting("10"), "")
-	r, err := reactors.New(cfg)
-	require.NoError(t, err)
-	sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
-	require.NoError(t, err)
-	lost := record.DeadLetter{Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada"}
-	lost.Cause.Failures = 1
-	lost.Cause.Event.Offset = 77
-	commit(t, log, lost.Record(topology.TopicsOf("", "customer").DeadLetters))
-	_, err = r.Drop(t.Context(), "customer", "ada")
-	require.NoError(t, err)
-	deadLetterCommand(t, log, commands(t, log)[0], false)
-
-	require.NoError(t, retryWith(t, cfg, cfg.React))
-
-	assert.Len(t, commands(t, log), 2)
-}
-
 func TestAnEventThatIsDroppedDuringALongRetryCausesNoCommand(t *testing.T) {
 	t.Parallel()
 	const kept = 500 // as many as one transaction retries

@@ -312,9 +312,12 @@ func TestAForgedCauseDoesNotStopARetry(t *testing.T) {
 
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
-	_, err = r.RetryUnverified(t.Context(), "customer", "ada")
-	require.ErrorContains(t, err, "0 of 1 dead-lettered commands were sent again")
-	require.ErrorContains(t, err, "the log has no event at")
+	for range 3 {
+		_, err = r.RetryUnverified(t.Context(), "customer", "eve")
+		require.ErrorContains(t, err, "the log has no event at")
+		_, err = r.Drop(t.Context(), "customer", "eve")
+		require.NoError(t, err)
+	}
 }
 
 // addUnverified adds unverified dead letters that name the cause of the reactor's first command, one for each stream.

@@ -335,6 +335,7 @@ func TestBackupsOfEarlierVersions(t *testing.T) {
 			enrol(live, 1, 2)
 			live.take(dir)
 			live.must(os.Remove(filepath.Join(dir, lockFile)))
+			live.must(os.Remove(filepath.Join(dir, ".gitignore")))
 		}
 	}
 

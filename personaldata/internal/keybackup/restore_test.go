@@ -343,6 +343,7 @@ func TestSampleOfFormat2(t *testing.T) {
 	if _, err := os.Stat(dir); *update && err != nil {
 		h := newHistory(t)
 		require.NoError(t, os.Remove(filepath.Join(h.dir, "backup.lock")))
+		require.NoError(t, os.Remove(filepath.Join(h.dir, ".gitignore")))
 		require.NoError(t, os.CopyFS(dir, os.DirFS(h.dir)))
 		require.NoError(t, os.WriteFile(keyFile, contentOf(t, h.keyFile), 0o600))
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Config configures an Engine. Run requires all fields but FromEnd, RetryOn, CheckPause and
+// Config configures an Engine. Run requires all fields but FromEnd, RetryOn, MaxRepeatAge, CheckPause and
 // MarkerTopic.
 type Config struct {
 	// Name identifies the inbound, and Topic is the topic that it reads.
@@ -32,6 +32,8 @@ type Config struct {
 	Handle func(context.Context, *kgo.Record) (Command, error)
 	// Commands signs and publishes commands.
 	Commands Publisher
+	// MaxRepeatAge limits the lost progress that is repeated without an operator.
+	MaxRepeatAge time.Duration
 	// CheckPause returns an error unless it has just confirmed that no operator has paused the inbound.
 	CheckPause func(context.Context) error
 

@@ -93,7 +93,7 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 
 	found.committed = found.stored.Progress
 	isOutdated := found.group.isNewerThan(found.stored.Progress, e.cfg.Topic)
-	found.repeats = isOutdated && found.canRepeat()
+	found.repeats = isOutdated && found.canRepeat(e.cfg.MaxRepeatAge)
 	if isOutdated && !found.repeats {
 		found.committed = found.group.progressIn(e.cfg.Topic)
 		found.doubts = append(found.doubts, describeLostProgress(found.stored.Progress, found.group, e.cfg.Topic))
@@ -114,17 +114,13 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 	return found, nil
 }
 
-// maxRepeatAge limits the lost progress that an inbound repeats without an operator. Its rejected commands are decided
-// again.
-const maxRepeatAge = time.Hour
-
 // canRepeat reports whether the inbound can continue at an outdated state, as a failover of PostgreSQL leaves it. That
 // state must be recent, and no decision of an operator may have been lost.
-func (i *inspection) canRepeat() bool {
+func (i *inspection) canRepeat(maxAge time.Duration) bool {
 	stored := i.stored
 	isSameHistory := stored.Positions != nil && bytes.Equal(i.group.TopicID, stored.TopicID[:]) &&
 		i.group.Interventions <= stored.Interventions
-	return isSameHistory && stored.Age != nil && *stored.Age <= maxRepeatAge
+	return isSameHistory && stored.Age != nil && *stored.Age < maxAge
 }
 
 func lacksTables(err error) bool { return pgerror.Missing(pgerror.Code(err)) }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -331,6 +332,7 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 	start := func(t *testing.T) (f *fixture, failOver func()) {
 		t.Parallel()
 		f = newFixture(t, 1)
+		f.cfg.MaxRepeatAge = time.Hour
 		f.reject("b1", "invalid")
 		f.write("a1", "b1")
 		f.start()

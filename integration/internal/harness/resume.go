@@ -1,0 +1,25 @@
+package harness
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+)
+
+// ResumeAfterLoss has the effect of `consumer resume --all --yes`, but needs no running process.
+func (s *System) ResumeAfterLoss(t testing.TB) {
+	t.Helper()
+	client := s.Kafka(t)
+	state, err := consumerstate.New(client, nil, s.Prefix).Read(t.Context())
+	require.NoError(t, err)
+
+	for name, pause := range state.Pauses {
+		if pause.Automatic {
+			paused := consumerstate.PauseRecord(s.Prefix, name, pause)
+			require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: paused.Topic, Key: paused.Key}).FirstErr())
+		}
+	}
+}
