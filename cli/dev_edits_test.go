@@ -229,11 +229,13 @@ func TestDevResetsOneAggregate(t *testing.T) {
 
 	d.use(d.hotelWithUsers(bookings)...)
 	d.changeExecutable()
-	d.start()
+	d.start("--processor-reject", "guest/eve")
 	d.expect(t, 0, `publish booking/ada book {"guestId":"ada","contact":{"name":"Other"}}`, "accepted")
 	t.Run("a reused stream ID causes a new command", func(t *testing.T) {
 		d.awaitOutput(t, "stream show guest/ada", "Other")
 	})
+	d.expect(t, 0, book("eve"), "accepted")
+	d.awaitOutput(t, "dead-letters list", "hotel.v1.Register")
 	d.expect(t, 0, "consumer pause greet", "greet")
 	d.expect(t, 0, "consumer pause register", "register")
 	d.shutDown()

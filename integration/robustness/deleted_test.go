@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -38,11 +39,13 @@ func TestStoresDeletedUnderRoles(t *testing.T) {
 	})
 	deleteDatabase(t, b.System)
 	deleteIndexes(t, b.System)
+	b.resumeReactor(t)
 	b.finish()
 	t.Log("deleted under load: everything was rebuilt")
 
 	deleteDatabase(t, b.System)
 	deleteIndexes(t, b.System)
+	b.resumeReactor(t)
 	b.compare()
 	for name, p := range b.roles {
 		if !p.Running() || p.PID() != pids[name] {
@@ -102,4 +105,14 @@ func deleteIndexes(t *testing.T, s *harness.System) {
 	}
 
 	request(http.MethodDelete, "/"+strings.Join(indexes, ","))
+}
+
+// resumeReactor waits until the loss of the database has paused the reactor, and confirms that it may continue.
+func (b *loadedSystem) resumeReactor(t *testing.T) {
+	states := consumerstate.New(b.Kafka(t), nil, b.Prefix)
+	poll.Within(t, harness.Timeout, "the loss has paused the reactor", func() bool {
+		state, err := states.Read(t.Context())
+		return err == nil && state.Pauses["purchases"].Automatic
+	})
+	b.ResumeAfterLoss(t)
 }

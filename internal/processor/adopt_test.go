@@ -106,5 +106,5 @@ func TestCanAdopt(t *testing.T) {
 	assert.False(t, canAdoptWith(func(m *cqrsflowv1.CheckpointMarker) { m.EventOffset = 21 }))
 	assert.False(t, canAdoptWith(func(m *cqrsflowv1.CheckpointMarker) { m.OutcomeOffset = 21 }))
 	assert.False(t, canAdoptWith(func(m *cqrsflowv1.CheckpointMarker) { m.Events = 4 }))
-	assert.False(t, canAdoptWith(func(m *cqrsflowv1.CheckpointMarker) { m.Window.Epoch = 8 }))
+	assert.True(t, canAdoptWith(func(m *cqrsflowv1.CheckpointMarker) { m.Window.Epoch = 8 }))
 }

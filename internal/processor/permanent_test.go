@@ -32,7 +32,6 @@ func (e *causedEnv) leaveWindow() {
 }
 
 func TestAPermanentIDOutlastsTheWindow(t *testing.T) {
-	t.Parallel()
 	e := newCausedEnv(t, withShortWindow)
 	requireNewEffect(t, e.react("once:credit", "deposit", 5))
 	assert.False(t, e.react("once:credit", "deposit", 5).Uncompared)
@@ -54,7 +53,6 @@ func TestAPermanentIDOutlastsTheWindow(t *testing.T) {
 }
 
 func TestAPermanentIDIsUsedUpOnlyByTheEventsOfItsSender(t *testing.T) {
-	t.Parallel()
 	e := newCausedEnv(t, nil)
 	require.Equal(t, event.Rejected, e.react("once:debit", "withdraw", 5).Kind)
 
@@ -65,7 +63,6 @@ func TestAPermanentIDIsUsedUpOnlyByTheEventsOfItsSender(t *testing.T) {
 }
 
 func TestACommandWithoutEventsIsDecidedAnewIfItIsReadAgain(t *testing.T) {
-	t.Parallel()
 	e := newCausedEnv(t, nil)
 	requireNewEffect(t, e.react("once:credit", "nothing", 0))
 	requireRepetition(t, e.react("once:credit", "nothing", 0))
@@ -78,7 +75,6 @@ func TestACommandWithoutEventsIsDecidedAnewIfItIsReadAgain(t *testing.T) {
 }
 
 func TestSnapshotsHaveThePermanentIDs(t *testing.T) {
-	t.Parallel()
 	e := newCausedEnv(t, func(c *Config) {
 		withShortWindow(c)
 		c.RoundEvents = 1
@@ -116,7 +112,6 @@ func (e *causedEnv) awaitPermanentCount(count int) {
 }
 
 func TestCommandsWithoutEffectDoNotShortenTheWindow(t *testing.T) {
-	t.Parallel()
 	authorizer := &fakeAuthorizer{decide: allowAll}
 	e := newCausedEnv(t, func(c *Config) {
 		withShortWindow(c)

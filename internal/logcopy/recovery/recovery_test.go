@@ -69,6 +69,7 @@ func newSystem(t *testing.T) app.BackupSystem {
 		require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), contract.GroupID("", name, 1), offsets))
 	}
 
+	settings.Kafka.Brokers = client.OptValue(kgo.SeedBrokers).([]string)
 	return app.BackupSystem{Program: program, Settings: settings, Client: client}
 }
 

@@ -161,6 +161,8 @@ func TestErasureAppendsTheEventThatARestoreHasLost(t *testing.T) {
 			}
 
 			s.start()
+			s.resume("crm")
+			s.resume("contacts")
 			s.erase(t.Context(), "quirinal")
 			assert.False(t, hasContact(stream), "the other system must have removed the contact")
 
@@ -182,6 +184,8 @@ func TestReceiptNamesAStreamThatARestoreHasLost(t *testing.T) {
 	s := newCRMSystem(t)
 	s.run("restore", dir, "--increment", "1", "--key-file", keyFile)
 	s.start()
+	s.resume("crm")
+	s.resume("contacts")
 	for range 2 { // the keys are live at first, and then erased
 		var lost []string
 		for _, remainder := range s.erase(t.Context(), "quirinal").Remains {

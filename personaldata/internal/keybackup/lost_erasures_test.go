@@ -74,6 +74,7 @@ func TestInboundRecordDoesNotUndoALaterErasure(t *testing.T) {
 	assert.Contains(t, output, "1 streams have erasures that the log may lack")
 
 	s.start()
+	s.resume("portal")
 	booking := s.awaitBooking("b-1", 2)
 	assert.Nil(t, booking.Contact, "the erased contact")
 	assert.Equal(t, "Xanthippe", booking.Companions[0].Name)

@@ -33,6 +33,6 @@ func TestAStreamShowsItsPendingDeadlines(t *testing.T) {
 	expectPage(t, p, http.StatusOK,
 		`order.payBy</a> is due at <time datetime="2026-05-02T08:00:00Z">`,
 		`order.delivery.until</a> is due at <time datetime="2026-05-03T09:00:00Z">`,
-		"An operator has paused it.")
+		"It is paused.")
 	expectAbsent(t, p, "order.remindAt", "invoice.payBy")
 }
