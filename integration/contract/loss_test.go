@@ -53,9 +53,7 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close(t.Context())
 
-	var table string
-	require.NoError(t, conn.QueryRow(t.Context(), `SELECT oid::regclass::text FROM pg_class WHERE relname = 'identity'`).
-		Scan(&table))
+	table := s.Prefix + "_meta.identity"
 	for _, restore := range []string{
 		// to an earlier time
 		`UPDATE {table} SET renewed_at = now() - interval '1 hour', settled_at = now() - interval '2 hours'`,
