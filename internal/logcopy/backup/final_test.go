@@ -13,6 +13,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
@@ -31,6 +33,13 @@ func TestFinalBackup(t *testing.T) {
 	}
 	awaitIdle := func() {
 		poll.Until(t, "the processor has left", func() bool { return live.topology.CheckIdle(t.Context()) == nil })
+	}
+	pausesAfterRestore := func() map[string]consumerstate.Pause {
+		restored := newFixture(t, 1, saga.Parts(false))
+		restored.restore(Options{Path: dir})
+		state, err := consumerstate.New(restored.client, nil, "").Read(t.Context())
+		require.NoError(t, err)
+		return state.Pauses
 	}
 	stop := live.startProcessor(stores)
 	live.send("", "purse/a", &schoolv1.Transfer{To: "a", Amount: 1})
@@ -54,6 +63,7 @@ func TestFinalBackup(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, taken.Warnings, 1)
 		assert.Contains(t, taken.Warnings[0], "1 commands in cqrsflow.purse.commands were not decided")
+		assert.True(t, pausesAfterRestore()["credits"].Automatic)
 	})
 
 	t.Run("Kafka acknowledges no further command", func(t *testing.T) {
@@ -71,5 +81,22 @@ func TestFinalBackup(t *testing.T) {
 		taken, err := TakeFinal(t.Context(), live.System, dir)
 		require.NoError(t, err)
 		assert.Empty(t, taken.Warnings)
+		assert.Empty(t, pausesAfterRestore(), "a clean migration loses nothing")
 	})
+}
+
+func TestNewAddressesNeedDrainedSubscribers(t *testing.T) {
+	mails := contract.Description{Name: "mails", Kind: contract.Subscriber, Reads: map[string][]string{"purse": {"Sent"}}}
+	pending := contract.Pending{Offsets: []event.Position{{Aggregate: "purse", Offset: 1}}}
+	check := func(tenant string, offset int64) error {
+		var r Restorer
+		r.tenant = tenant
+		e := &event.Envelope{Aggregate: "purse", Stream: "a", Type: "Sent", Offset: offset}
+		consumer := resumedConsumer{Progress: contract.NewProgress(mails, pending)}
+		return r.checkDrained(consumer, contract.RestoredEvent{Log: "purse", Original: e, Restored: e})
+	}
+
+	assert.NoError(t, check("", 1))
+	assert.NoError(t, check("acme", 0))
+	assert.ErrorContains(t, check("acme", 1), "let it catch up")
 }

@@ -151,7 +151,7 @@ func TestForgedBackupsAreRejected(t *testing.T) {
 		},
 		{"unlisted partition", first(func(m *manifest) { m.Partitions = m.Partitions[:1] }), "lacks the partition"},
 		{"other topic", first(func(m *manifest) { m.Partitions[0].TopicID = "00" }), "from another topic"},
-		{"impossible recorded time", replace(0, `"recordedtime":"2026`, `"recordedtime":"2999`), "before 2262"},
+		{"impossible recorded time", replace(0, `"recordedtime":"20`, `"recordedtime":"29`), "before 2262"},
 		{"progress in an unknown partition", first(func(m *manifest) {
 			m.BeforeCut["mail"] = contract.Pending{Offsets: []event.Position{{Aggregate: "school", Partition: 77}}}
 		}), "mail has an offset in school/77"},
