@@ -19,7 +19,8 @@ func (s *System) ResumeAfterLoss(t testing.TB) {
 	for name, pause := range state.Pauses {
 		if pause.Automatic {
 			paused := consumerstate.PauseRecord(s.Prefix, name, pause)
-			require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: paused.Topic, Key: paused.Key}).FirstErr())
+			removal := &kgo.Record{Topic: paused.Topic, Key: paused.Key}
+			require.NoError(t, client.ProduceSync(t.Context(), removal).FirstErr())
 		}
 	}
 }

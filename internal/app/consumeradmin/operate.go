@@ -115,8 +115,9 @@ func (a *Admin) Resume(ctx context.Context, request pipelineapi.ResumeRequest) (
 // repetitions says what the consumers of each kind may repeat after a loss.
 var repetitions = map[contract.Kind]string{
 	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss, also for events " +
-		"that were dropped then. `dead-letters list` shows the events that were waiting; drop those that must not be " +
-		"repeated.",
+		"that were dropped then. After a restore of a backup, `dead-letters list` shows the events that were " +
+		"waiting; drop those that must not be repeated. If PostgreSQL has lost dead letters, the subscriber also " +
+		"needs a `consumer seek`.",
 	contract.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. Their " +
 		"new events are new inputs for all consumers.",
 	contract.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",

@@ -42,8 +42,8 @@ func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek
 
 	if plan.Rejected != nil && plan.Rejected.Confirmation != request.RepeatRejected {
 		return seek.Plan{}, fmt.Errorf("%w: nothing was changed, because %d rejected commands would be decided again; "+
-			"choose a later time, or read their list without --yes, and confirm it with --repeat-rejected (in the "+
-			"API, repeatRejected)", event.ErrInvalid, plan.Rejected.Count)
+			"choose a later time, or read their current list without --yes, and give --repeat-rejected (in the API, "+
+			"repeatRejected) exactly the value that is printed with it", event.ErrInvalid, plan.Rejected.Count)
 	}
 
 	planned.Execute = true
@@ -82,6 +82,10 @@ func (a *Admin) explain(plan *seek.Plan, request seek.Request, kind contract.Kin
 	plan.Note("Warning: a command is new, and takes effect in addition to the former one, if a release has changed " +
 		"its stream or its key, or for a reactor its type or its number. The same applies to the inputs from before " +
 		"signatures were enabled, and from before an import or a restore with --tenant or --rename-aggregate.")
+	if kind == contract.Reactor {
+		plan.Note("The rejected commands from before a restore, and those older than history.rejection_retention, " +
+			"are no longer known. They are decided again without being listed.")
+	}
 	if plan.Rejected != nil {
 		plan.Note("Warning: %d rejected commands are decided again, and may now be accepted. Confirm that with "+
 			"--repeat-rejected %s.", plan.Rejected.Count, plan.Rejected.Confirmation)

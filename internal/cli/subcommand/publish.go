@@ -47,16 +47,17 @@ func NewPublish(program *app.Program) Publish {
 
 // publishResult is the output of the publish subcommand. Its JSON keys match the HTTP API.
 type publishResult struct {
-	CommandID string             `json:"commandId"`
-	Outcome   string             `json:"outcome,omitempty"`
-	Replayed  bool               `json:"replayed,omitempty"`
-	Code      string             `json:"code,omitempty"`
-	Message   string             `json:"message,omitempty"`
-	Errors    []event.FieldError `json:"errors,omitempty"`
-	Version   *int64             `json:"version,omitempty"`
-	Position  string             `json:"position,omitempty"`
-	Events    []eventRef         `json:"events,omitempty"`
-	State     json.RawMessage    `json:"state,omitempty"`
+	CommandID  string             `json:"commandId"`
+	Outcome    string             `json:"outcome,omitempty"`
+	Replayed   bool               `json:"replayed,omitempty"`
+	Uncompared bool               `json:"uncompared,omitempty"`
+	Code       string             `json:"code,omitempty"`
+	Message    string             `json:"message,omitempty"`
+	Errors     []event.FieldError `json:"errors,omitempty"`
+	Version    *int64             `json:"version,omitempty"`
+	Position   string             `json:"position,omitempty"`
+	Events     []eventRef         `json:"events,omitempty"`
+	State      json.RawMessage    `json:"state,omitempty"`
 	// Awaited is the outcome that ended the wait for Await.
 	Awaited *publishResult `json:"awaited,omitempty"`
 	// Stream is set only in an awaited outcome, which may belong to another stream.
@@ -256,13 +257,14 @@ func (c *Publish) printOutcome(env *Env, outcome, awaited wire.Outcome) error {
 // would make an accepted command look like a failed command.
 func (e *Env) describeOutcome(outcome wire.Outcome) *publishResult {
 	out := &publishResult{
-		CommandID: outcome.CommandID,
-		Outcome:   outcome.Kind.String(),
-		Replayed:  outcome.Replayed,
-		Code:      outcome.Code,
-		Message:   outcome.Message,
-		Errors:    outcome.Fields,
-		Position:  outcome.Position.String(),
+		CommandID:  outcome.CommandID,
+		Outcome:    outcome.Kind.String(),
+		Replayed:   outcome.Replayed,
+		Uncompared: outcome.Uncompared,
+		Code:       outcome.Code,
+		Message:    outcome.Message,
+		Errors:     outcome.Fields,
+		Position:   outcome.Position.String(),
 	}
 	version := int64(outcome.Version)
 	if outcome.Kind != event.Invalid && outcome.Kind != event.Denied { // These outcomes do not depend on the state.
@@ -315,6 +317,9 @@ func (p *publishResult) write(w io.Writer) {
 	fmt.Fprint(w, p.Outcome)
 	if p.Replayed {
 		fmt.Fprint(w, " (replayed: a command with this ID was decided before)")
+	}
+	if p.Uncompared {
+		fmt.Fprint(w, " (its content can no longer be compared)")
 	}
 	if p.Code != "" {
 		fmt.Fprintf(w, "\t%s: %s", p.Code, p.Message)

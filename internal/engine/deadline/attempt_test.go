@@ -16,7 +16,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// appendingStream is a stream whose deadline command appends an event. Like the processor, it rejects an event that leaves the deadline unchanged.
+// appendingStream is a stream whose deadline command appends an event. Like the processor, it rejects an event that
+// leaves the deadline unchanged.
 type appendingStream struct {
 	version      event.Version
 	due, updated time.Time

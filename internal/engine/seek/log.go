@@ -81,6 +81,11 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (P
 		}
 	}
 
+	if doubt != "" {
+		plan.Note("Warning: the loss may include dead letters and drops of any age. A skipped event may have been a " +
+			"dead letter, whose work is then never done. A repeated event may have been dropped, and is then handled.")
+	}
+
 	return plan, nil
 }
 

@@ -86,7 +86,8 @@ func TestFinalBackup(t *testing.T) {
 }
 
 func TestNewAddressesNeedDrainedSubscribers(t *testing.T) {
-	mails := contract.Description{Name: "mails", Kind: contract.Subscriber, Reads: map[string][]string{"purse": {"Sent"}}}
+	mails := contract.Description{Name: "mails", Kind: contract.Subscriber}
+	mails.Reads = map[string][]string{"purse": {"Sent"}}
 	pending := contract.Pending{Offsets: []event.Position{{Aggregate: "purse", Offset: 1}}}
 	check := func(tenant string, offset int64) error {
 		var r Restorer
