@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -66,15 +67,22 @@ func (p *Process) checkDatabase(ctx context.Context) error {
 	}
 
 	_, state := p.supervisor.snapshot()
-	if identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt) {
+	if isRecorded(identity, state) {
 		return p.Store.RenewIdentity(ctx, identity)
 	}
 
 	return p.recordDatabase(ctx)
 }
 
+func isRecorded(identity pgstore.Identity, state *consumerstate.State) bool {
+	return identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt)
+}
+
 // recordDatabase replaces the copy of the identity. If that copy shows a loss, it first pauses the consumers.
 func (p *Process) recordDatabase(ctx context.Context) error {
+	p.recordingDatabase.Lock()
+	defer p.recordingDatabase.Unlock()
+
 	// The copy is read first. Otherwise it could be newer than the identity, which would look like a loss.
 	state, err := p.supervisor.Refresh(ctx)
 	if err != nil {
@@ -82,7 +90,7 @@ func (p *Process) recordDatabase(ctx context.Context) error {
 	}
 
 	identity, err := p.Store.Identity(ctx)
-	if err != nil {
+	if err != nil || isRecorded(identity, state) {
 		return err
 	}
 

@@ -131,6 +131,8 @@ type Process struct {
 	monitor *monitor.Monitor
 	// consumers contains the consumers of all kinds. The start steps fill it in.
 	consumers *consumeradmin.Admin
+	// recordingDatabase keeps the consumers that notice a loss of PostgreSQL from each recording it.
+	recordingDatabase sync.Mutex
 	// supervisor pauses the consumers that this process runs. It is nil if no role has consumers.
 	supervisor *supervisor
 
