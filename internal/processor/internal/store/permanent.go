@@ -92,14 +92,20 @@ func (l *Loader) RememberPermanently(key CommandKey, accepted *Accepted) error {
 	return l.permanentWriter.add(&l.Checkpoint.Permanent, key, accepted)
 }
 
-// Permanent looks up a permanent entry.
+// Permanent looks up a permanent entry. Call it within WithRandomReads.
 func (s *Store) Permanent(key CommandKey) (accepted Accepted, ok bool, err error) {
 	s.buf = appendKey(s.buf[:0], kindPermanent, key[:])
-	ok, err = s.get(s.buf, func(value []byte) error {
-		accepted, err = parseAccepted(value)
-		return err
-	})
-	return accepted, ok, err
+	if !s.permanent.SeekPrefixGE(s.buf) {
+		return accepted, false, s.permanent.Error()
+	}
+
+	value, err := s.permanent.ValueAndErr()
+	if err != nil {
+		return accepted, false, err
+	}
+
+	accepted, err = parseAccepted(value)
+	return accepted, err == nil, err
 }
 
 // UnwrittenPage returns the first entries before the number end that the snapshots topic may lack. The page is empty if

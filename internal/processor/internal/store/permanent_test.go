@@ -94,12 +94,16 @@ func TestPermanentPages(t *testing.T) {
 			}
 
 			require.NoError(t, loader.Load(t.Context(), marker, nil))
-			for number := range later.Permanent.Count {
-				accepted, found, err := s.Permanent(numberedKey(number))
-				require.NoError(t, err)
-				require.Equal(t, number < marker.Permanent.Count, found)
-				require.False(t, accepted.HasDigest)
-			}
+			require.NoError(t, s.WithRandomReads(func() error {
+				for number := range later.Permanent.Count {
+					accepted, found, err := s.Permanent(numberedKey(number))
+					require.NoError(t, err)
+					require.Equal(t, number < marker.Permanent.Count, found)
+					require.False(t, accepted.HasDigest)
+				}
+
+				return nil
+			}))
 		})
 	}
 }
@@ -147,11 +151,15 @@ func BenchmarkPermanentIDs(b *testing.B) {
 func lookupMicros(b *testing.B, s *Store, first int64, want bool) float64 {
 	const lookups = 100_000
 	began := time.Now()
-	for number := range int64(lookups) {
-		if _, found, err := s.Permanent(numberedKey(first + number)); err != nil || found != want {
-			b.Fatalf("entry %d: found %t, error %v", first+number, found, err)
+	require.NoError(b, s.WithRandomReads(func() error {
+		for number := range int64(lookups) {
+			if _, found, err := s.Permanent(numberedKey(first + number)); err != nil || found != want {
+				b.Fatalf("entry %d: found %t, error %v", first+number, found, err)
+			}
 		}
-	}
+
+		return nil
+	}))
 
 	return float64(time.Since(began).Microseconds()) / lookups
 }

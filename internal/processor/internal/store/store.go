@@ -68,8 +68,8 @@ type Store struct {
 	buf []byte
 	// ordered holds the iterators of WithOrderedReads while that method runs.
 	ordered *orderedIterators
-	// heads is the iterator of WithRandomReads while that method runs.
-	heads *pebble.Iterator
+	// heads and permanent are the iterators of WithRandomReads while that method runs.
+	heads, permanent *pebble.Iterator
 	// dirtySince is the time of the first change that may be in memory only; zero for none.
 	dirtySince time.Time
 	// flushed is closed when the last flush has ended.

@@ -128,6 +128,16 @@ func (s *Store) WithRandomReads(f func() error) (err error) {
 		err = errors.Join(err, s.heads.Close())
 		s.heads = nil
 	}()
+
+	// Permanent entries are in other tables than heads, so one iterator would open a table for each lookup.
+	s.permanent, err = s.newKindIterator(kindPermanent)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		err = errors.Join(err, s.permanent.Close())
+		s.permanent = nil
+	}()
 	return f()
 }
 
