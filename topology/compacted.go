@@ -21,6 +21,12 @@ func ConsumersTopic(prefix string) string {
 	return cmp.Or(prefix, DefaultPrefix) + ".consumers"
 }
 
+// OperationsTopic returns the name of the topic that records the actions of operators (docs/format/operations.md). It
+// has one compacted partition. An empty prefix means DefaultPrefix.
+func OperationsTopic(prefix string) string {
+	return cmp.Or(prefix, DefaultPrefix) + ".operations"
+}
+
 // CheckSchemasTopic returns an error that wraps ErrNotApplied if the schemas topic does not exist, and one that wraps
 // event.ErrConfig if Kafka would delete its records by age. Otherwise it returns the same errors as Check.
 func (t *Topology) CheckSchemasTopic(ctx context.Context) error {

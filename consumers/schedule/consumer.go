@@ -16,7 +16,6 @@ import (
 
 // consumer is a schedule as a consumeradmin.Consumer. A failing occurrence is repeated, so there are no dead letters.
 type consumer struct {
-	consumeradmin.NoDeadLetters
 	name      string
 	schedules *scheduler.Scheduler
 	journal   scheduler.KafkaJournal

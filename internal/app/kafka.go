@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -38,6 +39,7 @@ func (p *Process) connectKafka(context.Context) error {
 	p.consumers.Client = client
 	p.consumers.Kafka = p.admin
 	p.consumers.States = consumerstate.New(client, p.Kafka, p.Settings.General.Prefix)
+	p.consumers.Operations = operations.New(client, p.Kafka, p.Settings.General.Prefix)
 	p.Group.Go(lifecycle.Last, "members of consumer groups", func(ctx context.Context) error {
 		return p.members.Run(ctx, client)
 	})

@@ -1,5 +1,5 @@
 // Package consumeradmin shows consumers to operators, and carries out their requests: it lists, pauses, moves and
-// forgets consumers, retries and drops dead letters, and manages the versions of read models. Every kind of consumer
+// forgets consumers, repairs their jobs, and manages the versions of read models. Every kind of consumer
 // implements the interface Consumer (docs/adr/0064).
 //
 // The operations port and the HTTP API offer these functions. The command line calls the operations port instead of
@@ -20,8 +20,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 )
 
 // Admin manages the consumers of a system. Do not change its fields after the first call of a method. The methods are
@@ -38,11 +40,14 @@ type Admin struct {
 	// Finders return the consumers that have stored state, but were removed from the program.
 	Finders []func(context.Context) ([]Consumer, error)
 
-	// Store is nil if no role of the process uses PostgreSQL. Client, Kafka and States are nil if none uses Kafka.
-	Store  *pgstore.Store
-	Client *kgo.Client
-	Kafka  *kadm.Client
-	States *consumerstate.Topic
+	// Store and Queue are nil if no role of the process uses PostgreSQL.
+	Store *pgstore.Store
+	Queue *jobqueue.Queue
+	// These four fields are nil if no role uses Kafka.
+	Operations *operations.Log
+	Client     *kgo.Client
+	Kafka      *kadm.Client
+	States     *consumerstate.Topic
 	// Changed is called after this process has paused or resumed a consumer.
 	Changed func(context.Context)
 	// Now is the application's clock.

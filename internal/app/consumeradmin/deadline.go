@@ -15,7 +15,6 @@ import (
 // Due is the Consumer for a deadline. A deadline stores nothing: the rows of its list say which streams are due. Every
 // process with the role "api" runs it.
 type Due struct {
-	NoDeadLetters
 	Scheduler *deadline.Scheduler
 }
 

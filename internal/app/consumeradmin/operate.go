@@ -11,11 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
-
-// maxReasonBytes limits the reason of a pause.
-const maxReasonBytes = 500
 
 var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
 
@@ -38,8 +36,6 @@ func (a *Admin) List(ctx context.Context, name string) ([]pipelineapi.Consumer, 
 type PauseRequest struct {
 	Consumer string `json:"consumer"`
 	Reason   string `json:"reason,omitempty"`
-	// By is the principal who asks, if that is known.
-	By string `json:"-"`
 }
 
 // ConsumerRequest names a consumer.
@@ -50,11 +46,6 @@ type ConsumerRequest struct {
 // Pause records that a consumer must not run, and returns the pause. All processes stop the consumer soon afterwards.
 // It needs only Kafka. A consumer that an operator has paused already keeps its pause.
 func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.Pause, error) {
-	if len(request.Reason) > maxReasonBytes {
-		return consumerstate.Pause{}, fmt.Errorf("%w: the reason has more than %d bytes", event.ErrInvalid,
-			maxReasonBytes)
-	}
-
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
 	if err != nil || (isPaused && !pause.Automatic) {
 		return pause, err
@@ -67,9 +58,14 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 		}
 	}
 
+	action := jobs.Action{Verb: "consumer pause", Consumer: request.Consumer, Reason: request.Reason}
+	if err := a.Record(ctx, action); err != nil {
+		return pause, err
+	}
+
 	pause = consumerstate.Pause{
-		Since:  time.Now().UTC().Truncate(time.Second),
-		By:     request.By,
+		Since:  time.Now().UTC().Truncate(time.Millisecond),
+		By:     jobs.AuthorOf(ctx).String(),
 		Reason: request.Reason,
 		Loss:   pause.Loss,
 	}
@@ -77,7 +73,6 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 		return pause, err
 	}
 
-	a.Log.Warn("an operator has paused a consumer", "consumer", request.Consumer, "by", request.By)
 	a.Changed(ctx)
 	return pause, nil
 }
@@ -103,26 +98,29 @@ func (a *Admin) Resume(ctx context.Context, request pipelineapi.ResumeRequest) (
 			event.ErrInvalid, statuses[0].MayRepeat)
 	}
 
+	action := jobs.Action{Verb: jobs.Resume, Consumer: request.Consumer}
+	if _, err := a.append(ctx, jobs.Operation{Action: action, PausedSince: pause.Since}); err != nil {
+		return request, err
+	}
+
 	if err := a.States.Resume(ctx, request.Consumer); err != nil {
 		return request, err
 	}
 
-	a.Log.Warn("an operator has resumed a consumer", "consumer", request.Consumer)
 	a.Changed(ctx)
 	return request, nil
 }
 
 // repetitions says what the consumers of each kind may repeat after a loss.
 var repetitions = map[contract.Kind]string{
-	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss, also for events " +
-		"that were dropped then. After a restore of a backup, `dead-letters list` shows the events that were " +
-		"waiting; drop those that must not be repeated. If PostgreSQL has lost dead letters, the subscriber also " +
-		"needs a `consumer seek`.",
+	contract.Subscriber: "It may repeat the calls to other systems that it made before the loss. `jobs list` shows " +
+		"the waiting and the dropped jobs; drop those that must not be repeated. A backup or a copy of the log lacks " +
+		"the later drops. If PostgreSQL has lost jobs, the subscriber also needs a `consumer seek`.",
 	contract.Reactor: "It may send commands again whose events were lost, or that were rejected or dropped. Their " +
 		"new events are new inputs for all consumers.",
 	contract.Outbound: "It may publish records again, and an event that is recorded again gets a new ID.",
-	contract.Inbound: "It may read records again whose events were lost, or that were rejected or dropped. Their new " +
-		"events are new inputs for all consumers.",
+	contract.Inbound: "It may read records again whose events were lost, or that were rejected. Their new events are " +
+		"new inputs for all consumers. A backup or a copy of the log lacks the later drops.",
 	contract.Deadline: "It sends the commands of all streams that are due, also if their events or the events that " +
 		"ended the deadline were lost.",
 	contract.Schedule: "It may run occurrences again that ran before the loss, and repeat their calls to other " +
@@ -198,6 +196,10 @@ func (a *Admin) Forget(ctx context.Context, request pipelineapi.ForgetRequest) (
 			event.ErrInvalid, request.Consumer, statuses[0].DeadLettered, statuses[0].Waiting)
 	}
 
+	if err := a.Record(ctx, jobs.Action{Verb: "consumer forget", Consumer: request.Consumer}); err != nil {
+		return result, err
+	}
+
 	// The groups come first, because the consumer is not found any more after Forget.
 	for _, group := range consumer.Groups() {
 		response, err := a.Kafka.DeleteGroups(ctx, group.ID)
@@ -211,7 +213,6 @@ func (a *Admin) Forget(ctx context.Context, request pipelineapi.ForgetRequest) (
 		return result, err
 	}
 
-	a.Log.Warn("an operator has deleted the state of a removed consumer", "consumer", request.Consumer)
 	if statuses[0].Pause == nil {
 		return result, nil
 	}

@@ -23,7 +23,7 @@ import (
 // Pause says that a consumer does not run.
 type Pause struct {
 	Since     time.Time `json:"since"`
-	By        string    `json:"by,omitempty" doc:"The principal who has paused the consumer. Absent if that was done on the operations port."`
+	By        string    `json:"by,omitempty" doc:"The operator who has paused the consumer."`
 	Reason    string    `json:"reason,omitempty"`
 	Loss      string    `json:"loss,omitempty" doc:"The loss after which the consumer may repeat effects. To end such a pause, an operator must confirm that."`
 	Automatic bool      `json:"automatic,omitempty" doc:"True if only the loss has paused the consumer, and no operator."`
@@ -183,22 +183,11 @@ func (t *Topic) Report(ctx context.Context, consumer, reason string) error {
 	return t.write(ctx, problemPrefix+consumer, value)
 }
 
-// write uses a new client, because only closing its client ends the wait for a record that has been sent.
 func (t *Topic) write(ctx context.Context, key string, value []byte) error {
-	client, err := kafkaclient.New(t.kafka...)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	var result kgo.FirstErrPromise
-	client.Produce(ctx, &kgo.Record{Topic: t.name, Key: []byte(key), Value: value}, result.Promise())
-	if err = client.Flush(ctx); err == nil {
-		err = result.Err()
-	}
-	if err != nil {
+	record := &kgo.Record{Topic: t.name, Key: []byte(key), Value: value}
+	if err := kafkaclient.ProduceOnce(ctx, t.kafka, record); err != nil {
 		return fmt.Errorf("%w: write to %s: %w", event.ErrUnavailable, t.name, err)
 	}
 

@@ -18,7 +18,7 @@ func AfterLoss(pauses map[string]Pause, names []string, loss string) map[string]
 	for _, name := range names {
 		pause, isPaused := pauses[name]
 		if !isPaused {
-			pause = Pause{Since: time.Now().UTC().Truncate(time.Second), Automatic: true}
+			pause = Pause{Since: time.Now().UTC().Truncate(time.Millisecond), Automatic: true}
 		}
 
 		if !strings.Contains(pause.Loss, loss) {

@@ -1,0 +1,227 @@
+package consumeradmin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// RetryJobs makes jobs due, in the name of the author of ctx. The result names each job that it has not changed. The
+// error wraps event.ErrInvalid or event.ErrNotFound if the request is wrong.
+func (a *Admin) RetryJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
+	return a.changeJobs(ctx, jobs.Retry, request)
+}
+
+// DropJobs is like RetryJobs, but ends all attempts at the jobs.
+func (a *Admin) DropJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
+	return a.changeJobs(ctx, jobs.Drop, request)
+}
+
+func (a *Admin) changeJobs(ctx context.Context, verb jobs.Verb, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
+	result := jobs.ChangeResult{Skipped: []jobs.Skipped{}}
+	repairs, err := a.repairsOf(ctx, verb, request)
+	if err != nil {
+		return result, err
+	}
+
+	for _, r := range repairs {
+		if err := r.run(ctx); err != nil {
+			return result, err
+		}
+
+		result.Applied += len(r.revisions) - len(r.skipped)
+		for _, id := range slices.Sorted(maps.Keys(r.skipped)) {
+			result.Skipped = append(result.Skipped, jobs.Skipped{ID: id, Reason: r.skipped[id]})
+		}
+	}
+
+	return result, nil
+}
+
+// repair is a retry or a drop of some jobs of one consumer.
+type repair struct {
+	admin    *Admin
+	consumer Consumer
+	request  jobs.ChangeRequest
+	op       jobs.Operation
+	// revisions contains the requested jobs, and skipped the reasons why the verb does not apply to some of them.
+	revisions, skipped map[jobs.ID]string
+}
+
+// repairsOf checks a request, and divides it by consumer.
+func (a *Admin) repairsOf(ctx context.Context, verb jobs.Verb, request jobs.ChangeRequest) ([]*repair, error) {
+	action := jobs.Action{Verb: verb, Author: jobs.AuthorOf(ctx), Reason: request.Reason}
+	if err := action.Check(); err != nil {
+		return nil, err
+	}
+
+	if len(request.Jobs) == 0 || len(request.Jobs) > jobs.MaxBatch {
+		return nil, fmt.Errorf("%w: a request must name 1 to %d jobs", event.ErrInvalid, jobs.MaxBatch)
+	}
+	if request.Reviewed && len(request.Jobs) > 1 {
+		return nil, fmt.Errorf("%w: only a single job can be retried as reviewed", event.ErrInvalid)
+	}
+
+	byConsumer := map[string]*repair{}
+	var repairs []*repair
+	for _, ref := range request.Jobs {
+		if _, err := jobs.ParseID(string(ref.ID)); err != nil {
+			return nil, err
+		}
+
+		action.Consumer = ref.ID.Consumer()
+		if byConsumer[action.Consumer] == nil {
+			added, err := a.newRepair(ctx, action, request)
+			if err != nil {
+				return nil, err
+			}
+
+			byConsumer[action.Consumer] = added
+			repairs = append(repairs, added)
+		}
+
+		byConsumer[action.Consumer].revisions[ref.ID] = ref.Revision
+	}
+
+	return repairs, nil
+}
+
+func (a *Admin) newRepair(ctx context.Context, action jobs.Action, request jobs.ChangeRequest) (*repair, error) {
+	consumer, isRemoved, err := a.find(ctx, action.Consumer)
+	if err != nil {
+		return nil, err
+	}
+	if isRemoved && action.Verb == jobs.Retry {
+		return nil, fmt.Errorf("%w: %s has been removed from the program, so nothing would retry its jobs",
+			event.ErrInvalid, action.Consumer)
+	}
+
+	return &repair{
+		admin:     a,
+		consumer:  consumer,
+		request:   request,
+		op:        jobs.Operation{Action: action, Queued: isQueued(consumer)},
+		revisions: map[jobs.ID]string{},
+		skipped:   map[jobs.ID]string{},
+	}, nil
+}
+
+// run selects the jobs, records the verb, and then applies it.
+func (r *repair) run(ctx context.Context) error {
+	selected, err := r.selectJobs(ctx)
+	if err != nil || len(selected) == 0 {
+		return err
+	}
+
+	source := r.admin.sourceOf(r.consumer)
+	refusals, err := source.CheckJobs(ctx, r.op.Verb, selected)
+	if err != nil {
+		return err
+	}
+
+	maps.Copy(r.skipped, refusals)
+	selected = slices.DeleteFunc(selected, func(job jobs.Job) bool { return refusals[job.ID] != "" })
+	for _, job := range selected {
+		needsPause := r.op.Verb == jobs.Drop && job.State != jobs.Dead
+		r.op.Targets = append(r.op.Targets, jobs.Target{Ref: job.Ref, Subject: job.Subject, NeedsPause: needsPause})
+	}
+
+	lost, err := r.admin.decide(ctx, r.op)
+	if err != nil {
+		return err
+	}
+
+	for id, winner := range lost {
+		r.skipped[id] = cameFirst(winner)
+	}
+
+	// If the same verb came first, its process may have ended before it could apply the verb.
+	selected = slices.DeleteFunc(selected, func(job jobs.Job) bool {
+		return lost[job.ID] != nil && lost[job.ID].Verb != r.op.Verb
+	})
+	if len(selected) == 0 {
+		return nil
+	}
+
+	// A recorded verb is also applied if the operator has stopped waiting.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
+	defer cancel()
+	if err := source.ChangeJobs(ctx, r.op.Verb, selected); err != nil {
+		return errUnfinished(r.op.Verb, err)
+	}
+
+	return nil
+}
+
+// applyTimeout limits the work after a verb has been recorded.
+const applyTimeout = time.Minute
+
+// selectJobs returns the requested jobs whose states permit the verb, and adds the others to r.skipped.
+func (r *repair) selectJobs(ctx context.Context) (selected []jobs.Job, err error) {
+	intent := jobs.Intent{Verb: r.op.Verb, IsReviewed: r.request.Reviewed}
+	if r.op.Verb == jobs.Drop { // The jobs are read afterwards, so they include the results of the last calls.
+		if intent.IsStopped, err = r.readPause(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	filter := jobs.Filter{Consumer: r.op.Consumer, IsVisible: r.request.IsVisible}
+	for id := range r.revisions {
+		filter.IDs = append(filter.IDs, id)
+		r.skipped[id] = "it is done, or has never existed"
+	}
+
+	err = r.admin.EachJob(ctx, filter, func(job jobs.Job) {
+		intent.Revision = r.revisions[job.ID]
+		if refusal := intent.Refusal(job); refusal != "" {
+			r.skipped[job.ID] = refusal
+			return
+		}
+
+		delete(r.skipped, job.ID)
+		selected = append(selected, job)
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	return selected, r.nameEarlierVerbs(ctx)
+}
+
+// readPause reports whether the consumer has stopped for a pause, and names that pause in the operation.
+func (r *repair) readPause(ctx context.Context) (isStopped bool, _ error) {
+	pause, isPaused, err := r.admin.pauseOf(ctx, r.op.Consumer)
+	if err != nil || !isPaused {
+		return false, err
+	}
+
+	statuses, err := r.admin.List(ctx, r.op.Consumer)
+	if err != nil {
+		return false, err
+	}
+
+	r.op.PausedSince = pause.Since
+	return !statuses[0].Running, nil
+}
+
+// nameEarlierVerbs tells the operator who has changed the skipped jobs since the plan.
+func (r *repair) nameEarlierVerbs(ctx context.Context) error {
+	ledger, err := r.admin.ledger(ctx)
+	if err != nil {
+		return err
+	}
+
+	for id := range r.skipped {
+		target := jobs.Target{Ref: jobs.Ref{ID: id, Revision: r.revisions[id]}}
+		if winner := ledger.Winner(r.op, target); winner != nil {
+			r.skipped[id] = cameFirst(winner)
+		}
+	}
+
+	return nil
+}

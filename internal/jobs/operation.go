@@ -1,0 +1,121 @@
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/cqrsflow/cqrsflow/event"
+)
+
+// Author is who has asked for an operation. At least one field is set.
+type Author struct {
+	Principal string `json:"principal,omitempty" doc:"The authenticated principal, such as user:u-1."`
+	Claimed   string `json:"claimed,omitempty" doc:"The name that the caller has given. It is not verified."`
+}
+
+// AuthorHeader is the HTTP header for Author.Claimed.
+const AuthorHeader = "Cqrs-By"
+
+// String returns, for example, "user:u-1" or "on-call (claimed)".
+func (a Author) String() string {
+	switch {
+	case a.Claimed == "":
+		return a.Principal
+	case a.Principal == "":
+		return a.Claimed + " (claimed)"
+	default:
+		return a.Principal + " for " + a.Claimed + " (claimed)"
+	}
+}
+
+type authorKey struct{}
+
+// WithAuthor returns a context whose operations are recorded with an author.
+func WithAuthor(ctx context.Context, author Author) context.Context {
+	return context.WithValue(ctx, authorKey{}, author)
+}
+
+// AuthorOf returns the author of a context, or the zero value.
+func AuthorOf(ctx context.Context) Author {
+	author, _ := ctx.Value(authorKey{}).(Author)
+	return author
+}
+
+// Action is an operation without the list of its jobs.
+type Action struct {
+	ID       string    `json:"id"`
+	Time     time.Time `json:"time"`
+	Author   Author    `json:"author"`
+	Verb     Verb      `json:"verb" example:"jobs drop"`
+	Consumer string    `json:"consumer,omitempty"`
+	Details  string    `json:"details,omitempty" doc:"Further arguments, such as the target of a seek."`
+	Reason   string    `json:"reason,omitempty"`
+	Applied  int       `json:"applied,omitempty" doc:"Number of jobs to which the verb has applied."`
+	Lost     int       `json:"lost,omitempty" doc:"Number of jobs for which another verb came first."`
+}
+
+// String returns the verb, the author and the time.
+func (a Action) String() string {
+	return fmt.Sprintf("`%s` by %s at %s", a.Verb, a.Author, a.Time.Format(time.RFC3339))
+}
+
+// The limits of the texts that operators enter.
+const (
+	maxReasonBytes = 500
+	maxNameBytes   = 100
+)
+
+// Check returns an error that wraps event.ErrInvalid if the action must not be recorded.
+func (a Action) Check() error {
+	switch {
+	case a.Author.Principal == "" && strings.TrimSpace(a.Author.Claimed) == "":
+		return fmt.Errorf("%w: `%s` needs an author: log in, or give your name with --by (in the API, the header %s)",
+			event.ErrInvalid, a.Verb, AuthorHeader)
+	case len(a.Author.Claimed) > maxNameBytes:
+		return fmt.Errorf("%w: the author's name has more than %d bytes", event.ErrInvalid, maxNameBytes)
+	case a.Verb == Drop && strings.TrimSpace(a.Reason) == "":
+		return fmt.Errorf("%w: a drop needs a reason", event.ErrInvalid)
+	case len(a.Reason) > maxReasonBytes:
+		return fmt.Errorf("%w: the reason has more than %d bytes", event.ErrInvalid, maxReasonBytes)
+	case strings.ContainsFunc(a.Author.Claimed+a.Reason, unicode.IsControl):
+		return fmt.Errorf("%w: the author's name and the reason must not contain control characters", event.ErrInvalid)
+	}
+
+	return nil
+}
+
+// Operation is a record of the operations topic (docs/format/operations.md).
+type Operation struct {
+	Action
+	Targets []Target `json:"targets,omitempty"`
+	// PausedSince identifies the pause that a Resume ends, or during which a Drop was requested.
+	PausedSince time.Time `json:"pausedSince,omitzero"`
+	// Queued is true if the jobs are rows of package jobqueue, which then applies the operation.
+	Queued bool `json:"queued,omitempty"`
+	// Database identifies the only database in which a queued Redo creates jobs. Otherwise, the events would be
+	// repeated once more after each loss.
+	Database string `json:"database,omitempty"`
+}
+
+// Target is a job that an operation names.
+type Target struct {
+	Ref
+	Subject
+	NeedsPause bool `json:"needsPause,omitempty" doc:"True in the drop of a job that is not dead."`
+}
+
+// ActionsRequest asks for a page of actions. Its fields mean the same as in a ListRequest.
+type ActionsRequest struct {
+	Consumer string `json:"consumer,omitempty"`
+	Limit    int    `json:"limit,omitempty"`
+	Cursor   string `json:"cursor,omitempty"`
+}
+
+// ActionPage is a part of the recorded actions, latest first.
+type ActionPage struct {
+	Items  []Action `json:"items" nullable:"false"`
+	Cursor string   `json:"cursor,omitempty" doc:"Absent on the last page."`
+}
