@@ -6,13 +6,19 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // Token is the operator's token in all tests. Request sends it, unless the caller passes an Authorization header.
 const Token = "operator of the tests"
+
+// Operator is the name that commands claim, and that Request sends together with Token.
+const Operator = "on-call"
 
 // httpClient is the client of all tests. Its timeout turns a missing response into a failure.
 var httpClient = &http.Client{Timeout: 70 * time.Second}
@@ -57,7 +63,11 @@ func Request(ctx context.Context, method, url, body string, headers ...string) (
 		request.Header.Set("Content-Type", "application/json")
 	}
 
-	request.Header.Set("Authorization", "Bearer "+Token)
+	if !slices.ContainsFunc(headers, func(h string) bool { return strings.HasPrefix(h, "Authorization: ") }) {
+		request.Header.Set("Authorization", "Bearer "+Token)
+		request.Header.Set(jobs.AuthorHeader, Operator)
+	}
+
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
 		request.Header.Set(name, value)

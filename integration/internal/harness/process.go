@@ -14,10 +14,11 @@ import (
 	"time"
 )
 
-// environ returns this process's environment, with all CQRSFLOW_ variables replaced by the given settings.
+// environ returns this process's environment, with all CQRSFLOW_ variables replaced by the given settings. The
+// author of changes is Operator, unless a setting overrides it.
 func environ(settings ...string) []string {
 	inherited := slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "CQRSFLOW_") })
-	return append(inherited, settings...)
+	return slices.Concat(inherited, []string{"CQRSFLOW_BY=" + Operator}, settings)
 }
 
 // Output collects the output of a process. It is safe for concurrent use.
