@@ -86,13 +86,19 @@ func TestDeadlinesAndSchemasAreCheckedAgainstTheLog(t *testing.T) {
 		moveTo(t, 2020)
 		require.Equal(t, wire.CodeNotDue, fire(t, "renamed").Code)
 	})
-	t.Run("events that leave the deadline as it is are rejected", func(t *testing.T) {
+	t.Run("events that leave the deadline due are rejected", func(t *testing.T) {
 		moveTo(t, 2020)
 		command := wire.Command{Type: "order.v1.PayOrder", Stream: "t-1", Deadline: "paidAt"}
-		command.Time = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
-		outcome, err := internalapp.Of(app).Do(ctx, command, "timer", codec.ContentTypeJSON, []byte("{}"))
-		require.NoError(t, err)
-		require.Equal(t, wire.CodeDeadlineUnchanged, outcome.Code)
+		for name, next := range map[string]time.Time{
+			"unchanged": time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC),
+			"earlier":   time.Date(2019, 1, 1, 0, 0, 0, 0, time.UTC),
+			"now":       {},
+		} {
+			command.Time = next
+			outcome, err := internalapp.Of(app).Do(ctx, command, "timer", codec.ContentTypeJSON, []byte("{}"))
+			require.NoError(t, err)
+			require.Equal(t, wire.CodeDeadlineUnchanged, outcome.Code, name)
+		}
 	})
 	t.Run("a deadline that is due fires once", func(t *testing.T) {
 		moveTo(t, 2020)

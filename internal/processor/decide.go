@@ -364,8 +364,9 @@ func (s *step) decide(
 	return s.attachStreams(part, cmd, result.others, outcome)
 }
 
-// checkDeadlineChanges rejects the decision of a scheduled command if it has events, but leaves the deadline as it is.
-// The stream would stay due, so the command would be sent again with a new ID.
+// checkDeadlineChanges rejects the decision of a scheduled command if it has events, but the stream would stay due
+// for ever, so that the command would be sent again and again with new IDs. A later time in the past is permitted,
+// because a periodic deadline must catch up after an outage.
 func checkDeadlineChanges(cmd *wire.Command, target *loadedStream, result *decision) error {
 	before := aggregates.DeadlineOf(target.State, cmd.Deadline)
 	after := before
@@ -375,12 +376,13 @@ func checkDeadlineChanges(cmd *wire.Command, target *loadedStream, result *decis
 		}
 	}
 
-	if len(result.events) == 0 || !proto.Equal(before, after) {
+	advances := after == nil || (after.AsTime().After(before.AsTime()) && !after.AsTime().Equal(cmd.RecordedTime))
+	if len(result.events) == 0 || advances {
 		return nil
 	}
 
-	return event.Reject(wire.CodeDeadlineUnchanged, "the events of %s must clear or move the deadline %s, or they "+
-		"would be appended again and again", cmd.Type, cmd.Deadline)
+	return event.Reject(wire.CodeDeadlineUnchanged, "the events of %s must clear the deadline %s, or move it to a "+
+		"later time other than now; otherwise they would be appended again and again", cmd.Type, cmd.Deadline)
 }
 
 // append emits the events of the decision, and adds the decision to the overlay. It returns the command's stream in its
