@@ -11,7 +11,7 @@
 // These results of a handler have the same meaning for every kind:
 //
 //   - [ErrSkip]: there is nothing to do, and the consumer continues.
-//   - [Later]: the input is handled again after a pause.
+//   - [Later] or [RetryAfter]: the input is handled again after a pause.
 //   - An error that wraps event.ErrUnavailable: the input waits for as long as it takes, and never becomes a dead
 //     letter.
 //   - [DeadLetter], or a panic: the input becomes a dead letter.
@@ -22,7 +22,10 @@
 // A subscriber with RetryFor can also return [Continue], to divide long work into several calls.
 package consumers
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // InitialPosition is where a consumer begins if it has never run. It does not apply to a consumer that has lost its
 // position. Such a consumer waits for `cqrsflow consumer seek`.
@@ -61,13 +64,29 @@ var (
 // Later returns the error with which a handler asks to be called again after a pause. Operators see the cause, which
 // may be nil.
 //
-// If the consumer has the field RetryFor, only the input's stream or key waits, for at most that time. In any other
+// In a subscriber or an inbound topic, only the input's stream or key waits, for at most RetryFor. In any other
 // consumer, the later events wait, too.
 func Later(cause error) error { return mark(ErrLater, cause) }
 
+// RetryAfter is like [Later], but names the pause, such as that of the header Retry-After (RFC 9110, section 10.2.3).
+// The delay is raised to a second, and limited to a day. If it ends after RetryFor, the attempt after it is the last one.
+// Only subscribers and inbound topics use the delay. It applies to this input, and not to others with the same key.
+func RetryAfter(delay time.Duration, cause error) error {
+	return &delayedError{later: Later(cause), delay: delay}
+}
+
+type delayedError struct {
+	later error
+	delay time.Duration
+}
+
+func (e *delayedError) Error() string             { return e.later.Error() }
+func (e *delayedError) Unwrap() error             { return e.later }
+func (e *delayedError) RetryDelay() time.Duration { return e.delay }
+
 // DeadLetter returns the error with which a handler reports that repeating the call would not help. The input becomes a
-// dead letter. If it is an event, the later events of its stream become dead letters, too, and other streams continue.
-// Operators see the cause, which may be nil. `cqrsflow dead-letters` lists, retries and drops dead letters.
+// dead letter. If it is an event, the later events of its stream wait for it, and other streams continue.
+// Operators see the cause, which may be nil. `cqrsflow jobs` lists, retries and drops dead letters.
 func DeadLetter(cause error) error { return mark(ErrDeadLetter, cause) }
 
 func mark(meaning, cause error) error {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // describe implements app.Feature.Describe.
@@ -32,7 +33,7 @@ func describe(program *app.Program) (all []contract.Description) {
 }
 
 // service returns the name of the service as which the commands are sent.
-func (s Spec) service() string { return "inbound." + s.Name }
+func (s Spec) service() string { return wire.InboundServicePrefix + s.Name }
 
 // recovered implements app.Feature.Recovered. It only tells the operator what to do.
 func recovered(_ context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, _ error) {

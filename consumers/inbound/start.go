@@ -144,6 +144,8 @@ func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engin
 		MaxRepeatAge:  maxRepeatAge,
 		CheckPause:    process.DatabaseAndPauseCheck(spec.Name),
 		Store:         store.New(process.Store.Pool(), spec.Name),
+		Queue:         process.Consumers().Queue,
+		IsPaused:      func() bool { return process.IsPaused(spec.Name) },
 		Client:        process.Client,
 		Kafka:         process.Kafka,
 		Prefix:        settings.General.Prefix,

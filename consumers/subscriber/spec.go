@@ -27,23 +27,22 @@ type Spec struct {
 	// It applies again to each aggregate type or boundary for which the subscriber gets its first handler. Required.
 	BeginAt consumers.InitialPosition
 	// Timeout limits the time for the handlers of one event. The default is 30 s. After the timeout, their context
-	// ends. If a handler still does not return, its event is dead-lettered or, with RetryFor, waits until it has
-	// returned.
+	// ends. If a handler still does not return, its event waits until it has returned.
 	Timeout time.Duration
 	// Concurrency limits the calls in progress in each partition, from 1 to 1,000. With 0, the limit is 16 or, if there
-	// is a RetryKey, the larger of 64 and KeyConcurrency. Without RetryFor, it is at most 100, the size of a batch.
+	// is a RetryKey, the larger of 64 and KeyConcurrency.
 	Concurrency int
 
 	// RetryFor makes a failing event wait for at most this time, while other streams continue. Set it if the
 	// handlers call another system. The pause between two attempts doubles from a second to five minutes. If the last
 	// attempt fails, too, the event's stream is dead-lettered. [consumers.Continue] needs RetryFor.
 	//
-	// If RetryFor is 0, a failing event is retried until it succeeds, and the other events of its partition wait. That
-	// needs fewer writes to PostgreSQL.
+	// If RetryFor is 0, a failing event is retried until it succeeds, and the subscriber is reported as failing.
 	RetryFor time.Duration
 	// RetryKey names what the handlers depend on for an event, such as the customer whose webhook they call. A key is
-	// failing once the events of three different streams have begun to fail, with no success between them. Its events
-	// then wait, except for one probe after each pause, until a call succeeds. Each partition decides that by itself.
+	// failing once three or more events in a row have failed at their first attempts, and these outnumber its recent
+	// successes. Until a call succeeds, the key then gets KeyConcurrency first attempts each second, oldest first, and one
+	// retry after each pause. Each partition decides that by itself.
 	// Events with the same key are not ordered, unless they have the same stream.
 	//
 	// RetryKey needs RetryFor, and must be a pure function. The result can have any length. Operators see its first 200
@@ -55,7 +54,7 @@ type Spec struct {
 	// several keys, so that an endpoint that hangs leaves room for the others.
 	KeyConcurrency int
 	// MaxWaiting is the number of waiting events in one partition at which the subscriber stops reading that partition,
-	// so that a general outage does not copy the log to PostgreSQL. It needs RetryFor. The default is 100,000.
+	// so that a general outage does not copy the log to PostgreSQL. The default is 100,000.
 	MaxWaiting int
 
 	// StoresPersonalData declares that the handlers keep personal data in another store. On must then have a handler

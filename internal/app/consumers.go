@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -80,7 +79,9 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 					HandlerContext: process.WithApp,
 					Aggregates:     runnerConfig.Aggregates,
 					Cipher:         runnerConfig.Cipher,
-					TimeAt:         func(t time.Time) time.Time { return process.Clock.At(t) },
+					Queue:          process.consumers.Queue,
+					Client:         process.Client,
+					IsPaused:       func() bool { return process.IsPaused(subscriber.Name) },
 					Log:            process.Log,
 				})
 			},

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
@@ -10,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -45,6 +47,10 @@ func (p *Process) openStore(ctx context.Context) error {
 	p.Group.Defer("PostgreSQL connections", store.Close)
 	p.Group.Go(lifecycle.Last, "checkpoint notifications", store.Run)
 	p.Group.Go(lifecycle.Last, "clock", p.watchClock)
+
+	timeAt := func(t time.Time) time.Time { return p.Clock.At(t) }
+	p.consumers.Queue = jobqueue.New(store.Pool(), p.consumers.Operations, timeAt)
+	p.Group.Defer("calls of paused consumers", p.consumers.Queue.Close)
 
 	shared := runner.Config{
 		Prefix:         p.Settings.General.Prefix,
@@ -154,6 +160,7 @@ func (p *Process) startProjections(context.Context) error {
 
 	p.Group.Go(lifecycle.Intake, "expiry of outcomes", p.expireOutcomes)
 	p.Group.Task(lifecycle.Intake, "removed read models", p.consumers.WithdrawRemoved)
+	p.Group.Go(lifecycle.Intake, "drops of read models", p.consumers.KeepDrops)
 	return nil
 }
 
@@ -193,7 +200,7 @@ func (p *Process) openReactors(context.Context) error {
 			return err
 		}
 
-		consumer := consumeradmin.NewTransactional(created)
+		consumer := p.consumers.NewTransactional(created)
 		p.AddConsumer(consumer)
 		if p.Has(config.RoleReact) {
 			p.RunConsumer(Running{
@@ -212,7 +219,7 @@ func (p *Process) openReactors(context.Context) error {
 	p.AddRemovedConsumers(func(ctx context.Context) (removed []consumeradmin.Consumer, err error) {
 		found, err := reactors.Removed(ctx, shared, p.consumers.Names)
 		for _, r := range found {
-			removed = append(removed, consumeradmin.NewTransactional(r))
+			removed = append(removed, p.consumers.NewTransactional(r))
 		}
 
 		return removed, err

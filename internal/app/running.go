@@ -80,9 +80,21 @@ func (p *Process) PauseCheck(consumer string) func(context.Context) error {
 	return func(ctx context.Context) error { return p.supervisor.CheckPause(ctx, consumer) }
 }
 
+// IsPaused reports whether a consumer was paused when this process last read the pauses.
+func (p *Process) IsPaused(consumer string) bool {
+	_, state := p.supervisor.snapshot()
+	_, isPaused := state.Pauses[consumer]
+	return isPaused
+}
+
 // superviseConsumers reads the pauses before any consumer starts, and then keeps watching them.
 func (p *Process) superviseConsumers(ctx context.Context) (err error) {
-	if err := p.Program.Topology(p.Client, p.Settings).CheckConsumersTopic(ctx); err != nil {
+	topics := p.Program.Topology(p.Client, p.Settings)
+	if err := topics.CheckConsumersTopic(ctx); err != nil {
+		return err
+	}
+
+	if err := topics.CheckOperationsTopic(ctx); err != nil {
 		return err
 	}
 

@@ -21,6 +21,8 @@ type Pending struct {
 	Events []PendingEvent `json:"events,omitempty"`
 	// Dropped are the events that an operator has dropped.
 	Dropped []event.Position `json:"dropped,omitempty"`
+	// DroppedInputs names further dropped events by their idempotency keys. A subscriber's drops outlast its positions.
+	DroppedInputs []string `json:"droppedInputs,omitempty"`
 	// Replays are the ranges of events that are read again after a seek.
 	Replays []ReplayRange `json:"replays,omitempty"`
 	// DeadCommands are the dead-lettered commands of a reactor that only an operator may send again, or has
@@ -88,9 +90,11 @@ type DeadCommand struct {
 // PendingEvent is an event that a consumer has read, but not finished.
 type PendingEvent struct {
 	Event event.Position `json:"event"`
-	// IsDue is true if a subscriber will handle the event without an operator: it waits, or its retry has begun.
+	// IsDue is true if a subscriber will handle the event without an operator.
 	IsDue bool `json:"due,omitempty"`
-	// IsReplay is true if a reactor has read the event again.
+	// IsBlocked is true if the event only waits for a dead event of its stream.
+	IsBlocked bool `json:"blocked,omitempty"`
+	// IsReplay is true if the consumer has read the event again.
 	IsReplay bool `json:"replay,omitempty"`
 	// Commands contains the commands of a reactor that are still missing. Nil means all of them.
 	Commands []PendingCommand `json:"commands,omitempty"`

@@ -61,10 +61,11 @@ type Progress struct {
 	next        map[event.Position]int64
 	defaultNext int64
 
-	unfinished   map[event.Position]PendingEvent
-	dropped      map[event.Position]bool
-	deadCommands map[event.Position][]DeadCommand
-	replays      []ReplayRange
+	unfinished    map[event.Position]PendingEvent
+	dropped       map[event.Position]bool
+	droppedInputs map[string]bool
+	deadCommands  map[event.Position][]DeadCommand
+	replays       []ReplayRange
 }
 
 // NewProgress indexes the pending work that a backup has recorded for a consumer.
@@ -92,6 +93,10 @@ func NewProgress(consumer Description, pending Pending) *Progress {
 		progress.dropped[at] = true
 	}
 
+	for _, input := range pending.DroppedInputs {
+		progress.droppedInputs[input] = true
+	}
+
 	for _, command := range pending.DeadCommands {
 		progress.deadCommands[command.Event] = append(progress.deadCommands[command.Event], command)
 	}
@@ -103,12 +108,13 @@ func NewProgress(consumer Description, pending Pending) *Progress {
 // AllHandled returns the progress of a consumer that has handled every event, as for an import from another store.
 func AllHandled(consumer Description) *Progress {
 	return &Progress{
-		Description:  consumer,
-		next:         map[event.Position]int64{},
-		defaultNext:  math.MaxInt64,
-		unfinished:   map[event.Position]PendingEvent{},
-		dropped:      map[event.Position]bool{},
-		deadCommands: map[event.Position][]DeadCommand{},
+		Description:   consumer,
+		next:          map[event.Position]int64{},
+		defaultNext:   math.MaxInt64,
+		unfinished:    map[event.Position]PendingEvent{},
+		dropped:       map[event.Position]bool{},
+		droppedInputs: map[string]bool{},
+		deadCommands:  map[event.Position][]DeadCommand{},
 	}
 }
 
@@ -119,6 +125,8 @@ type Status struct {
 	IsUnread, IsDeadLetter bool
 	// WasWaiting is true if an event with IsUnread was waiting for its call or for a retry.
 	WasWaiting bool
+	// WasBlocked is PendingEvent.IsBlocked of an event with IsDeadLetter.
+	WasBlocked bool
 	// IsDropped is true if an operator had dropped the event.
 	IsDropped bool
 	// IsReplay is true if the event is read again.
@@ -132,6 +140,9 @@ type Status struct {
 func (p *Progress) StatusOf(e RestoredEvent) Status {
 	at := event.Position{Aggregate: e.Log, Partition: e.Original.Partition, Offset: e.Original.Offset}
 	status := Status{IsDropped: p.dropped[at], DeadCommands: p.deadCommands[at]}
+	if len(p.droppedInputs) > 0 && p.droppedInputs[e.Original.IdempotencyKey()] {
+		status.IsDropped = true
+	}
 	if !p.Wants(e.Restored.Address().Log(), e.Restored.Type) {
 		return status
 	}
@@ -154,6 +165,7 @@ func (p *Progress) StatusOf(e RestoredEvent) Status {
 		status.IsDeadLetter = !unfinished.IsDue
 		status.IsUnread = unfinished.IsDue
 		status.WasWaiting = unfinished.IsDue
+		status.WasBlocked = unfinished.IsBlocked
 	case at.Offset >= next || unfinished.IsDue:
 		status.IsUnread = true
 	case isUnfinished:

@@ -142,6 +142,18 @@ type Job struct {
 // Counts contains the numbers of unfinished jobs by state.
 type Counts struct{ Waiting, Blocked, Dead int }
 
+// Include counts one more job in a state. It ignores a dropped job.
+func (c *Counts) Include(state State) {
+	switch state {
+	case Waiting:
+		c.Waiting++
+	case Blocked:
+		c.Blocked++
+	case Dead:
+		c.Dead++
+	}
+}
+
 // Total returns the number of unfinished jobs.
 func (c Counts) Total() int { return c.Waiting + c.Blocked + c.Dead }
 

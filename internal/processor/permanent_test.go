@@ -52,6 +52,19 @@ func TestAPermanentIDOutlastsTheWindow(t *testing.T) {
 	assert.Empty(t, e.deadLetters())
 }
 
+func TestAnotherTimeIsOtherContent(t *testing.T) {
+	e := newCausedEnv(t, nil)
+	c := e.caused("once:credit", "deposit")
+	c.Time = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	requireNewEffect(t, e.sendAs(reactorService, c, 5))
+
+	c.Time = c.Time.In(time.FixedZone("east", 3600))
+	requireRepetition(t, e.sendAs(reactorService, c, 5))
+
+	c.Time = c.Time.Add(time.Second)
+	assert.Equal(t, wire.CodeCommandIDReused, e.sendAs(reactorService, c, 5).Code)
+}
+
 func TestAPermanentIDIsUsedUpOnlyByTheEventsOfItsSender(t *testing.T) {
 	e := newCausedEnv(t, nil)
 	require.Equal(t, event.Rejected, e.react("once:debit", "withdraw", 5).Kind)

@@ -3,6 +3,7 @@ package processor
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -197,9 +198,13 @@ func (s *step) verifySender(
 
 	isApp := signer.principal.Kind == principal.Service && signer.principal.ID == wire.AppService
 	if !signer.reactor && !isApp {
-		// Only reactors and subscribers may set these fields.
+		// Only reactors and subscribers may set these fields. An inbound topic sets After for its jobs.
 		cmd.Origin = ""
-		cmd.After = time.Time{}
+		isInbound := signer.principal.Kind == principal.Service &&
+			strings.HasPrefix(signer.principal.ID, wire.InboundServicePrefix)
+		if !isInbound {
+			cmd.After = time.Time{}
+		}
 	}
 
 	return nil

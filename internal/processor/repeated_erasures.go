@@ -25,7 +25,7 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	}
 
 	var found personal.Erasures
-	if att.cmd.ReadAgain {
+	if att.cmd.ReadAgain || isStoredRecord(att.cmd) {
 		if found, err = s.findErasures(result.keys); err != nil {
 			return err
 		}
@@ -38,8 +38,8 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	repeated := map[streamSubject]bool{}
 	for i := range result.keys {
 		key := &result.keys[i]
-		erasedAt := latest(s.lostErasures.LastOf(key), found.LastOf(key))
-		if erasedAt.IsZero() || isNewerThan(att.cmd, erasedAt) {
+		erasedAt := coveringErasure(att.cmd, s.lostErasures.LastOf(key), found.LastOf(key))
+		if erasedAt.IsZero() {
 			continue
 		}
 
@@ -70,6 +70,28 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	}
 
 	return nil
+}
+
+// isStoredRecord reports whether a command is the retry of an inbound topic's job, which was stored at cmd.After.
+func isStoredRecord(cmd *wire.Command) bool { return cmd.CausationID == "" && !cmd.After.IsZero() }
+
+// coveringErasure returns the time of the erasure that covers the input of a command, or zero. lost and found are the
+// times of the last lost erasure and of the last other one, or zero.
+func coveringErasure(cmd *wire.Command, lost, found time.Time) time.Time {
+	last := latest(lost, found)
+	if isStoredRecord(cmd) && !cmd.ReadAgain {
+		if !last.Before(cmd.After) {
+			return last
+		}
+
+		last = lost // An earlier erasure would not have covered the first attempt either.
+	}
+
+	if isNewerThan(cmd, last) {
+		return time.Time{}
+	}
+
+	return last
 }
 
 // sourceTimeOf returns the time of the event, record or occurrence that has caused a command. It is zero for the

@@ -34,3 +34,6 @@ func CheckServiceName(name string) error {
 
 	return nil
 }
+
+// InboundServicePrefix and the name of an inbound topic form the name of the service that sends its commands.
+const InboundServicePrefix = "inbound."

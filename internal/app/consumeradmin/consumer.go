@@ -8,6 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
 
@@ -38,7 +39,7 @@ type Report struct {
 	// DeadLetters and Waiting count the jobs in these states.
 	DeadLetters, Waiting int
 	// FailingKeys contains the oldest failing keys of each partition of a subscriber.
-	FailingKeys []runner.FailingKey
+	FailingKeys []jobs.FailingKey
 	// Foreign counts the skipped records that cqrsflow did not write.
 	Foreign int64
 	// Ordered is true if all partitions wait for the slowest one.

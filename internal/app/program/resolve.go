@@ -377,8 +377,8 @@ func checkSubscriber(spec subscriber.Spec, events []string) error {
 		return fmt.Errorf("its Timeout is %v; it must be positive, or 0 for the default", spec.Timeout)
 	case spec.RetryFor != 0 && spec.RetryFor < time.Second:
 		return fmt.Errorf("its RetryFor is %v; it must be at least 1s, such as 48 * time.Hour, or 0", spec.RetryFor)
-	case spec.RetryFor == 0 && (spec.RetryKey != nil || spec.MaxWaiting != 0):
-		return errors.New("it sets RetryKey or MaxWaiting, which need RetryFor")
+	case spec.RetryFor == 0 && spec.RetryKey != nil:
+		return errors.New("it sets RetryKey, which needs RetryFor")
 	case spec.MaxWaiting < 0:
 		return fmt.Errorf("its MaxWaiting is %d; it must be positive, or 0 for the default", spec.MaxWaiting)
 	case spec.Concurrency < 0 || spec.Concurrency > maxConcurrency:

@@ -235,7 +235,7 @@ func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, batch *runner.Batch)
 // A connection caches the plans of prepared statements. A plan from the time when a table was nearly empty would use a
 // sequential scan. While the table fills, that plan would compare each key of a batch with every row, and would stay in
 // use for a minute or more.
-const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true),
+const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
 	set_config('synchronous_commit', $1::text, true)`
 
 // setSearchPath sets the search path to the version's schema, for the read model. It comes after the sink's own
@@ -323,8 +323,8 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 			s.store.queueDeadLetters(&statements, owner.key(), batch)
 		}
 
-		if len(batch.Waiting) > 0 {
-			owner.queueWaiting(&statements, batch.Waiting)
+		if len(batch.Jobs) > 0 {
+			owner.shard().Add(&statements, batch.Jobs)
 		}
 
 		if batch.FirstValid != nil {
@@ -333,10 +333,6 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 
 		if batch.To.Seek != batch.From.Seek {
 			owner.queueSeek(&statements, batch.To.Seek)
-		}
-
-		if len(batch.Dropped) > 0 {
-			owner.queueDropped(&statements, batch.Dropped)
 		}
 	}
 

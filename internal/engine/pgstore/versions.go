@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -217,11 +218,9 @@ func (s catalog) drop(ctx context.Context, tx pgx.Tx, projection string, version
 }
 
 // progressTables are the tables whose rows refer to offsets in a log.
-var progressTables = []string{
-	"checkpoints", "dead_letters", "waiting", "key_failures", "dropped",
-}
+var progressTables = []string{"checkpoints", "dead_letters", "dropped"}
 
-// deleteProgress deletes a version's checkpoints and dead letters, and blocks its writers until the transaction ends.
+// deleteProgress deletes a version's checkpoints and jobs, and blocks its writers until the transaction ends.
 func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {
 	if _, err := tx.Exec(ctx, blockWriters, s.Of(projection), version); err != nil {
 		return err
@@ -234,7 +233,7 @@ func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection strin
 		}
 	}
 
-	return nil
+	return jobqueue.DiscardAll(ctx, tx, s.Names, projection)
 }
 
 // Prepare implements rebuild.Store.

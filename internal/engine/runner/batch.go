@@ -151,10 +151,6 @@ func (b *Batch) correctTime(e *event.Recorded, rec *kgo.Record) {
 // batch, and an error only with verdictHalt.
 func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (verdict, error) {
 	stream := recorded.Key()
-	if _, isDead := w.deadLetters.find(stream, recorded.Offset); isDead { // It is read again after a seek.
-		return verdictDeadLetter, nil
-	}
-
 	if firstOffset, blocked := w.newlyBlocked[stream]; blocked {
 		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
 		return verdictDeadLetter, nil
@@ -171,7 +167,7 @@ func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (ver
 			err, recorded.ID(), recorded.Aggregate, recorded.Offset)
 	}
 
-	if err != nil {
+	if err != nil && !w.runner.cfg.Once {
 		w.newlyBlocked[stream] = recorded.Offset
 		batch.addDeadLetter(rejectedLetter(stream, recorded.Offset, err, firstAttempt))
 		w.log.Error("event cannot be decoded; its stream is dead-lettered",

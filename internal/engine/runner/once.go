@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -19,14 +20,13 @@ import (
 // neither skip nor repeat events unnoticed. The stored checkpoint is therefore compared with the state that was
 // committed to the consumer group (topology.SubscriberState). See docs/adr/0059.
 
-// OnceSession is the Session of a sink with Config.Once. It may store events in Apply, and handle them later. These are
-// its waiting events.
+// OnceSession is the Session of a sink with Config.Once. It stores all events as jobs in Apply, also those that cannot
+// be decoded, and handles them later. So it rejects no event, and DeadLetters only updates the Backlog.
 type OnceSession interface {
 	Session
 	// Start is called once the checkpoint has been verified, and before DeadLetters.
 	Start(ctx context.Context) error
-	// Backlog describes the waiting events at the last call of Apply or DeadLetters. It does no I/O. While there
-	// are any, the session may add dead letters by itself.
+	// Backlog describes the jobs at the last call of Apply, DeadLetters or Close. It does no I/O.
 	Backlog() Backlog
 	// Unhandled returns the events that have been read, but not handled.
 	Unhandled(ctx context.Context) (Unhandled, error)
@@ -34,32 +34,23 @@ type OnceSession interface {
 
 // Unhandled contains the sorted offsets of the events of a partition that have been read, but not handled.
 type Unhandled struct {
-	// Waiting are the events that will be handled without an operator, including dead letters whose retry is due.
+	// Waiting are the events that will be handled without an operator. DeadLetters includes the blocked ones.
 	Waiting     []int64
 	DeadLetters []int64
 	Dropped     []int64
 }
 
-// Backlog describes the waiting events of a partition.
+// Backlog describes the unfinished jobs of a partition.
 type Backlog struct {
-	Events int
+	jobs.Counts
 	// First is their lowest offset, if there are any.
 	First int64
-	// Problem is the reason why no waiting event can be handled, or "".
+	// Problem is the reason why jobs do not advance, or "".
 	Problem string
 	// FailingKeys contains the keys that have been failing for the longest time. It must not be modified.
-	FailingKeys []FailingKey
-}
-
-// FailingKey is a key of a subscriber whose events in one partition get only probes.
-type FailingKey struct {
-	Key string
-	// Aggregate, Stream and Reason describe a call that has failed.
-	Aggregate string
-	Stream    event.StreamKey
-	Reason    string
-	Since     time.Time
-	Probes    int
+	FailingKeys []jobs.FailingKey
+	// MayChange is true if the backlog must be updated from time to time.
+	MayChange bool
 }
 
 // maxRepeatAge is the age up to which events are handled again without an operator, after a failover of PostgreSQL. A
@@ -275,7 +266,7 @@ func moveCheckpoint(ctx context.Context, session Session, p Partition, to resume
 	return batch.To, nil
 }
 
-// backlog returns the waiting events of the worker's session.
+// backlog returns the jobs of the worker's session.
 func (w *worker) backlog() Backlog {
 	if session, ok := w.session.(OnceSession); ok {
 		return session.Backlog()
@@ -290,16 +281,10 @@ func (w *worker) markProgress(next int64) {
 		backlog := w.backlog()
 		state := topology.SubscriberState{
 			Checkpoint:      w.checkpoint.Next,
-			DeadLetters:     backlog.Events,
+			DeadLetters:     backlog.Total(),
 			FirstDeadLetter: backlog.First,
 			Seek:            w.checkpoint.Seek,
 		}
-		for _, stream := range w.deadLetters.byStream {
-			for _, letter := range stream.letters {
-				state.AddDeadLetter(letter.Offset)
-			}
-		}
-
 		w.runner.commits.setMetadata(w.partition, state.Metadata())
 		w.mu.Lock()
 		w.mu.status.Backlog = backlog
@@ -307,4 +292,14 @@ func (w *worker) markProgress(next int64) {
 	}
 
 	w.runner.commits.mark(w.partition, next)
+}
+
+// markLastBacklog closes a OnceSession that is given up, which finishes its calls. The consumer group then counts only
+// the remaining jobs, so that a later loss of PostgreSQL causes no needless doubt.
+func (w *worker) markLastBacklog() {
+	isGraceful := w.serving.Err() != nil && w.ctx.Err() == nil
+	if w.runner.cfg.Once && isGraceful && w.session.Close() == nil {
+		w.markProgress(w.position.Next)
+		w.session = nil
+	}
 }

@@ -104,7 +104,7 @@ func (w *worker) retryReadContext() (context.Context, context.CancelFunc) {
 
 // isPollDue reports whether the worker must read its dead letters from the store again.
 func (w *worker) isPollDue() bool {
-	mayChange := w.deadLetters.blockedStreams > 0 || w.backlog().Events > 0
+	mayChange := w.deadLetters.blockedStreams > 0 || w.backlog().MayChange
 	return mayChange && time.Since(w.deadLettersRead) >= w.runner.cfg.DeadLetterPollInterval
 }
 
@@ -114,9 +114,6 @@ func (w *worker) requestPoll() { w.deadLettersRead = time.Time{} }
 // readDueRetries fills w.retries. After an error, w.retries remains empty.
 func (w *worker) readDueRetries(ctx context.Context) {
 	due := w.deadLetters.due(w.partition.Source, maxRetriesPerBatch)
-
-	// After a seek, a dead letter waits until the events before it have been read again.
-	due = slices.DeleteFunc(due, func(letter DeadLetter) bool { return letter.Offset >= w.checkpoint.Next })
 	if len(due) == 0 {
 		return
 	}
@@ -318,10 +315,6 @@ func (w *worker) retryEvent(batch *Batch, due retry) {
 	batch.Events = extend(batch.Events)
 	recorded := &batch.Events[len(batch.Events)-1]
 	verdict, err := w.reader.parseEnvelope(due.rec, &recorded.Envelope)
-	if verdict == verdictSkip && w.runner.cfg.Once { // unlike a read model, a subscriber cannot be rebuilt later
-		verdict, err = verdictDeadLetter, ErrNoHandler
-	}
-
 	if verdict == verdictSkip || verdict == verdictForeign { // the current code does not want the event
 		batch.Events = batch.Events[:len(batch.Events)-1]
 		w.removeDeadLetter(due.DeadLetter)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -105,12 +106,10 @@ type Batch struct {
 	// Gaps are streams from which an operator dropped events, so that their versions may jump in this batch. In any
 	// other stream, a jump is event.ErrCorrupt.
 	Gaps map[event.StreamKey]bool
-	// Dropped are events to record as dropped. Only a restore sets the field.
-	Dropped []DeadLetter
-	// Waiting are the waiting events to add (see OnceSession).
-	Waiting []WaitingEvent
-	// FirstValid is set if the batch moves the checkpoint without reading events. The dead letters and the waiting
-	// events before that offset are then removed, and so are those from To.Next on.
+	// Jobs are the jobs to add (see OnceSession).
+	Jobs []jobs.Row
+	// FirstValid is set if the batch moves the checkpoint without reading events. The jobs before that offset are then
+	// removed, and so are those from To.Next on.
 	FirstValid *int64
 
 	// records contains the records of Events, and possibly others, in offset order.
@@ -122,20 +121,6 @@ type Batch struct {
 // RecordAt returns the record of one of the batch's events. The record must not be modified.
 func (b *Batch) RecordAt(offset int64) *kgo.Record {
 	return b.records[sort.Search(len(b.records), func(i int) bool { return b.records[i].Offset >= offset })]
-}
-
-// WaitingEvent is an event that a subscriber has read, but not handled yet.
-type WaitingEvent struct {
-	Offset int64
-	Stream event.StreamKey
-	// Key is the same for the events whose calls depend on the same system.
-	Key string
-	// Record is an encoded copy of the event's record.
-	Record []byte
-	// Since is when the event was read, or its stream has last continued. Attempts counts the failed calls since
-	// then, except for probes.
-	Since    time.Time
-	Attempts int
 }
 
 // contains reports whether the batch contains the rejected event or outcome.

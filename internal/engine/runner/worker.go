@@ -157,6 +157,7 @@ func (w *worker) runSession() error {
 		return err
 	}
 
+	defer w.markLastBacklog()
 	w.becomeLive()
 	w.subscribe(offset)
 	defer w.unsubscribe()

@@ -6,19 +6,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -62,7 +60,7 @@ func TestAMistakenContinueIsADeadLetter(t *testing.T) {
 			f := newFixture(t)
 			f.ship("a")
 			f.run(&recorder{retryFor: tc.retryFor, fails: func(string) error { return tc.result }}, consumers.Start)
-			assert.Contains(t, f.awaitDeadLetter().Reason, "only in a subscriber with RetryFor")
+			assert.Contains(t, f.awaitDeadLetter().Error, "only in a subscriber with RetryFor")
 		})
 	}
 }
@@ -89,7 +87,7 @@ func TestACommandCanEndAHandlerThatContinues(t *testing.T) {
 			w.retryFor = time.Second
 			f.ship("a")
 			f.run(w, consumers.Start)
-			assert.Contains(t, f.awaitDeadLetter().Reason, tc.reason)
+			assert.Contains(t, f.awaitDeadLetter().Error, tc.reason)
 		})
 	}
 }
@@ -105,14 +103,12 @@ func TestAnOperatorSeesAndDropsAnEventThatNeverEnds(t *testing.T) {
 		return nil
 	}}
 	f.ship("a", "a")
-	f.run(w, consumers.Start)
-	poll.Until(t, "the stream is listed", func() bool {
-		streams, _ := f.store.WaitingStreams(t.Context(), pgstore.Selection{}, 1) // an error leaves the list empty
-		return len(streams) == 1 && strings.Contains(streams[0].Reason, "has more work")
-	})
+	stop := f.run(w, consumers.Start)
+	endless := f.awaitError("has more work")
+	stop()
 
-	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
-	require.NoError(t, err)
+	f.queue.Apply(jobs.Drop, endless)
+	f.run(w, consumers.Start)
 	poll.Until(t, "the next event is handled", w.handledInOrder("a/2"))
 }
 
@@ -125,7 +121,7 @@ func TestContinueDoesNotRepeatAnEarlierHandler(t *testing.T) {
 	w.earlier = []subscriber.Handler{subscriber.On(mails.handle)}
 	f.ship("a")
 	f.run(w, consumers.Start)
-	assert.Contains(t, f.awaitDeadLetter().Reason, "first handler")
+	assert.Contains(t, f.awaitDeadLetter().Error, "first handler")
 	assert.True(t, mails.handledExactly("a/1")())
 }
 

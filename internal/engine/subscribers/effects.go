@@ -12,8 +12,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -48,8 +50,7 @@ func (e Effects) Describe() contract.Description {
 	return description
 }
 
-// Pending implements contract.Effects. It reads the checkpoints before the dead letters and the waiting events, because
-// events move in that direction.
+// Pending implements contract.Effects. It reads the checkpoints before the jobs, because events move in that direction.
 func (e Effects) Pending(ctx context.Context, system contract.System) (pending contract.Pending, err error) {
 	err = withStore(ctx, system, func(store *pgstore.Store) error {
 		checkpoints, err := e.readCheckpoints(ctx, system, store)
@@ -62,10 +63,26 @@ func (e Effects) Pending(ctx context.Context, system contract.System) (pending c
 			pending.Offsets = append(pending.Offsets, next)
 		}
 
-		pending.Events, err = store.Unfinished(ctx, e.Name)
-		return err
+		return e.addJobs(ctx, store, &pending)
 	})
 	return pending, err
+}
+
+// addJobs adds the subscriber's jobs to pending.
+func (e Effects) addJobs(ctx context.Context, store *pgstore.Store, pending *contract.Pending) error {
+	return jobqueue.EachInput(ctx, store.Pool(), e.Name, func(job jobs.Row) {
+		if job.State == jobs.Dropped {
+			pending.DroppedInputs = append(pending.DroppedInputs, job.Input)
+			return
+		}
+
+		pending.Events = append(pending.Events, contract.PendingEvent{
+			Event:     event.Position{Aggregate: job.Log, Partition: job.Partition, Offset: job.Offset},
+			IsDue:     job.State == jobs.Waiting,
+			IsBlocked: job.State == jobs.Blocked,
+			IsReplay:  job.ReadAgain,
+		})
+	})
 }
 
 // storedCheckpoints contains a subscriber's checkpoints by partition.
@@ -151,7 +168,7 @@ func (e Effects) PendingAt(ctx context.Context, system contract.System, cut cont
 	return pending, nil
 }
 
-// readStore returns the checkpoints, and adds the dead letters and the waiting and dropped events to pending.
+// readStore returns the checkpoints, and adds the jobs to pending.
 func (e Effects) readStore(
 	ctx context.Context, system contract.System, store *pgstore.Store, pending *contract.Pending,
 ) (storedCheckpoints, error) {
@@ -160,7 +177,7 @@ func (e Effects) readStore(
 		return nil, err
 	}
 
-	if pending.Events, err = store.Unfinished(ctx, e.Name); err != nil {
+	if err := e.addJobs(ctx, store, pending); err != nil {
 		return nil, err
 	}
 
@@ -177,11 +194,7 @@ func (e Effects) readStore(
 		}
 	}
 
-	if len(checkpoints) > 0 { // After a loss, other events can have the offsets of the dropped ones.
-		pending.Dropped, err = store.Dropped(ctx, e.Name)
-	}
-
-	return checkpoints, err
+	return checkpoints, nil
 }
 
 // resumeOffset returns the offset at which the subscriber continues in a partition. If PostgreSQL has lost progress, it

@@ -17,8 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -114,8 +113,10 @@ func (p *provider) takeCalls() []string {
 	return calls
 }
 
-func (p *provider) failingKeys() []runner.FailingKey {
-	keys, err := p.store.FailingKeys(p.t.Context(), "mails", 10)
+func (p *provider) waiting() []jobs.Job { return p.queue.List("mails", jobs.Waiting) }
+
+func (p *provider) failingKeys() []jobs.FailingKey {
+	keys, err := p.queue.FailingKeys(p.t.Context(), "mails", 10)
 	require.NoError(p.t, err)
 	return keys
 }
@@ -166,21 +167,22 @@ func TestAProviderThatIsDownGetsOnlyProbes(t *testing.T) {
 	require.Empty(t, p.takeCalls(), "before the first pause has ended")
 
 	p.advance(time.Second)
-	require.Equal(t, []string{"e"}, p.takeCalls())
+	calls := p.takeCalls()
+	require.Subset(t, calls, []string{"d", "e"}, "the first attempts")
+	require.Len(t, calls, 3, "the first attempts and one retry")
 
 	stop()
 	p.run(p.recorder, consumers.Start)
 	p.advance(time.Second)
 	require.Empty(t, p.takeCalls(), "the pause has doubled, and survives a restart")
 
-	for _, want := range []string{"d", "c", "b", "a", "e"} {
+	var probed []string
+	for range 5 {
 		p.advance(time.Minute)
-		require.Equal(t, []string{want}, p.takeCalls(), "untried streams come first, and then all take turns")
+		probed = append(probed, p.takeCalls()...)
 	}
 
-	probed, err := p.store.WaitingStreams(t.Context(), pgstore.Selection{Stream: "e"}, 1)
-	require.NoError(t, err)
-	assert.Zero(t, probed[0].Attempts, "a probe is no attempt")
+	assert.ElementsMatch(t, []string{"a", "b", "c", "d", "e"}, probed, "all take turns")
 	key := p.failingKeys()[0]
 	assert.Equal(t, event.StreamKey("a"), key.Stream)
 	assert.Equal(t, errPartner.Error(), key.Reason)
@@ -202,21 +204,37 @@ func TestANewStreamDoesNotWaitForTheProbesOfRefusedEvents(t *testing.T) {
 			require.Len(t, p.takeCalls(), 1)
 
 			p.ship("a", "b")
+			p.takeCalls()
+			p.advance(time.Second)
 			p.awaitHandled("a/1")
 			p.awaitHandled("b/1")
 		})
 	}
 }
 
-func TestAKeyHasOneUntriedProbeAtATime(t *testing.T) {
+func TestAFailingKeyGetsALimitedNumberOfFirstAttempts(t *testing.T) {
 	p := newProvider(t)
-	p.failKey("bad1", "bad2", "bad3")
-	p.ship("bad4", "bad5")
+	p.outage = consumers.RetryAfter(time.Minute, errPartner)
+	p.failKey("a", "b", "c")
+	p.ship("d", "e", "f", "g", "h")
 	require.Empty(t, p.takeCalls())
 
-	p.change(func() { p.isHanging = true })
-	p.advance(time.Minute)
-	assert.Equal(t, []string{"bad5"}, p.takeCalls())
+	for _, want := range [][]string{{"d", "e", "f", "g"}, {"h"}, nil} {
+		p.advance(time.Second)
+		require.ElementsMatch(t, want, p.takeCalls(), "the oldest come first, and no retry comes before its delay")
+	}
+}
+
+func TestEventsThatKeepFailingDoNotStarveAHealthyOne(t *testing.T) {
+	p := newProvider(t)
+	p.failKey("bad1", "bad2", "bad3")
+	for second := range 5 {
+		healthy := fmt.Sprint("healthy", second)
+		p.ship(fmt.Sprint("bad-before", second), healthy, fmt.Sprint("bad-after", second))
+		p.takeCalls()
+		p.advance(time.Second)
+		p.awaitHandled(healthy + "/1")
+	}
 }
 
 func TestRetriesThatHangLeaveRoomInTheirKey(t *testing.T) {
@@ -250,18 +268,17 @@ func TestRetryForEndsWhileAKeyIsFailing(t *testing.T) {
 		assert.ElementsMatch(t, []string{"a", "b", "c", "d", "e"}, p.takeCalls())
 		assert.Empty(t, p.failingKeys())
 
-		letters, err := p.store.DeadLetters(t.Context(), pgstore.Selection{})
-		require.NoError(t, err)
+		letters := p.queue.List("mails", jobs.Dead)
 		require.Len(t, letters, 5)
 		for _, letter := range letters {
-			assert.Contains(t, letter.Reason, "gave up after")
-			assert.Positive(t, letter.Attempts, "a dead letter without attempts would be retried at once")
+			assert.Contains(t, letter.Error, "gave up after")
+			assert.Positive(t, letter.Attempts)
 		}
 	})
 
 	t.Run("ErrUnavailable has no limit", func(t *testing.T) {
 		p := expire(t, event.ErrUnavailable)
-		assert.Len(t, p.takeCalls(), 1)
+		assert.Len(t, p.takeCalls(), 5)
 		p.awaitWaiting(5)
 	})
 }
@@ -273,8 +290,7 @@ func TestAnOperatorNeedNotWaitForAProbe(t *testing.T) {
 		p.failKey("a", "b", "c")
 		p.ship("d")
 		p.change(func() { p.outage = nil })
-		_, err := p.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"})
-		require.NoError(t, err)
+		p.queue.Apply(jobs.Retry, p.waiting()[0])
 		p.awaitHandled("d/1")
 	})
 
@@ -283,8 +299,7 @@ func TestAnOperatorNeedNotWaitForAProbe(t *testing.T) {
 		p.failKey("bad1", "bad2", "bad3")
 		p.ship("a")
 		require.Empty(t, p.takeCalls())
-		_, err := p.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
-		require.NoError(t, err)
+		p.queue.Apply(jobs.Retry, p.waiting()[3])
 		p.awaitHandled("a/1")
 	})
 
@@ -293,11 +308,7 @@ func TestAnOperatorNeedNotWaitForAProbe(t *testing.T) {
 		p.failKey("bad1", "bad2", "bad3")
 		p.ship("a")
 		require.Empty(t, p.takeCalls())
-		for _, stream := range []event.StreamKey{"bad1", "bad2", "bad3"} {
-			_, err := p.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: stream})
-			require.NoError(t, err)
-		}
-
+		p.queue.Apply(jobs.Drop, p.waiting()[:3]...)
 		p.awaitHandled("a/1")
 	})
 }
@@ -323,7 +334,7 @@ func TestConcurrency(t *testing.T) {
 				shipped = append(shipped, logtest.One(fmt.Sprint("s", i), &orderv1.OrderShipped{}))
 			}
 
-			f.log.Append(t, "order", shipped...) // Without RetryFor, only the events of one batch are concurrent.
+			f.log.Append(t, "order", shipped...)
 
 			begun := make(chan struct{}, events)
 			tc.recorder.hangs = func(context.Context, string) error {
@@ -356,15 +367,13 @@ func TestASkippedEventDoesNotReleaseItsKey(t *testing.T) {
 func TestAKeyFailsAgainIfOnlyOneProbeSucceeds(t *testing.T) {
 	p := newProvider(t)
 	p.failKey("bad1", "bad2", "bad3")
-	p.ship("a", "bad4", "bad5", "bad6")
+	p.ship("a")
 	require.Empty(t, p.takeCalls())
-	for _, probed := range []string{"bad6", "bad5", "bad4"} {
-		p.advance(time.Minute)
-		require.Equal(t, []string{probed}, p.takeCalls())
-	}
-
 	p.advance(time.Minute)
 	p.awaitHandled("a/1")
+	p.takeCalls()
+
+	p.ship("bad4", "bad5", "bad6")
 	poll.Until(t, "the key fails anew", func() bool {
 		keys := p.failingKeys()
 		return len(keys) == 1 && keys[0].Probes == 0

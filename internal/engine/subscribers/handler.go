@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
 
@@ -19,18 +20,17 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // defaultTimeout limits the handlers of an event if the subscriber sets no timeout.
 const defaultTimeout = 30 * time.Second
 
-// Subscriber is a subscriber with what it needs from its process. All fields except Cipher and CheckDatabase are
-// required.
+// Subscriber is a subscriber with what it needs from its process. All fields except Cipher, IsPaused and
+// CheckDatabase are required.
 type Subscriber struct {
 	subscriber.Spec
 	// HandlerContext derives the context for each call of a handler.
@@ -38,8 +38,11 @@ type Subscriber struct {
 	// Aggregates and Cipher decode the waiting events. They are those of runner.Config.
 	Aggregates map[string]*aggregates.Type
 	Cipher     personal.Cipher
-	// TimeAt converts a time of PostgreSQL's clock to the application's time, which tests can advance.
-	TimeAt func(time.Time) time.Time
+	// Queue has the jobs. Client reads the events of jobs that have no copy.
+	Queue  *jobqueue.Queue
+	Client *kgo.Client
+	// IsPaused reports whether an operator has paused the subscriber.
+	IsPaused func() bool
 	// CheckDatabase returns an error if a loss of PostgreSQL has paused the subscriber.
 	CheckDatabase func(context.Context) error
 	Log           *slog.Logger
@@ -52,43 +55,10 @@ var errErased = consumers.DeadLetter(personal.ErrErased)
 // event is done, but unlike a success, that does not show that its key works.
 var errSkipped = errors.New("the handlers have skipped the event")
 
-// isDone reports whether the result of a call completes its event.
-func isDone(err error) bool { return err == nil || errors.Is(err, errSkipped) }
-
-// handle calls the handlers for an event of the partition with the given queue and last seek. usercode.ResultOf gives
-// the meaning of the error, unless it is errSkipped or, with RetryFor, errContinues.
-func (s *Subscriber) handle(ctx context.Context, queue pgstore.Queue, seek topology.Seek, e *event.Recorded) error {
-	isReadAgain := seek.IsReadAgain(e.Offset)
-	if !isReadAgain {
-		return s.call(ctx, e, isReadAgain)
-	}
-
-	isDropped, err := queue.IsDropped(ctx, e.Offset)
-	if err != nil {
-		return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
-	}
-
-	// A dropped event stays dropped. An erasure is the exception, because only its handling can complete its receipt.
-	if isDropped && e.Type != personal.ForgottenType {
-		return errSkipped
-	}
-
-	callErr := s.call(ctx, e, isReadAgain)
-	if isDropped && isDone(callErr) {
-		if err := queue.RemoveDrop(ctx, e.Offset); err != nil {
-			return fmt.Errorf("%w: %w", event.ErrUnavailable, err)
-		}
-	}
-
-	return callErr
-}
-
-// call calls the handlers for the event's type.
+// call calls the handlers for a decoded event. usercode.ResultOf gives the meaning of the error, unless it is
+// errSkipped or errContinues.
 func (s *Subscriber) call(ctx context.Context, recorded *event.Recorded, isReadAgain bool) error {
-	body, ok := recorded.Body.(proto.Message)
-	if !ok { // The application no longer uses the event's type.
-		return errSkipped
-	}
+	body := recorded.Body.(proto.Message)
 	if recorded.Erased && !s.AcceptErased {
 		return errErased
 	}

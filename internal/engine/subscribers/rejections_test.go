@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -96,17 +96,14 @@ func (f *fixture) finish(w *recorder) {
 	poll.Until(f.t, "the event is handled", w.handledExactly("a/1"))
 }
 
-func (f *fixture) awaitDeadLetter() (letter pgstore.DeadLetter) {
+func (f *fixture) awaitDeadLetter() jobs.Job {
 	f.t.Helper()
+	var letters []jobs.Job
 	poll.Until(f.t, "the event is a dead letter", func() bool {
-		letters, _ := f.store.DeadLetters(f.t.Context(), pgstore.Selection{}) // an error leaves the list empty
-		if len(letters) > 0 {
-			letter = letters[0]
-		}
-
+		letters = f.queue.List("mails", jobs.Dead)
 		return len(letters) > 0
 	})
-	return letter
+	return letters[0]
 }
 
 func TestAHandlerCannotActOnARejection(t *testing.T) {
@@ -130,7 +127,7 @@ func TestAHandlerCannotActOnARejection(t *testing.T) {
 			f.ship("a")
 			f.run(w, consumers.Start)
 
-			assert.Regexp(t, "frozen.*must return this error", f.awaitDeadLetter().Reason)
+			assert.Regexp(t, "frozen.*must return this error", f.awaitDeadLetter().Error)
 			assert.Empty(t, b.paid())
 		})
 	}
@@ -153,7 +150,7 @@ func TestWithoutRetryForARejectionIsADeadLetter(t *testing.T) {
 	f.ship("a")
 	w := calling(func(ctx context.Context, _ int32) error { return consumers.Later(b.pay(ctx, "target")) })
 	f.run(w, consumers.Start)
-	assert.Contains(t, f.awaitDeadLetter().Reason, "frozen")
+	assert.Contains(t, f.awaitDeadLetter().Error, "frozen")
 	assert.Empty(t, b.paid())
 }
 

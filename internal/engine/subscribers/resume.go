@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -21,8 +23,7 @@ import (
 // different progress in each of them, so handled and unread events are now mixed.
 //
 // A checkpoint at the first unread event would repeat all handled events that follow it. The checkpoint is therefore
-// set after the last handled event, and earlier unread events become dead letters that are due for a retry
-// (docs/adr/0044).
+// set after the last handled event, and earlier unread events become waiting jobs (docs/adr/0044).
 
 // resumption implements contract.Resumption.
 type resumption struct {
@@ -46,10 +47,11 @@ type backlog struct {
 	// lastRun is the run after the last handled event, or nil.
 	unreadRuns map[eventKey]eventKey
 	lastRun    *eventRange
-	// replay spans the unfinished events of a replay, or is nil. If the partition has events of several former
+	// replay spans the unread events of a replay, or is nil. If the partition has events of several former
 	// partitions, other unread events can lie between them. They count as read again, too.
-	replay               *eventRange
-	deadLetters, dropped map[eventKey]bool
+	replay *eventRange
+	// stored contains the events that were jobs.
+	stored map[eventKey]contract.Status
 
 	// Locate fills the following fields.
 
@@ -80,36 +82,24 @@ func (r *resumption) Plan(e contract.RestoredEvent) bool {
 	partition := contract.PartitionOf(e.Restored.Position())
 	b := r.backlogs[partition]
 	if b == nil {
-		b = &backlog{
-			unreadRuns: map[eventKey]eventKey{}, deadLetters: map[eventKey]bool{}, dropped: map[eventKey]bool{},
-		}
+		b = &backlog{unreadRuns: map[eventKey]eventKey{}, stored: map[eventKey]contract.Status{}}
 		r.backlogs[partition] = b
 	}
 
 	key := eventKey{e.Restored.Key(), e.Restored.Version}
-	if status.IsReplay && (status.IsUnread || status.IsDeadLetter) {
+	if status.WasWaiting || status.IsDeadLetter || status.IsDropped {
+		b.stored[key] = status
+	} else if status.IsReplay && status.IsUnread {
 		b.replay = b.replay.extend(key)
 	}
 
-	switch {
-	case status.IsUnread:
+	if status.IsUnread && !status.WasWaiting {
 		b.lastRun = b.lastRun.extend(key)
-		if status.WasWaiting { // It becomes a dead letter that is due, which an operator can see and drop.
-			b.endRun()
-		}
-
-		return true
-	case status.IsDeadLetter:
-		b.deadLetters[key] = true
-	case status.IsDropped:
-		b.dropped[key] = true
-	}
-
-	if isWanted {
+	} else if isWanted {
 		b.endRun()
 	}
 
-	return false
+	return status.IsUnread
 }
 
 // endRun puts the checkpoint after the unread events so far.
@@ -139,21 +129,15 @@ func (r *resumption) Locate(e *event.Envelope) {
 		b.endOfRun = last
 	}
 
-	letter := runner.DeadLetter{Stream: key.stream, Offset: e.Offset, DeadLetteredAt: time.Now()}
+	status, wasJob := b.stored[key]
+	isUnread := b.endOfRun != eventKey{} && r.Wants(e.Address().Log(), e.Type)
 	switch {
 	case b.lastRun != nil && key == b.lastRun.first:
 		b.batch.To.Next = e.Offset
-	case b.deadLetters[key]:
-		letter.Reason = "it was dead-lettered at the time of the backup"
-		letter.Attempts = 1
-		b.batch.AddDeadLetters = append(b.batch.AddDeadLetters, letter)
-	case b.dropped[key]:
-		letter.Reason = "it had been dropped at the time of the backup"
-		b.batch.Dropped = append(b.batch.Dropped, letter)
-	case b.endOfRun != eventKey{} && r.Wants(e.Address().Log(), e.Type):
-		// A dead letter without attempts is retried at once, unless an earlier dead letter blocks its stream.
-		letter.Reason = "it had not been handled at the time of the backup"
-		b.batch.AddDeadLetters = append(b.batch.AddDeadLetters, letter)
+	case wasJob:
+		b.batch.Jobs = append(b.batch.Jobs, r.jobOf(e, status))
+	case isUnread:
+		b.batch.Jobs = append(b.batch.Jobs, r.jobOf(e, contract.Status{}))
 	}
 
 	if key == b.endOfRun {
@@ -161,7 +145,25 @@ func (r *resumption) Locate(e *event.Envelope) {
 	}
 }
 
-// Finish replaces the subscriber's checkpoints and dead letters. For a new subscriber, it only removes the old ones.
+// jobOf returns the job for a restored event.
+func (r *resumption) jobOf(e *event.Envelope, status contract.Status) jobs.Row {
+	subject := jobs.SubjectOf(e)
+	subject.Stream = event.StreamKey(strings.Clone(string(subject.Stream))) // It may refer to a whole fetched batch.
+	job := jobs.EventRow(r.Name, subject, time.Now())
+	job.ReadAgain = status.IsReplay
+	switch {
+	case status.IsDeadLetter && !status.WasBlocked:
+		job.State = jobs.Dead
+		job.Attempts = 1
+		job.Error = "it was dead-lettered at the time of the backup"
+	case status.IsDropped:
+		job.State = jobs.Dropped
+	}
+
+	return job
+}
+
+// Finish replaces the subscriber's checkpoints and jobs. For a new subscriber, it only removes the old ones.
 func (r *resumption) Finish(ctx context.Context, log contract.RestoredLog) ([]*kgo.Record, error) {
 	if err := pgstore.Migrate(ctx, storeConfig(log.System), r.model); err != nil {
 		return nil, err
@@ -194,7 +196,7 @@ func (r *resumption) Finish(ctx context.Context, log contract.RestoredLog) ([]*k
 	})
 }
 
-// batchOf returns the checkpoint, the dead letters and the replay of a partition. The checkpoint is at the end of the
+// batchOf returns the checkpoint, the jobs and the replay of a partition. The checkpoint is at the end of the
 // partition if no unread event follows the last handled event.
 func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32) *runner.Batch {
 	topic := log.Topics(name).Events
@@ -216,6 +218,10 @@ func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32
 		batch.To.Seek.To = batch.To.Next
 	}
 
+	for i, job := range batch.Jobs {
+		batch.Jobs[i].ReadAgain = job.ReadAgain || batch.To.Seek.IsReadAgain(job.Offset)
+	}
+
 	return &batch
 }
 
@@ -227,8 +233,10 @@ func storeBatch(ctx context.Context, sink runner.Sink, batch *runner.Batch) (kad
 	}
 
 	state := topology.SubscriberState{Checkpoint: batch.To.Next, Seek: batch.To.Seek}
-	for _, letter := range batch.AddDeadLetters {
-		state.AddDeadLetter(letter.Offset)
+	for _, job := range batch.Jobs {
+		if job.State != jobs.Dropped {
+			state.AddDeadLetter(job.Offset)
+		}
 	}
 
 	offset := kadm.Offset{

@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -88,13 +88,10 @@ func TestLostDeadLettersWaitForAnOperator(t *testing.T) {
 			}
 			f.ship("a", "a", "a")
 			stop := f.run(w, consumers.Start)
-			poll.Until(t, "two events are dead letters", func() bool {
-				streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
-				return err == nil && len(streams) == 1 && streams[0].Events == 2
-			})
+			poll.Until(t, "two events are dead letters", f.hasJobs(jobs.Counts{Dead: 1, Blocked: 1}))
 			stop()
 
-			f.exec(`DELETE FROM cqrsflow_meta.checkpoints; DELETE FROM cqrsflow_meta.dead_letters`)
+			f.exec(`DELETE FROM cqrsflow_meta.checkpoints; DELETE FROM cqrsflow_meta.job_queue`)
 			w.fails = nil
 			f.ship("a")
 			f.requireWaiting(w, "had 2 dead letters or waiting events, so it is not known which events")
@@ -117,10 +114,7 @@ func TestFailoverRecreatesRecentDeadLetters(t *testing.T) {
 
 		return nil
 	}
-	hasDeadLetters := func() bool {
-		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
-		return err == nil && len(streams) == 1 && streams[0].Events == 2
-	}
+	hasDeadLetters := f.hasJobs(jobs.Counts{Dead: 1, Blocked: 1})
 	stop := f.run(w, consumers.Start)
 	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
 	f.ship("a", "a", "a")
@@ -128,7 +122,7 @@ func TestFailoverRecreatesRecentDeadLetters(t *testing.T) {
 	stop()
 
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
-		DELETE FROM cqrsflow_meta.dead_letters`)
+		DELETE FROM cqrsflow_meta.job_queue`)
 	f.run(w, consumers.Start)
 	poll.Until(t, "the two events are dead letters again", hasDeadLetters)
 	require.True(t, w.handledExactly("a/1")(), "the event before the dead letters must not be repeated")
@@ -139,17 +133,14 @@ func TestFailoverOfARunningSubscriberKeepsItsDeadLetters(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	w := &recorder{fails: func(string) error { return consumers.DeadLetter(errors.New("no such address")) }}
-	hasDeadLetter := func() bool {
-		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
-		return err == nil && len(streams) == 1
-	}
+	hasDeadLetter := f.hasJobs(jobs.Counts{Dead: 1})
 	f.run(w, consumers.Start)
 	f.exec(`CREATE TABLE earlier AS TABLE cqrsflow_meta.checkpoints`)
 	f.ship("a")
 	poll.Until(t, "the event is a dead letter", hasDeadLetter)
 
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
-		DELETE FROM cqrsflow_meta.dead_letters`)
+		DELETE FROM cqrsflow_meta.job_queue`)
 	poll.Until(t, "the event is a dead letter again", hasDeadLetter)
 }
 
@@ -219,13 +210,10 @@ func TestOldEventsAreNotRepeatedWithoutAnOperator(t *testing.T) {
 	old := logtest.One("a", &orderv1.OrderShipped{})
 	old.Recorded = time.Now().Add(-2 * time.Hour)
 	f.log.Append(t, "order", old)
-	poll.Until(t, "the event is a dead letter", func() bool {
-		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
-		return err == nil && len(streams) == 1
-	})
+	poll.Until(t, "the event is a dead letter", f.hasJobs(jobs.Counts{Dead: 1}))
 	stop()
 
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
-		DELETE FROM cqrsflow_meta.dead_letters`)
+		DELETE FROM cqrsflow_meta.job_queue`)
 	f.requireWaiting(w, "PostgreSQL was lost or restored to an earlier time")
 }

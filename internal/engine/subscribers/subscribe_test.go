@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,6 +28,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/jobtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -101,6 +104,7 @@ type fixture struct {
 	log   *logtest.Log
 	store *pgstore.Store
 	url   string
+	queue jobtest.Queue
 	// isPersonal makes the orders count as personal data.
 	isPersonal bool
 }
@@ -125,6 +129,7 @@ func newPartitionedFixture(t *testing.T, partitions int32) *fixture {
 	}
 	t.Cleanup(store.Close)
 	f.store = store
+	f.queue = jobtest.New(t, store.Pool(), f.log.Client(), new(recorder).timeAt)
 	return f
 }
 
@@ -168,12 +173,18 @@ func (f *fixture) subscriber(w *recorder, first consumers.InitialPosition) (subs
 	orders.Personal = f.isPersonal
 	types["order"] = &orders
 
+	client, err := kgo.NewClient(f.log.Client()...)
+	require.NoError(f.t, err)
+	f.t.Cleanup(client.Close)
+	f.queue = jobtest.New(f.t, f.store.Pool(), f.log.Client(), w.timeAt)
+
 	logger := slog.New(slog.DiscardHandler)
 	versions := subscribers.NewVersions(stored, subscribers.Subscriber{
 		Spec:           spec,
 		HandlerContext: func(ctx context.Context) context.Context { return ctx },
 		Aggregates:     types,
-		TimeAt:         w.timeAt,
+		Queue:          f.queue.Queue,
+		Client:         client,
 		Log:            logger,
 	})
 	return versions, runner.Config{
@@ -305,7 +316,7 @@ func TestFailuresAreRepeated(t *testing.T) {
 	}
 }
 
-// If the handler rejects an event or panics, the event and the later events of its stream are dead-lettered in order.
+// If the handler rejects an event or panics, the event is dead, and blocks the later events of its stream.
 // Other streams continue, and an operator can retry the dead letters.
 func TestRejectedEventsAreDeadLettered(t *testing.T) {
 	t.Parallel()
@@ -328,26 +339,14 @@ func TestRejectedEventsAreDeadLettered(t *testing.T) {
 	})
 	f.run(w, consumers.Start)
 	poll.Until(t, "the other stream continues", w.handledExactly("c/1"))
-	var letters []pgstore.DeadLetter
-	poll.Until(t, "three events are dead-lettered", func() bool {
-		var err error
-		if letters, err = f.store.DeadLetters(t.Context(), pgstore.Selection{Consumer: "mails"}); err != nil {
-			t.Fatal(err)
-		}
-
-		return len(letters) == 3
-	})
-	if letters[0].Reason != "no such address" {
-		t.Errorf("got %+v, want the handler's error as the first reason", letters)
-	}
+	poll.Until(t, "two streams have failed", f.hasJobs(jobs.Counts{Dead: 2, Blocked: 1}))
+	letters := f.queue.List("mails", jobs.Dead)
+	assert.Contains(t, []string{letters[0].Error, letters[1].Error}, "no such address")
 
 	w.mu.Lock()
 	w.fails = nil
 	w.mu.Unlock()
-	if _, err := f.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"}); err != nil {
-		t.Fatal(err)
-	}
-
+	f.queue.Apply(jobs.Retry, letters...)
 	poll.Until(t, "all events are handled", w.handledExactly("a/1", "a/2", "b/1", "c/1"))
 }
 
@@ -372,21 +371,13 @@ func testDropDuringRetry(t *testing.T, retryFor time.Duration) {
 		}
 	}}
 	f.ship("a")
-	f.run(w, consumers.Start)
-	selection := pgstore.Selection{Consumer: "mails", Stream: "a"}
-	poll.Until(t, "the event is dead-lettered", func() bool {
-		letters, err := f.store.DeadLetters(t.Context(), selection)
-		return err == nil && len(letters) == 1
-	})
-	if _, err := f.store.Retry(t.Context(), selection); err != nil {
-		t.Fatal(err)
-	}
-
+	stop := f.run(w, consumers.Start)
+	f.queue.Apply(jobs.Retry, f.awaitDeadLetter())
 	poll.Until(t, "the retry is repeated", func() bool { return calls.Load() > 2 })
-	if _, err := f.store.Drop(t.Context(), selection); err != nil {
-		t.Fatal(err)
-	}
+	stop()
 
+	f.queue.Apply(jobs.Drop, f.queue.List("mails", jobs.Waiting)...)
+	f.run(w, consumers.Start)
 	f.ship("a", "b")
 	poll.Until(t, "the partition continues", w.handledExactly("a/2", "b/1"))
 }
@@ -437,6 +428,7 @@ func TestEachRejectedEventIsHandledOnce(t *testing.T) {
 
 	f.log.Append(t, "order", commands...)
 	stop := f.run(w, consumers.Start)
+	poll.Until(t, "all events are dead", f.hasJobs(jobs.Counts{Dead: len(commands)}))
 	stop()
 	if calls != len(commands) {
 		t.Errorf("got %d calls for %d events, want one for each", calls, len(commands))

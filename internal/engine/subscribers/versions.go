@@ -25,7 +25,7 @@ var migrations embed.FS
 // Model returns a read model without tables. The subscriber's progress is stored under its name.
 func Model(s subscriber.Spec) pgmodel.ReadModel { return progress{s.Name} }
 
-// progress is the read model of a subscriber. It stores no rows, so only its checkpoints and dead letters exist.
+// progress is the read model of a subscriber. It stores no rows, so only its checkpoints exist.
 type progress struct{ name string }
 
 var _ pgmodel.Durable = progress{}
@@ -87,11 +87,7 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 		return nil, err
 	}
 
-	if s.subscriber.RetryFor > 0 {
-		return &queuedSession{Session: stored, subscriber: s.subscriber, partition: p}, nil
-	}
-
-	return &directSession{Session: stored, subscriber: s.subscriber, handled: map[int64]bool{}}, nil
+	return &session{Session: stored, subscriber: s.subscriber, partition: p}, nil
 }
 
 // Begin implements rebuild.Store. It always fails, because a rebuild would call the handlers again for all past events.

@@ -12,11 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -40,12 +41,29 @@ func (w *recorder) handledInOrder(want ...string) func() bool {
 	}
 }
 
+// hasJobs returns a condition that holds when the subscriber has exactly these jobs.
+func (f *fixture) hasJobs(want jobs.Counts) func() bool {
+	return func() bool {
+		summary, err := f.queue.Summary(f.t.Context(), "mails")
+		require.NoError(f.t, err)
+		return summary.Counts == want
+	}
+}
+
 func (f *fixture) awaitWaiting(events int) {
 	f.t.Helper()
-	poll.Until(f.t, "the events wait", func() bool {
-		counts, err := f.store.CountWaiting(f.t.Context())
-		return err == nil && counts["mails"] == events
+	poll.Until(f.t, "the events wait", func() bool { return len(f.queue.List("mails", jobs.Waiting)) == events })
+}
+
+// awaitError waits until the error of the first waiting job contains a text.
+func (f *fixture) awaitError(text string) jobs.Job {
+	f.t.Helper()
+	var waiting []jobs.Job
+	poll.Until(f.t, "a job with the error "+text, func() bool {
+		waiting = f.queue.List("mails", jobs.Waiting)
+		return len(waiting) > 0 && strings.Contains(waiting[0].Error, text)
 	})
+	return waiting[0]
 }
 
 // leaveWaiting makes two events of the stream "a" wait, and stops the subscriber.
@@ -66,18 +84,15 @@ func TestAStreamIsDeadLetteredAfterRetryFor(t *testing.T) {
 	f.run(w, consumers.Start)
 
 	poll.Until(t, "the other stream is handled", w.handledExactly("b/1"))
-	poll.Until(t, "both events are dead letters", func() bool {
-		streams, err := f.store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
-		return err == nil && len(streams) == 1 && streams[0].Events == 2 &&
-			streams[0].Reason == "gave up after 1s: the endpoint is down"
-	})
+	poll.Until(t, "both events are dead letters", f.hasJobs(jobs.Counts{Dead: 1, Blocked: 1}))
 
 	w.mu.Lock()
 	w.fails = nil
 	w.mu.Unlock()
 	f.ship("a")
-	_, err := f.store.Retry(t.Context(), pgstore.Selection{Consumer: "mails"})
-	require.NoError(t, err)
+	dead := f.awaitDeadLetter()
+	assert.Equal(t, "gave up after 1s: the endpoint is down", dead.Error)
+	f.queue.Apply(jobs.Retry, dead)
 	poll.Until(t, "the stream is handled in order", w.handledInOrder("b/1", "a/1", "a/2", "a/3"))
 }
 
@@ -96,17 +111,13 @@ func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
 	}
 	f.ship("dead")
 	f.run(w, consumers.Start)
-	poll.Until(t, "the partition has a dead letter", func() bool {
-		letters, err := f.store.DeadLetters(t.Context(), pgstore.Selection{})
-		return err == nil && len(letters) == 1
-	})
+	f.awaitDeadLetter()
 	f.ship("a")
 	f.awaitWaiting(1)
 	var row string
-	const takeRow = `DELETE FROM {meta}.waiting w RETURNING to_json(w)::text`
+	const takeRow = `DELETE FROM {meta}.job_queue w WHERE state = 'waiting' RETURNING to_json(w)::text`
 	require.NoError(t, f.store.Pool().QueryRow(t.Context(), takeRow).Scan(&row))
 
-	// The dispatcher stops polling when it has removed the last waiting event.
 	f.ship("b")
 	poll.Until(t, "another event is handled", w.handledExactly("b/1"))
 	f.awaitWaiting(0)
@@ -114,51 +125,37 @@ func TestEventsThatWereStoredUnnoticedAreHandled(t *testing.T) {
 	w.fails = nil
 	w.mu.Unlock()
 
-	const putRow = `INSERT INTO {meta}.waiting SELECT * FROM json_populate_record(NULL::{meta}.waiting, $1::json)`
+	const putRow = `INSERT INTO {meta}.job_queue SELECT * FROM json_populate_record(NULL::{meta}.job_queue, $1::json)`
 	_, err := f.store.Pool().Exec(t.Context(), putRow, row)
 	require.NoError(t, err)
 
 	poll.Until(t, "the event is handled", w.handledExactly("a/1", "b/1"))
 }
 
-func TestTheLateFailureOfADroppedEventDoesNotRepeatTheNextOne(t *testing.T) {
+// A process that was frozen during a pause can end a call after the drop of its job.
+func TestTheLateFailureOfADroppedEventDoesNotAffectTheNextOne(t *testing.T) {
 	t.Parallel()
 	f := newPartitionedFixture(t, 1)
-	var callsOfFirst atomic.Int32
-	nextIsCalled, markNextCalled := context.WithCancel(t.Context())
-	nextMayReturn, releaseNext := context.WithCancel(t.Context())
-	defer releaseNext()
-	w := &recorder{retryFor: time.Hour, concurrency: 2, hangs: func(_ context.Context, id string) error {
-		switch id {
-		case "a/1":
-			if callsOfFirst.Add(1) == 1 {
-				return errors.New("the endpoint is down")
-			}
-
-			<-nextIsCalled.Done()
-			return consumers.DeadLetter(errors.New("no such address"))
-		case "a/2":
-			markNextCalled()
-			<-nextMayReturn.Done()
+	var isCalled atomic.Bool
+	dropped, markDropped := context.WithCancel(t.Context())
+	defer markDropped()
+	w := &recorder{hangs: func(context.Context, string) error {
+		if isCalled.Swap(true) {
+			return nil
 		}
 
-		return nil
+		<-dropped.Done()
+		return consumers.DeadLetter(errors.New("no such address"))
 	}}
 	f.ship("a", "a")
 	f.run(w, consumers.Start)
-	f.awaitWaiting(2)
-	poll.Until(t, "the first event is retried", func() bool { return callsOfFirst.Load() == 2 })
+	poll.Until(t, "the first event is called", isCalled.Load)
+	f.queue.Apply(jobs.Drop, f.queue.List("mails", jobs.Waiting)[0])
+	markDropped()
 
-	_, err := f.store.Drop(t.Context(), pgstore.Selection{Consumer: "mails", Stream: "a"})
-	require.NoError(t, err)
-
-	// There is room for a further call only when the failure of the dropped event has been stored.
-	poll.Until(t, "the next event is called", func() bool { return nextIsCalled.Err() != nil })
-	f.ship("b")
-	poll.Until(t, "another stream is handled", w.handledInOrder("b/1"))
-	releaseNext()
 	f.ship("a")
-	poll.Until(t, "each event is handled once", w.handledInOrder("b/1", "a/2", "a/3"))
+	poll.Until(t, "each later event is handled once", w.handledInOrder("a/2", "a/3"))
+	assert.Len(t, f.queue.List("mails", jobs.Dropped), 1)
 }
 
 func TestMaxWaitingHoldsThePartition(t *testing.T) {
@@ -195,14 +192,11 @@ func TestAWaitingEventWithAnUnknownFieldKeepsWaiting(t *testing.T) {
 	f, w := newFixture(t), &recorder{retryFor: time.Second}
 	f.leaveWaiting()
 	const field77 = "6ARa" // in Base64
-	f.exec(`UPDATE cqrsflow_meta.waiting SET record = convert_to(
+	f.exec(`UPDATE cqrsflow_meta.job_queue SET record = convert_to(
 		regexp_replace(convert_from(record, 'UTF8'), '"value":""', '"value":"` + field77 + `"', 'i'), 'UTF8')`)
 
 	f.start(w, consumers.Start)
-	poll.Until(t, "the stream waits for another release", func() bool {
-		streams, err := f.store.WaitingStreams(t.Context(), pgstore.Selection{}, 1)
-		return err == nil && len(streams) == 1 && strings.Contains(streams[0].Reason, "field 77")
-	})
+	f.awaitError("field 77")
 	require.True(t, w.handledInOrder()(), "no event is handled")
 }
 
@@ -211,10 +205,10 @@ func TestARepeatedEventIsFollowedByTheLaterOnesAgain(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.leaveWaiting()
-	f.exec(`CREATE TABLE before_crash AS TABLE cqrsflow_meta.waiting`)
+	f.exec(`CREATE TABLE before_crash AS TABLE cqrsflow_meta.job_queue`)
 
 	crash := sync.OnceFunc(func() {
-		f.exec(`DELETE FROM cqrsflow_meta.waiting; INSERT INTO cqrsflow_meta.waiting TABLE before_crash`)
+		f.exec(`DELETE FROM cqrsflow_meta.job_queue; INSERT INTO cqrsflow_meta.job_queue TABLE before_crash`)
 	})
 	w := &recorder{retryFor: time.Hour, hangs: func(_ context.Context, id string) error {
 		if id == "a/2" {
@@ -227,25 +221,14 @@ func TestARepeatedEventIsFollowedByTheLaterOnesAgain(t *testing.T) {
 	poll.Until(t, "the stream ends with its last event", w.handledInOrder("a/1", "a/2", "a/1", "a/2"))
 }
 
-// A former owner can block a key with the failure of an event that the new owner then handles.
-func TestAKeyWithoutAFailingEventDoesNotStayBlocked(t *testing.T) {
-	t.Parallel()
-	f, w := newFixture(t), &recorder{retryFor: time.Hour}
-	f.leaveWaiting()
-	f.exec(`UPDATE cqrsflow_meta.waiting SET attempts = 0, due_at = 'infinity' WHERE due_at IS NOT NULL`)
-	f.run(w, consumers.Start)
-	poll.Until(t, "both events are handled", w.handledInOrder("a/1", "a/2"))
-}
-
 func TestAFailoverAfterASeekDoesNotLoseDeadLetters(t *testing.T) {
 	t.Parallel()
 	f, w := newFixture(t), &recorder{retryFor: time.Hour}
 	f.leaveWaiting()
-	f.exec(`WITH moved AS (DELETE FROM cqrsflow_meta.waiting RETURNING *) INSERT INTO cqrsflow_meta.dead_letters
-		SELECT consumer, version, aggregate, source, partition, "offset", stream, 'failed', 1, false, now() FROM moved`)
+	f.exec(`UPDATE cqrsflow_meta.job_queue SET state = 'dead', is_next = false WHERE is_next`)
 	f.seek(seek.Target{Name: seek.End})
 	f.exec(`DELETE FROM cqrsflow_meta.checkpoints; INSERT INTO cqrsflow_meta.checkpoints TABLE earlier;
-		DELETE FROM cqrsflow_meta.dead_letters`)
+		DELETE FROM cqrsflow_meta.job_queue`)
 	f.requireWaiting(w, "PostgreSQL has lost a seek")
 
 	f.seek(seek.Target{Name: seek.Start})

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/outage"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -40,8 +41,10 @@ type result struct {
 	verdict verdict
 	// reason is nil if the record is done, or if it waits without having been attempted.
 	reason error
-	// tenant is the tenant of the record's command, if there is a command.
-	tenant string
+	// command describes the record's command, if there is one.
+	command jobs.Subject
+	// needsReview is true if an operator has dropped another record with the same command ID.
+	needsReview bool
 }
 
 const (
@@ -59,17 +62,6 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 		return result{verdict: dead, reason: err}
 	}
 
-	if record.ReadAgain {
-		isLeftOut, err := e.cfg.Store.IsDeadOrDropped(ctx, record)
-		if err != nil {
-			return result{verdict: undecided, reason: err}
-		}
-
-		if isLeftOut {
-			return result{verdict: skipped}
-		}
-	}
-
 	command, err := e.commandFor(ctx, record, slots)
 	if ctx.Err() != nil {
 		return result{verdict: undecided, reason: ctx.Err()}
@@ -80,21 +72,51 @@ func (e *Engine) attempt(ctx context.Context, record *store.Record, slots chan s
 
 	command.ID = commandID(e.cfg.Name, record, command.RecordID)
 	command.ReadAgain = record.ReadAgain
+	command.After = record.StoredAt // so that the command cannot undo an erasure since then
+	subject := command.subject()
+	ledger, err := e.cfg.Queue.Ledger(ctx)
+	if err != nil {
+		return result{verdict: undecided, reason: err, command: subject}
+	}
+
+	if drop := ledger.DropOfCommand(subject); drop != nil && !record.IsReviewed {
+		reason := fmt.Errorf("%s for %s: a record with the ID %q was dropped (%s); retry this one only if it "+
+			"must take effect after all", command.Type, command.Address(), command.RecordID, drop)
+		return result{verdict: dead, reason: reason, command: subject, needsReview: true}
+	}
+
+	decided := e.decide(ctx, command, slots, turn)
+	decided.command = subject
+	return decided
+}
+
+// subject describes the command for its job. An invalid address is left out, because it can be any part of the record.
+func (c *Command) subject() jobs.Subject {
+	address := c.Address()
+	if address.Check() != nil {
+		return jobs.Subject{Type: c.Type, CommandID: c.ID}
+	}
+
+	return jobs.Subject{Log: address.Log(), Stream: address.Key(), Type: c.Type, CommandID: c.ID}
+}
+
+// decide sends a command, and classifies its outcome.
+func (e *Engine) decide(ctx context.Context, command Command, slots chan struct{}, turn *turn) result {
 	outcome, err := e.send(ctx, command, slots, turn)
 	if errors.Is(err, event.ErrInvalid) { // for example, the command is too large
-		return result{verdict: dead, reason: err, tenant: command.Tenant}
+		return result{verdict: dead, reason: err}
 	}
 	if err != nil {
-		return result{verdict: undecided, reason: err, tenant: command.Tenant}
+		return result{verdict: undecided, reason: err}
 	}
 
 	// A record that is read again has usually been accepted itself.
-	mayDiffer := outcome.Code == wire.CodeCommandIDReused || (outcome.Uncompared && !record.ReadAgain)
+	mayDiffer := outcome.Code == wire.CodeCommandIDReused || (outcome.Uncompared && !command.ReadAgain)
 	if mayDiffer {
 		return resultOfUsedID(command, outcome.Uncompared)
 	}
 
-	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn), tenant: command.Tenant}
+	decided := result{verdict: verdictOfOutcome(&outcome, e.cfg.RetryOn)}
 	if !decided.verdict.isDone() {
 		decided.reason = fmt.Errorf("%s for %s: %s: %s",
 			command.Type, command.Address(), outcome.Code, outcome.Explanation())
@@ -135,7 +157,7 @@ func resultOfUsedID(command Command, isUncompared bool) result {
 	if command.RecordID == "" {
 		// The ID is the record's position, so this very record has been accepted before a crash. Its command can differ
 		// because the handler adds the current time or looks something up.
-		return result{verdict: duplicate, tenant: command.Tenant}
+		return result{verdict: duplicate}
 	}
 
 	// The command may be a correction of the earlier one, which must not get lost.
@@ -147,7 +169,7 @@ func resultOfUsedID(command Command, isUncompared bool) result {
 	reason := fmt.Errorf("%s for %s: %s: %s for the ID %q; check the stream with `stream show`, and drop the record: "+
 		"a correction needs a new ID",
 		command.Type, command.Address(), wire.CodeCommandIDReused, finding, command.RecordID)
-	return result{verdict: dead, reason: reason, tenant: command.Tenant}
+	return result{verdict: dead, reason: reason}
 }
 
 // resultOfError classifies the error of a handler.
@@ -249,10 +271,10 @@ func (e *Engine) send(ctx context.Context, command Command, slots chan struct{},
 
 // count reports a verdict that has been stored. It does not log the reason, which can quote the record: the log would
 // keep personal data after the record has been dropped.
-func (e *Engine) count(record *store.Record, v verdict) {
+func (e *Engine) count(partition int32, offset int64, v verdict) {
 	e.cfg.Metrics.records.WithLabelValues(e.cfg.Name, string(v)).Inc()
 	if v == dead {
-		e.cfg.Log.Warn("a record of an inbound topic is a dead letter; `dead-letters list` shows the reason",
-			"partition", record.Kafka.Partition, "offset", record.Kafka.Offset)
+		e.cfg.Log.Warn("a record of an inbound topic is a dead letter; `jobs list` shows the reason",
+			"partition", partition, "offset", offset)
 	}
 }

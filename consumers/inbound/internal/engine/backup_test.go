@@ -6,14 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
-	"maps"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 func (f *fixture) save() (lines []string) {
@@ -64,37 +64,26 @@ func TestRestoredInboundContinues(t *testing.T) {
 	}
 
 	f.reject("a1", "")
-	f.advance(maxRetryPause)
+	f.advance(jobs.MaxPause)
 	f.start()
 	f.awaitStored(0, 1)
 	f.awaitEffects("", "c1", "a1", "a2", "a3")
 }
 
-func TestRestoreKeepsNumbers(t *testing.T) {
+func TestRestoreKeepsIDsAndDrops(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
 	f.reject("a1", "forbidden")
 	f.reject("b1", "forbidden")
-	f.write("a1")
-	stop := f.start()
-	f.awaitStored(0, 1)
-	stop()
-
-	// Restore into a sequence that has not reached the numbers of the backup.
-	backup := strings.NewReplacer(`"number":1,`, `"number":41,`, `"lastNumber":1}`, `"lastNumber":50}`)
-	f.must(f.restore(strings.Split(backup.Replace(strings.Join(f.save(), "\n")), "\n")))
-	f.write("b1")
+	f.write("a1", "b1")
 	f.start()
-	f.awaitStored(0, 2)
+	before := f.awaitStored(0, 2)
+	f.queue.Apply(jobs.Drop, before[0])
 
-	got := map[string]int64{}
-	for _, record := range f.status().Inbound.Records {
-		got[record.Key] = record.ID
-	}
-
-	if want := map[string]int64{"a": 41, "b": 51}; !maps.Equal(got, want) {
-		t.Errorf("got the numbers %v, want %v", got, want)
-	}
+	restored := newFixture(t, 1)
+	f.must(restored.restore(f.save()))
+	assert.Equal(t, before[0].ID, restored.queue.List("scans", jobs.Dropped)[0].ID)
+	assert.Equal(t, before[1].ID, restored.queue.List("scans", jobs.Dead)[0].ID)
 }
 
 // These lines are a sample of the durable format.
@@ -102,20 +91,22 @@ func TestRestoreOfSample(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
 	const prefix = `{"inbound":"scans","topicId":"AAAAAAAAAAAAAAAAAAAAAQ==",`
+	const times = `"since":"2026-01-01T00:00:00Z","createdAt":"2026-01-01T00:00:00Z"}}`
 	lines := []string{
 		prefix + `"offsets":[7],"saved":"2026-01-01T00:00:00Z"}`,
-		prefix + `"record":{"topic":"theirs","partition":0,"offset":1,"timestamp":5,"key":"YQ==","value":null,` +
-			`"headers":[{"key":"aA==","value":"dg=="}],"tenant":"acme","dead":true,"reason":"bad","attempts":1,` +
-			`"since":"2026-01-01T00:00:00Z"}}`,
-		prefix + `"record":{"topic":"theirs","partition":0,"offset":2,"timestamp":5,"key":"Yg==","value":"",` +
-			`"tenant":"gone","since":"2026-01-01T00:00:00Z"}}`,
+		`{"inbound":"scans","job":{"input":"01/0/1/0/5","source":"records","log":"order","stream":"acme/o-1",` +
+			`"partition":0,"offset":1,"orderKey":"a","key":"a","record":{"topic":"theirs","key":"YQ==","value":null},` +
+			`"state":"dead","attempts":1,"error":"bad",` + times,
+		`{"inbound":"scans","job":{"input":"01/0/2/0/5","source":"records","log":"order","stream":"gone/o-1",` +
+			`"partition":0,"offset":2,"orderKey":"b","record":{"key":"Yg==","value":""},"state":"waiting",` + times,
 	}
 	f.must(f.restore(lines, "gone"))
-	records := f.status().Inbound.Records
-	if len(records) != 1 || records[0].Key != "a" || records[0].Reason != "bad" || records[0].Waiting {
+	records := f.unfinished()
+	if len(records) != 1 || records[0].Key != "a" || records[0].Error != "bad" || records[0].State != jobs.Dead {
 		t.Errorf("got %+v, want only the dead letter of the tenant acme", records)
 	}
 
+	assert.ErrorContains(t, f.restore([]string{lines[0], prefix + `"record":{}}`}), "earlier build")
 	if err := f.restore(lines[1:]); !errors.Is(err, event.ErrCorrupt) {
 		t.Errorf("got %v for records without offsets, want event.ErrCorrupt", err)
 	}

@@ -11,29 +11,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 )
 
 // If the response to a commit is lost, the intake commits the same records again, together with later ones.
-func TestARepeatedCommitDoesNotUndoADrop(t *testing.T) {
+func TestARepeatedCommitDoesNotBringBackAFinishedJob(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 1)
 	ctx := t.Context()
 	lease, err := f.cfg.Store.Acquire(ctx, "owner", time.Hour)
 	require.NoError(t, err)
-	records := []store.Record{
-		{Kafka: &kgo.Record{Offset: 0}, Dead: true},
-		{Kafka: &kgo.Record{Offset: 1}, Dead: true},
+	var rows []jobs.Row
+	for offset := range int64(2) {
+		record := store.Record{Kafka: &kgo.Record{Offset: offset}}
+		rows = append(rows, record.Job("scans", time.Now()))
 	}
-	require.NoError(t, lease.Commit(ctx, []foreigntopic.Position{{Offset: 1}}, records[:1], time.Now()))
-	dropped, err := f.operator.Drop(ctx, forRecord(store.AllDeadLetters))
-	require.NoError(t, err)
-	require.Equal(t, 1, dropped)
 
-	require.NoError(t, lease.Commit(ctx, []foreigntopic.Position{{Offset: 2}}, records, time.Now()))
+	require.NoError(t, lease.Commit(ctx, []foreigntopic.Position{{Offset: 1}}, rows[:1]))
+	f.exec(`DELETE FROM cqrsflow_meta.job_queue`)
+	require.NoError(t, lease.Commit(ctx, []foreigntopic.Position{{Offset: 2}}, rows))
 
-	letters, err := f.operator.DeadLetters(ctx)
-	require.NoError(t, err)
-	require.Len(t, letters, 1)
-	assert.EqualValues(t, 1, letters[0].Offset)
+	stored := f.unfinished()
+	require.Len(t, stored, 1)
+	assert.EqualValues(t, 1, stored[0].Offset)
 }

@@ -14,10 +14,10 @@
 //     goroutine, which waits for the previous record of its key, and then attempts the record (attempt.go): it calls
 //     the handler, sends the command and waits for the outcome. A record is not attempted if its key has waiting
 //     records, or if the previous record has failed. A record whose attempts stay undecided is postponed (outage.go).
-//  3. Commit the finished records at the front of the window: one SQL transaction stores the offsets, and a copy of
+//  3. Commit the finished records at the front of the window: one SQL transaction stores the offsets, and a job for
 //     each record that is not done.
 //
-// The retry loop (retry.go) attempts the first waiting record of each key that is due.
+// The dispatcher (jobs.go) attempts the first waiting record of each key that is due.
 //
 // # Invariants
 //
@@ -29,5 +29,5 @@
 //   - The consumer group is never newer than the store, unless PostgreSQL has lost data. Neither loop attempts a record
 //     before the session has checked that.
 //   - An unavailable server never makes a record a dead letter.
-//   - Memory is bounded by the window and by one batch of retries, however many records wait.
+//   - Memory is bounded by the window and by the attempts in progress, however many records wait.
 package engine

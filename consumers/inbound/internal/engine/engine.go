@@ -11,10 +11,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Config configures an Engine. Run requires all fields but FromEnd, RetryOn, MaxRepeatAge, CheckPause and
+// Config configures an Engine. Run requires all fields but FromEnd, RetryOn, MaxRepeatAge, CheckPause, IsPaused and
 // MarkerTopic.
 type Config struct {
 	// Name identifies the inbound, and Topic is the topic that it reads.
@@ -36,9 +37,12 @@ type Config struct {
 	MaxRepeatAge time.Duration
 	// CheckPause returns an error unless it has just confirmed that no operator has paused the inbound.
 	CheckPause func(context.Context) error
+	// IsPaused is jobqueue.Config.IsPaused.
+	IsPaused func() bool
 
 	// Store has the inbound's state. If its tables are lost, Run waits until they have been created again.
 	Store *store.Store
+	Queue *jobqueue.Queue
 	// Client is for administrative requests. Kafka contains the options for the client that fetches.
 	Client *kgo.Client
 	Kafka  []kgo.Opt
@@ -49,7 +53,7 @@ type Config struct {
 	// Owner names this process. LeaseDuration is how long the others wait if it dies.
 	Owner         string
 	LeaseDuration time.Duration
-	// Now is the application's clock, which determines when retries are due.
+	// Now is the application's clock.
 	Now     func() time.Time
 	Metrics *Metrics
 	Log     *slog.Logger

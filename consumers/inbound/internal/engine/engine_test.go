@@ -14,7 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -69,10 +71,10 @@ func TestWaitingRecordHoldsBackOnlyItsKey(t *testing.T) {
 	f.awaitStored(2, 0)
 	stop()
 
-	follower := forRecord(f.status().Inbound.Records[1].ID)
-	if _, err := f.operator.Retry(t.Context(), follower); !errors.Is(err, event.ErrInvalid) {
-		t.Errorf("got %v for the retry of a record that follows another, want event.ErrInvalid", err)
-	}
+	follower := f.unfinished()[1]
+	refusals, err := f.queue.Of("scans").CheckJobs(t.Context(), jobs.Retry, []jobs.Job{follower})
+	f.must(err)
+	assert.Contains(t, refusals[follower.ID], "earlier job")
 
 	// The key moves to another partition, and the topic forgets the records that wait.
 	f.Grow(2)
@@ -85,7 +87,7 @@ func TestWaitingRecordHoldsBackOnlyItsKey(t *testing.T) {
 	f.awaitEffects("a", "a1")
 
 	f.reject("a2", "")
-	f.advance(maxRetryPause)
+	f.advance(jobs.MaxPause)
 	f.awaitStored(0, 0)
 	f.write("a5")
 	f.awaitEffects("a", "a1", "a2", "a3", "a4", "a5")
@@ -93,14 +95,11 @@ func TestWaitingRecordHoldsBackOnlyItsKey(t *testing.T) {
 
 func TestWaitingEnds(t *testing.T) {
 	for name, c := range map[string]struct {
-		end  func(f *fixture, id int64)
+		end  func(f *fixture, job jobs.Job)
 		dead int
 	}{
-		"after RetryFor": {func(f *fixture, _ int64) { f.advance(time.Hour) }, 1},
-		"by a drop": {func(f *fixture, id int64) {
-			_, err := f.operator.Drop(f.t.Context(), forRecord(id))
-			f.must(err)
-		}, 0},
+		"after RetryFor": {func(f *fixture, _ jobs.Job) { f.advance(time.Hour) }, 1},
+		"by a drop":      {func(f *fixture, job jobs.Job) { f.queue.Apply(jobs.Drop, job) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -108,7 +107,7 @@ func TestWaitingEnds(t *testing.T) {
 			f.reject("a1", "too_early")
 			f.write("a1", "a2")
 			f.start()
-			c.end(f, f.awaitStored(2, 0)[0].ID)
+			c.end(f, f.awaitStored(2, 0)[0])
 			f.awaitStored(0, c.dead)
 			f.awaitEffects("a", "a2")
 		})
@@ -139,31 +138,47 @@ func TestDeadLetters(t *testing.T) {
 	letters := f.awaitStored(0, 2)
 	f.awaitEffects("a", "a2")
 
-	got, err := f.operator.Record(t.Context(), letters[0].ID)
+	got, err := f.queue.Record(t.Context(), letters[0].ID)
 	f.must(err)
-	want := consumeradmin.RecordCopy{
-		InboundRecord: letters[0],
-		Topic:         topictest.Name,
-		Timestamp:     1234,
-		KeyBytes:      []byte("a"),
-		Value:         []byte("a1\x00\xff"),
-		Headers:       []consumeradmin.RecordHeader{{Key: "null"}, {Key: "empty\x00", Value: []byte{}}},
+	want := &jobs.Record{
+		Topic:     topictest.Name,
+		TopicID:   got.TopicID,
+		Timestamp: 1234,
+		Key:       []byte("a"),
+		Value:     []byte("a1\x00\xff"),
+		Headers:   []jobs.Header{{Key: []byte("null")}, {Key: []byte("empty\x00"), Value: []byte{}}},
 	}
-	want.Reason = "bad  \uFFFD [2J"
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the copy differs (-want +got):\n%s", diff)
-	}
+	assert.Equal(t, want, got)
+	assert.Equal(t, "bad  \uFFFD [2J", letters[0].Error)
 
 	fixed.Store(true)
-	if count, err := f.operator.Retry(t.Context(), forRecord(store.AllDeadLetters)); count != 2 || err != nil {
-		t.Fatalf("got %d, %v, want 2 retried records", count, err)
-	}
-
+	f.queue.Apply(jobs.Retry, letters...)
 	f.awaitEffects("a", "a2", "a1\x00\xff")
-	f.awaitStored(0, 1)
-	if count, err := f.operator.Drop(t.Context(), forRecord(store.AllDeadLetters)); count != 1 || err != nil {
-		t.Errorf("got %d, %v, want 1 dropped record", count, err)
-	}
+	f.queue.Apply(jobs.Drop, f.awaitStored(0, 1)...)
+	got, err = f.queue.Record(t.Context(), letters[1].ID)
+	f.must(err)
+	assert.Nil(t, got, "a dropped job keeps no record")
+}
+
+func TestARecordWithADroppedIDNeedsAReview(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.reject("a1", "forbidden")
+	f.write("a1", "a1")
+	f.start()
+	twins := f.awaitStored(0, 2)
+	f.queue.Apply(jobs.Drop, twins[0])
+
+	f.reject("a1", "")
+	f.queue.Apply(jobs.Retry, twins[1])
+	f.write("a1")
+	letters := f.awaitStored(0, 2)
+	assert.True(t, letters[0].NeedsReview, "a record from before the drop")
+	assert.True(t, letters[1].NeedsReview, "a new record")
+	assert.Empty(t, f.effectsOf(""))
+
+	f.queue.Apply(jobs.Retry, letters[1])
+	f.awaitEffects("", "a1")
 }
 
 // If a2 were sent before the failure of a1 is stored, a crash could let a1 succeed after a2.
@@ -189,7 +204,7 @@ func TestDeadLetterOfRejectionMentionsRetryOn(t *testing.T) {
 	f.start()
 
 	const want = `add "forbidden" to RetryOn`
-	if got := f.awaitStored(0, 1)[0].Reason; !strings.Contains(got, want) {
+	if got := f.awaitStored(0, 1)[0].Error; !strings.Contains(got, want) {
 		t.Errorf("got the reason %q, want %q", got, want)
 	}
 }
@@ -202,7 +217,7 @@ func TestDeadLetterOfDeletedStreamDoesNotMentionRetryOn(t *testing.T) {
 	f.write("a1")
 	f.start()
 
-	got := f.awaitStored(0, 1)[0].Reason
+	got := f.awaitStored(0, 1)[0].Error
 	if !strings.Contains(got, wire.CodeStreamDeleted) || strings.Contains(got, "RetryOn") {
 		t.Errorf("got the reason %q, want the code without advice about RetryOn", got)
 	}
@@ -216,7 +231,7 @@ func TestDifferentRecordWithAcceptedIDIsKept(t *testing.T) {
 	f.start()
 
 	const want = `a different command was accepted for the ID "a1"`
-	if got := f.awaitStored(0, 1)[0].Reason; !strings.Contains(got, want) {
+	if got := f.awaitStored(0, 1)[0].Error; !strings.Contains(got, want) {
 		t.Errorf("got the reason %q, want %q", got, want)
 	}
 }
@@ -237,12 +252,12 @@ func TestUnavailableRecordHoldsBackOnlyItsKey(t *testing.T) {
 	f.start()
 	f.awaitEffects("", "c2")
 	records := f.awaitStored(3, 1)
-	if id := commandID("scans", nil, "c1"); !strings.Contains(records[0].Reason, id) {
-		t.Errorf("got the reason %q, want the command ID %s", records[0].Reason, id)
+	if id := commandID("scans", nil, "c1"); !strings.Contains(records[0].Error, id) {
+		t.Errorf("got the reason %q, want the command ID %s", records[0].Error, id)
 	}
 
 	f.advance(2 * f.cfg.RetryFor) // Only b1 expires.
-	f.awaitProblem(fmt.Sprintf("the key of record %d waits", records[1].ID))
+	f.awaitProblem(fmt.Sprintf("the job %s waits", records[1].ID))
 	f.awaitStored(2, 2)
 
 	f.reject("a1", "")
@@ -316,9 +331,7 @@ func TestRenamedInboundWaitsForTheOperator(t *testing.T) {
 	}
 
 	f.must(removed[0].Forget(ctx))
-	if letters, err := removed[0].DeadLetters(ctx); len(letters) != 0 || err != nil {
-		t.Errorf("got %v and %v after Forget, want no dead letters", letters, err)
-	}
+	assert.Empty(t, f.queue.List("scans", jobs.Dead))
 }
 
 func TestFaultyHandlers(t *testing.T) {
@@ -347,8 +360,8 @@ func TestFaultyHandlers(t *testing.T) {
 	letters := f.awaitStored(1, 3) // a handler that returns the error of its context is called again
 	f.awaitEffects("", "a1")
 	for i, want := range []string{"panicked: boom", "Goexit was called", "not returned", "timeout of 2s"} {
-		if !strings.Contains(letters[i].Reason, want) {
-			t.Errorf("got the reason %q, want %q", letters[i].Reason, want)
+		if !strings.Contains(letters[i].Error, want) {
+			t.Errorf("got the reason %q, want %q", letters[i].Error, want)
 		}
 	}
 }
@@ -366,10 +379,10 @@ func TestFormerOwnerIsFenced(t *testing.T) {
 	}
 
 	for name, err := range map[string]error{
-		"Commit":  former.Commit(ctx, nil, nil, time.Now()),
-		"Settle":  former.Settle(ctx, nil),
-		"Renew":   former.Renew(ctx, ""),
-		"Release": former.Release(ctx),
+		"Commit":   former.Commit(ctx, nil, nil),
+		"Transact": former.Transact(ctx, &pgx.Batch{}, false),
+		"Renew":    former.Renew(ctx, ""),
+		"Release":  former.Release(ctx),
 	} {
 		if !errors.Is(err, wire.ErrFenced) {
 			t.Errorf("%s: got %v, want ErrFenced", name, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -31,10 +32,9 @@ func TestOversizedBatchBecomesADeadLetter(t *testing.T) {
 
 	f.awaitEffects("", "a1", "a2")
 	letter := f.awaitStored(0, 1)[0]
-	require.Contains(t, letter.Reason, "the offsets 1 to 1 cannot be read: it has more than 8192 bytes")
+	require.Contains(t, letter.Error, "the offsets 1 to 1 cannot be read: it has more than 8192 bytes")
 
-	_, err := f.operator.Retry(t.Context(), forRecord(letter.ID))
-	f.must(err)
+	f.queue.Apply(jobs.Retry, letter)
 	f.awaitStored(0, 1)
 	require.Equal(t, []string{"a1", "a2"}, f.effectsOf(""), "a retry must not pass the batch to the handler")
 }
@@ -106,5 +106,5 @@ func TestLogContainsNothingFromRecords(t *testing.T) {
 	logged, err := os.ReadFile(logFile.Name())
 	f.must(err)
 	require.NotContains(t, string(logged), "Lovelace")
-	require.Contains(t, records[1].Reason, "unknown name Lovelace", "the dead letter must keep the whole reason")
+	require.Contains(t, records[1].Error, "unknown name Lovelace", "the dead letter must keep the whole reason")
 }

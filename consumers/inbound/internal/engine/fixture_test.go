@@ -19,9 +19,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/topictest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/jobtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -83,10 +84,11 @@ func (p *processor) effectsOf(prefix string) []string {
 type fixture struct {
 	*topictest.Topic
 	*processor
-	t   *testing.T
-	url string
-	db  pgschema.DB
-	cfg Config
+	t     *testing.T
+	url   string
+	db    pgschema.DB
+	cfg   Config
+	queue jobtest.Queue
 	// advanced is how far the application's clock is ahead.
 	advanced atomic.Int64
 	// operator is an Engine that does not run.
@@ -124,6 +126,8 @@ func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 	t.Cleanup(pool.Close)
 
 	f.db = pgschema.DB{Pool: pool}
+	timeAt := func(at time.Time) time.Time { return at.Add(time.Duration(f.advanced.Load())) }
+	f.queue = jobtest.New(t, f.db, f.Options, timeAt)
 	f.cfg = Config{
 		Name:          "scans",
 		Topic:         topictest.Name,
@@ -134,6 +138,7 @@ func newFixtureWith(t *testing.T, topic *topictest.Topic) *fixture {
 		Handle:        echo,
 		Commands:      f.processor,
 		Store:         store.New(f.db, "scans"),
+		Queue:         f.queue.Queue,
 		Client:        f.NewClient(),
 		Kafka:         f.Options,
 		Prefix:        "cqrsflow",
@@ -209,20 +214,18 @@ func (f *fixture) status() pipelineapi.Consumer {
 	return status
 }
 
-// forRecord returns the request for one stored record, or for store.AllDeadLetters.
-func forRecord(id int64) consumeradmin.DeadLetterRequest {
-	return consumeradmin.DeadLetterRequest{Record: id}
-}
+// unfinished returns the dead jobs, followed by the waiting ones.
+func (f *fixture) unfinished() []jobs.Job { return f.queue.List(f.cfg.Name, jobs.Dead, jobs.Waiting) }
 
 // awaitStored waits until the whole topic is read, and the store has the given numbers of records.
-func (f *fixture) awaitStored(waiting, dead int) []pipelineapi.InboundRecord {
+func (f *fixture) awaitStored(waiting, dead int) []jobs.Job {
 	f.t.Helper()
 	var status pipelineapi.Consumer
 	poll.Until(f.t, fmt.Sprintf("no lag, %d waiting records and %d dead letters", waiting, dead), func() bool {
 		status = f.status()
 		return status.Lag == 0 && status.Waiting == waiting && status.DeadLettered == dead
 	})
-	return status.Inbound.Records
+	return f.unfinished()
 }
 
 // awaitProblem waits until the owner has published a problem that contains the text.

@@ -115,7 +115,7 @@ func (e *Engine) inspectState(ctx context.Context) (found *inspection, err error
 }
 
 // canRepeat reports whether the inbound can continue at an outdated state, as a failover of PostgreSQL leaves it. That
-// state must be recent, and no decision of an operator may have been lost.
+// state must be recent, and no seek may have been lost.
 func (i *inspection) canRepeat(maxAge time.Duration) bool {
 	stored := i.stored
 	isSameHistory := stored.Positions != nil && bytes.Equal(i.group.TopicID, stored.TopicID[:]) &&
@@ -253,8 +253,8 @@ func describeLostProgress(stored store.Progress, newer group, topic string) stri
 	}
 
 	return fmt.Sprintf("PostgreSQL has an older state of this inbound: %s, but the stored offsets are %s; those of %s "+
-		"that are newer than this state are lost, and records that are still stored may have been processed or "+
-		"dropped since", inGroup, formatOffsets(stored), records)
+		"that are newer than this state are lost, and records that are still stored may have been processed "+
+		"since", inGroup, formatOffsets(stored), records)
 }
 
 func describeLostEvents(stored store.Progress, lastLoss int64) string {

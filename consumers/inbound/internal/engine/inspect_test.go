@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/topictest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -28,7 +29,7 @@ func (f *fixture) exec(statements string) {
 	pgtest.Exec(f.t, f.db.Pool, strings.ReplaceAll(statements, "{s}", f.db.Of("inbound")))
 }
 
-func (f *fixture) loseDatabase() { f.exec(`DROP SCHEMA {s} CASCADE`) }
+func (f *fixture) loseDatabase() { f.exec(`DROP SCHEMA {s}, cqrsflow_meta CASCADE`) }
 
 // createTables does what a process does at its start, and after the database was lost.
 func (f *fixture) createTables() {
@@ -38,12 +39,12 @@ func (f *fixture) createTables() {
 
 // dumpDatabase returns a function that brings the current state back, including the lease.
 func (f *fixture) dumpDatabase() (rollBack func()) {
-	f.exec(`CREATE TABLE old_inbounds AS TABLE {s}.inbounds; CREATE TABLE old_records AS TABLE {s}.records;
-		CREATE TABLE old_keys AS TABLE {s}.waiting_keys`)
+	f.exec(`CREATE TABLE old_inbounds AS TABLE {s}.inbounds; CREATE TABLE old_jobs AS TABLE cqrsflow_meta.job_queue;
+		CREATE TABLE old_operation AS TABLE cqrsflow_meta.applied_operation`)
 	return func() {
-		f.exec(`DELETE FROM {s}.inbounds; DELETE FROM {s}.records; DELETE FROM {s}.waiting_keys;
-			INSERT INTO {s}.inbounds TABLE old_inbounds; INSERT INTO {s}.waiting_keys TABLE old_keys;
-			INSERT INTO {s}.records OVERRIDING SYSTEM VALUE TABLE old_records`)
+		f.exec(`DELETE FROM {s}.inbounds; INSERT INTO {s}.inbounds TABLE old_inbounds;
+			UPDATE cqrsflow_meta.applied_operation SET id = (TABLE old_operation);
+			DELETE FROM cqrsflow_meta.job_queue; INSERT INTO cqrsflow_meta.job_queue TABLE old_jobs`)
 	}
 }
 
@@ -169,7 +170,7 @@ func TestOlderDatabaseRepeatsNothing(t *testing.T) {
 		}},
 		"only a waiting record was done": {func(f *fixture) []string {
 			f.reject("b1", "")
-			f.advance(maxRetryPause)
+			f.advance(jobs.MaxPause)
 			f.awaitStored(0, 0)
 			return []string{"a1", "b1"}
 		}},
@@ -190,8 +191,7 @@ func TestOlderDatabaseRepeatsNothing(t *testing.T) {
 			f.awaitEffects("", effects...)
 
 			f.passDeduplicationWindow()
-			_, err := f.operator.Drop(t.Context(), forRecord(f.status().Inbound.Records[0].ID))
-			f.must(err)
+			f.queue.Apply(jobs.Drop, f.unfinished()[0])
 			f.seek("committed")
 			f.write("a3")
 			f.awaitEffects("", append(effects, "a3")...)
@@ -210,7 +210,7 @@ func TestWaitingRecordsOfAnOlderDatabaseAreNotRetried(t *testing.T) {
 
 	rollBack := f.dumpDatabase()
 	f.reject("a1", "")
-	f.advance(maxRetryPause)
+	f.advance(jobs.MaxPause)
 	stop = f.start()
 	f.awaitStored(0, 0)
 	stop()
@@ -218,7 +218,7 @@ func TestWaitingRecordsOfAnOlderDatabaseAreNotRetried(t *testing.T) {
 	rollBack()
 	f.passDeduplicationWindow()
 	f.start()
-	f.awaitProblem("may have been processed or dropped since")
+	f.awaitProblem("may have been processed since")
 	f.awaitEffects("", "a1")
 }
 
@@ -359,12 +359,18 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 		failOver()
 		f.awaitProblem("PostgreSQL has an older state")
 	})
-	t.Run("not if the action of an operator is lost", func(t *testing.T) {
+	t.Run("drops survive", func(t *testing.T) {
 		f, failOver := start(t)
-		f.reject("b1", "")
-		_, err := f.operator.Retry(t.Context(), forRecord(0))
-		f.must(err)
-		f.awaitStored(1, 0)
+		f.queue.Apply(jobs.Drop, f.unfinished()...)
+		f.reject("c1", "")
+		failOver()
+		f.write("c2")
+		f.awaitStored(0, 0)
+		f.awaitEffects("", "a1", "a2", "c2")
+	})
+	t.Run("not if a seek is lost", func(t *testing.T) {
+		f, failOver := start(t)
+		f.seek("end")
 		f.awaitCopied()
 		failOver()
 		f.awaitProblem("PostgreSQL has an older state")

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -60,7 +62,7 @@ func (s *session) runIntake(ctx context.Context) {
 		session:      s,
 		client:       client,
 		reachedKafka: time.Now(),
-		window:       window{lastOfKey: map[store.OrderKey]*entry{}},
+		window:       window{lastOfKey: map[string]*entry{}},
 		slots:        make(chan struct{}, intakeHandlers),
 	}
 	defer in.attempts.Wait()
@@ -168,22 +170,33 @@ func (in *intake) start(ctx context.Context) error {
 		return nil
 	}
 
-	keys := make([]store.OrderKey, len(added))
+	keys := make([]string, len(added))
 	for i, e := range added {
 		keys[i] = e.key
 	}
 
 	queryCtx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	waitingKeys, err := in.cfg.Store.WaitingKeys(queryCtx, keys)
+	waitingKeys, err := in.cfg.Queue.WaitingKeys(queryCtx, keys)
+	if err != nil {
+		return err
+	}
+
+	known, err := in.withJobs(queryCtx, added)
 	if err != nil {
 		return err
 	}
 
 	for _, e := range added {
+		in.window.started++
+		if known[e] {
+			e.result = result{verdict: skipped}
+			close(e.finished)
+			continue
+		}
+
 		previous := in.window.lastOfKey[e.key]
 		in.window.lastOfKey[e.key] = e
-		in.window.started++
 		if waitingKeys[e.key] {
 			e.result = result{verdict: waiting}
 			close(e.finished)
@@ -204,6 +217,38 @@ func (in *intake) start(ctx context.Context) error {
 	}
 
 	return nil
+}
+
+// withJobs returns the entries whose records are dropped, or are read again and still have their jobs. After a failover
+// of PostgreSQL, a dropped record can be read again without having ReadAgain.
+func (in *intake) withJobs(ctx context.Context, entries []*entry) (map[*entry]bool, error) {
+	ledger, err := in.cfg.Queue.Ledger(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	hasDrops := ledger.HasDrops()
+	known := map[*entry]bool{}
+	readAgain := map[string]*entry{}
+	for _, e := range entries {
+		if !hasDrops && !e.record.ReadAgain {
+			continue
+		}
+
+		id := jobs.NewID(in.cfg.Name, e.record.Identity())
+		if ledger.DropOf(id) != nil {
+			known[e] = true
+		} else if e.record.ReadAgain {
+			readAgain[string(id)] = e
+		}
+	}
+
+	existing, err := in.cfg.Queue.Existing(ctx, slices.Collect(maps.Keys(readAgain)))
+	for id := range existing {
+		known[readAgain[id]] = true
+	}
+
+	return known, err
 }
 
 // process attempts a record after the previous record of its key, which may be nil. It repeats an undecided attempt
@@ -250,32 +295,30 @@ func (in *intake) commit(ctx context.Context) error {
 		return nil
 	}
 
-	now := in.cfg.Now()
-	var unfinished []store.Record
+	now := in.cfg.Queue.Now()
+	var unfinished []jobs.Row
 	for _, e := range decided {
 		if e.result.verdict.isDone() {
 			continue
 		}
 
-		e.record.Tenant = e.result.tenant
-		e.record.Dead = e.result.verdict == dead
-		e.record.Since = now
+		job := e.record.Job(in.cfg.Name, now)
 		if e.result.reason != nil {
-			e.record.Reason = e.result.reason.Error()
-			e.record.Attempts = 1
+			attempted := e.result.applyTo(&job)
+			job = job.After(attempted, now, in.cfg.RetryFor)
 		}
 
-		unfinished = append(unfinished, e.record)
+		unfinished = append(unfinished, job)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := in.lease.Commit(ctx, positions, unfinished, now.Add(minRetryPause)); err != nil {
+	if err := in.lease.Commit(ctx, positions, unfinished); err != nil {
 		return err
 	}
 
 	for _, e := range decided {
-		in.count(&e.record, e.result.verdict)
+		in.count(e.record.Kafka.Partition, e.record.Kafka.Offset, e.result.verdict)
 		in.postponed = postponedAfter(in.postponed, e)
 	}
 

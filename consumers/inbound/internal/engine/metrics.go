@@ -62,12 +62,12 @@ func (s *session) measure(ctx context.Context) (*consumeradmin.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
-	waitingCount, deadCount, err := s.cfg.Store.Count(ctx)
+	summary, err := s.cfg.Store.Summary(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	report := &consumeradmin.Report{Waiting: waitingCount, DeadLetters: deadCount}
+	report := &consumeradmin.Report{Waiting: summary.Waiting, DeadLetters: summary.Dead}
 	state, err := s.cfg.Store.State(ctx)
 	if err != nil || state.Positions == nil {
 		return report, err

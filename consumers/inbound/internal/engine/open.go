@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/merge"
-	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 )
 
 // open creates the reader, unless the inbound must wait for an operator.
@@ -74,5 +73,5 @@ func (in *intake) keepTransientGaps(ctx context.Context, found *inspection) erro
 		return nil
 	}
 
-	return in.lease.Commit(ctx, positions, nil, store.Immediately)
+	return in.lease.Commit(ctx, positions, nil)
 }

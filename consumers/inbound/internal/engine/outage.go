@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 )
 
@@ -17,9 +16,6 @@ const (
 	postponeAfter = time.Second
 	// maxPostponed is how many records are postponed without an accepted record between them.
 	maxPostponed = 100
-	// outageMemory is how long the undecided retry of a waiting record is reported as a problem. It exceeds the time
-	// until the next retry, so that the problem lasts as long as the outage.
-	outageMemory = 2*maxErrorPause + maxRest
 )
 
 // postponedAfter returns the number of postponed records in a row after an entry, given the number before it.
@@ -63,31 +59,4 @@ func (in *intake) postponeBlocked() error {
 	record := first.record.Kafka
 	return fmt.Errorf("the record %d@%d fails like the %d waiting records before it: %w",
 		record.Partition, record.Offset, maxPostponed, redact.Error(*first.blockedBy.Load()))
-}
-
-// latestOutage remembers the latest undecided retry. Such a record never becomes a dead letter, so without a
-// problem, no alert would report it.
-type latestOutage struct {
-	err  error
-	seen time.Time
-}
-
-func (o *latestOutage) observe(record *store.Record, attempted result) {
-	if attempted.verdict != undecided {
-		return
-	}
-
-	o.seen = time.Now()
-	// Problems are logged, so they do not contain the record's key, which can be personal data.
-	o.err = fmt.Errorf("the key of record %d waits, while other keys go on: %w",
-		record.ID, redact.Error(attempted.reason))
-}
-
-// problem returns the error of a recent undecided retry, or nil.
-func (o *latestOutage) problem() error {
-	if time.Since(o.seen) > outageMemory {
-		return nil
-	}
-
-	return o.err
 }

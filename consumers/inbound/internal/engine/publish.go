@@ -8,8 +8,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
-// minPublishPause is the shortest time between two copies of the progress to the consumer group.
-const minPublishPause = 100 * time.Millisecond
+// The pause between two copies of the progress is restFactor times as long as a copy takes, within these limits.
+const (
+	restFactor      = 9
+	minPublishPause = 100 * time.Millisecond
+	maxPublishPause = 2 * time.Second
+)
 
 // isVerified reports whether the session has found no reason to doubt the stored state.
 func (s *session) isVerified() bool {
@@ -42,7 +46,7 @@ func (s *session) publishProgress(ctx context.Context) {
 
 		began := time.Now()
 		s.check(ctx, publishing, s.publish(ctx))
-		rest := min(max(minPublishPause, restFactor*time.Since(began)), maxRest) // Counting many records is slow.
+		rest := min(max(minPublishPause, restFactor*time.Since(began)), maxPublishPause) // Counting many jobs is slow.
 		if backoff.Sleep(ctx, rest) != nil {
 			return
 		}
@@ -113,12 +117,13 @@ func (e *Engine) CopyProgress(ctx context.Context) error {
 }
 
 func (e *Engine) writeGroup(ctx context.Context, progress store.Progress) error {
-	waiting, dead, err := e.cfg.Store.Count(ctx)
+	summary, err := e.cfg.Store.Summary(ctx)
 	if err != nil {
 		return err
 	}
 
-	return newGroup(groupName(e.cfg.Prefix, e.cfg.Name), e.cfg.Topic, progress, waiting, dead).write(ctx, e.cfg.Client)
+	copied := newGroup(groupName(e.cfg.Prefix, e.cfg.Name), e.cfg.Topic, progress, summary.Waiting, summary.Dead)
+	return copied.write(ctx, e.cfg.Client)
 }
 
 // watchLog aborts the session if `cqrsflow recover` has run since the session was verified. That command does not

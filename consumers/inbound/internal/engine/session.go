@@ -32,7 +32,7 @@ type session struct {
 	stopping <-chan struct{}
 	// abort cancels all work of the session.
 	abort context.CancelFunc
-	// stored signals the retry loop that the intake has stored records.
+	// stored signals the dispatcher that the intake has stored jobs.
 	stored chan struct{}
 	// changed signals publishProgress that the stored state has changed.
 	changed chan struct{}
@@ -64,7 +64,7 @@ func (e *Engine) runSession(ctx context.Context, lease *store.Lease) {
 
 	var loops, helpers sync.WaitGroup
 	loops.Go(func() { s.runIntake(work) })
-	loops.Go(func() { s.runRetries(work) })
+	loops.Go(func() { s.runJobs(work) })
 	helpers.Go(func() { s.renewLease(work) })
 	helpers.Go(func() { s.publishStatus(work) })
 	helpers.Go(func() { s.publishProgress(work) })
@@ -88,11 +88,10 @@ func (s *session) isStopping() bool {
 	}
 }
 
-// pause waits for the duration d, for a signal, or until the session stops. signal may be nil.
-func (s *session) pause(ctx context.Context, d time.Duration, signal <-chan struct{}) {
+// pause waits for the duration d, or until the session stops.
+func (s *session) pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
-	case <-signal:
 	case <-s.stopping:
 	case <-ctx.Done():
 	}

@@ -21,7 +21,7 @@ const (
 // entry is a record in the window.
 type entry struct {
 	record store.Record
-	key    store.OrderKey
+	key    string
 	// finished is closed when the record's goroutine has set result.
 	finished chan struct{}
 	result   result
@@ -53,7 +53,7 @@ type window struct {
 	// started is the number of entries that have a goroutine. They come first.
 	started int
 	// lastOfKey contains the last started entry of each key.
-	lastOfKey map[store.OrderKey]*entry
+	lastOfKey map[string]*entry
 }
 
 func (w *window) isFull() bool {

@@ -9,96 +9,25 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
-// line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Record, or Dropped, or
-// Doubt. The line with the offsets of an inbound comes before the lines with its records.
+// line is a value in a backup (docs/format/inbound.md). It has either Offsets and Saved, or Job, or Doubt.
+// The line with the offsets of an inbound comes before the lines with its records.
 type line struct {
-	Inbound    string         `json:"inbound"`
-	TopicID    []byte         `json:"topicId"`
-	Offsets    []int64        `json:"offsets,omitempty"`
-	Epochs     []int32        `json:"epochs,omitempty"`
-	ReplayEnds []int64        `json:"replayEnds,omitempty"`
-	Saved      time.Time      `json:"saved,omitzero"`
-	Record     *savedRecord   `json:"record,omitempty"`
-	Dropped    *droppedRecord `json:"dropped,omitempty"`
+	Inbound    string    `json:"inbound"`
+	TopicID    []byte    `json:"topicId,omitempty"`
+	Offsets    []int64   `json:"offsets,omitempty"`
+	Epochs     []int32   `json:"epochs,omitempty"`
+	ReplayEnds []int64   `json:"replayEnds,omitempty"`
+	Saved      time.Time `json:"saved,omitzero"`
+	Job        *jobs.Row `json:"job,omitempty"`
 	// Doubt is the reason why the inbound was waiting for an operator.
 	Doubt string `json:"doubt,omitempty"`
-	// LastNumber accompanies Offsets. It is the highest number that a record of any inbound has had.
-	LastNumber int64 `json:"lastNumber,omitempty"`
-}
-
-type savedRecord struct {
-	Number    int64     `json:"number"`
-	Topic     string    `json:"topic"`
-	Partition int32     `json:"partition"`
-	Offset    int64     `json:"offset"`
-	Epoch     int32     `json:"epoch,omitempty"`
-	Timestamp int64     `json:"timestamp"`
-	Key       []byte    `json:"key"`
-	Value     []byte    `json:"value"`
-	Headers   []header  `json:"headers,omitempty"`
-	Tenant    string    `json:"tenant,omitempty"`
-	Dead      bool      `json:"dead,omitempty"`
-	Reason    string    `json:"reason,omitempty"`
-	Attempts  int       `json:"attempts,omitempty"`
-	Since     time.Time `json:"since"`
-	ReadAgain bool      `json:"readAgain,omitempty"`
-}
-
-// droppedRecord is a row of the table dropped.
-type droppedRecord struct {
-	Partition int32 `json:"partition"`
-	Offset    int64 `json:"offset"`
-	Timestamp int64 `json:"timestamp"`
-}
-
-func lineOf(inbound string, r Record) line {
-	return line{Inbound: inbound, TopicID: r.TopicID[:], Record: &savedRecord{
-		Number:    r.ID,
-		Topic:     r.Kafka.Topic,
-		Partition: r.Kafka.Partition,
-		Offset:    r.Kafka.Offset,
-		Epoch:     r.Kafka.LeaderEpoch,
-		Timestamp: r.Kafka.Timestamp.UnixMilli(),
-		Key:       r.Kafka.Key,
-		Value:     r.Kafka.Value,
-		Headers:   headersOf(r.Kafka),
-		Tenant:    r.Tenant,
-		Dead:      r.Dead,
-		Reason:    r.Reason,
-		Attempts:  r.Attempts,
-		Since:     r.Since.UTC(),
-		ReadAgain: r.ReadAgain,
-	}}
-}
-
-func (l *line) record() Record {
-	saved := l.Record
-	return Record{
-		ID:      saved.Number,
-		TopicID: [16]byte(l.TopicID),
-		Kafka: &kgo.Record{
-			Topic:       saved.Topic,
-			Partition:   saved.Partition,
-			Offset:      saved.Offset,
-			LeaderEpoch: saved.Epoch,
-			Timestamp:   time.UnixMilli(saved.Timestamp),
-			Key:         saved.Key,
-			Value:       saved.Value,
-			Headers:     kafkaHeaders(saved.Headers),
-		},
-		Tenant:    saved.Tenant,
-		Dead:      saved.Dead,
-		Reason:    saved.Reason,
-		Attempts:  saved.Attempts,
-		Since:     saved.Since,
-		ReadAgain: saved.ReadAgain,
-	}
 }
 
 // Save writes one snapshot of all inbounds, including those that the program no longer has. The tables must exist.
@@ -106,13 +35,12 @@ func Save(ctx context.Context, conn *pgx.Conn, names pgschema.Names, write func(
 	snapshot := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 	return pgx.BeginTxFunc(ctx, conn, snapshot, func(tx pgx.Tx) error {
 		t := tablesIn(tx, names)
-		rows := t.query(ctx, `SELECT name, topic_id, offsets, epochs, replay_ends,
-				(SELECT last_value FROM {s}.records_id_seq)
+		rows := t.query(ctx, `SELECT name, topic_id, offsets, epochs, replay_ends
 			FROM {s}.inbounds WHERE offsets IS NOT NULL ORDER BY name`)
 		inbounds, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (line, error) {
 			progress := line{Saved: time.Now().UTC()}
 			err := row.Scan(&progress.Inbound, &progress.TopicID, &progress.Offsets, &progress.Epochs,
-				&progress.ReplayEnds, &progress.LastNumber)
+				&progress.ReplayEnds)
 			return progress, err
 		})
 		if err != nil {
@@ -124,11 +52,8 @@ func Save(ctx context.Context, conn *pgx.Conn, names pgschema.Names, write func(
 				return err
 			}
 
-			if err := t.saveRecords(ctx, progress.Inbound, write); err != nil {
-				return err
-			}
-
-			if err := t.saveDropped(ctx, progress.Inbound, write); err != nil {
+			saveJob := func(job jobs.Row) error { return write(line{Inbound: progress.Inbound, Job: &job}) }
+			if err := jobqueue.EachRow(ctx, tx, names, progress.Inbound, true, saveJob); err != nil {
 				return err
 			}
 		}
@@ -140,33 +65,6 @@ func Save(ctx context.Context, conn *pgx.Conn, names pgschema.Names, write func(
 // SaveDoubt writes that an inbound waits for an operator, so that it also waits after a restore. Call it after Save.
 func SaveDoubt(inbound, reason string, write func(any) error) error {
 	return write(line{Inbound: inbound, Doubt: reason})
-}
-
-func (t tables) saveRecords(ctx context.Context, inbound string, write func(any) error) error {
-	rows := t.query(ctx, `SELECT `+recordColumns+` FROM {s}.records WHERE inbound = $1 ORDER BY id`, inbound)
-	defer rows.Close()
-
-	for rows.Next() {
-		record, err := scanRecord(rows)
-		if err != nil {
-			return err
-		}
-
-		if err := write(lineOf(inbound, record)); err != nil {
-			return err
-		}
-	}
-
-	return rows.Err()
-}
-
-func (t tables) saveDropped(ctx context.Context, inbound string, write func(any) error) error {
-	dropped := line{Inbound: inbound, Dropped: &droppedRecord{}}
-	columns := []any{&dropped.TopicID, &dropped.Dropped.Partition, &dropped.Dropped.Offset, &dropped.Dropped.Timestamp}
-	rows := t.query(ctx, `SELECT topic_id, partition, "offset", timestamp_ms FROM {s}.dropped WHERE inbound = $1
-		ORDER BY 1, 2, 3`, inbound)
-	_, err := pgx.ForEachRow(rows, columns, func() error { return write(dropped) })
-	return err
 }
 
 // Restored describes the restored state of an inbound.
@@ -197,10 +95,10 @@ func Restore(
 	withoutTenants []string,
 	stamp Stamp,
 ) ([]*Restored, error) {
-	r := &restorer{withoutTenants: withoutTenants, stamp: stamp}
+	r := &restorer{names: names, withoutTenants: withoutTenants, stamp: stamp}
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		r.tables = tablesIn(tx, names)
-		if _, err := r.exec(ctx, `TRUNCATE {s}.inbounds, {s}.records, {s}.waiting_keys, {s}.dropped`); err != nil {
+		if err := r.clear(ctx); err != nil {
 			return err
 		}
 
@@ -220,11 +118,8 @@ func Restore(
 
 		// The restored log has no commands for later records yet. So if a failover returns to this state, these
 		// records can be read again.
-		if _, err := r.exec(ctx, `UPDATE {s}.inbounds SET verified_at = now()`); err != nil {
-			return err
-		}
-
-		return r.reserveNumbers(ctx)
+		_, err := r.exec(ctx, `UPDATE {s}.inbounds SET verified_at = now()`)
+		return err
 	})
 	return r.restored, err
 }
@@ -235,11 +130,29 @@ type restorer struct {
 	withoutTenants []string
 	stamp          Stamp
 	restored       []*Restored
-	lastNumber     int64
+	names          pgschema.Names
 	// current is the last element of restored. batch contains its records that have not been inserted.
 	current    *Restored
-	batch      []Record
+	batch      []jobs.Row
 	batchBytes int
+}
+
+// clear deletes the state of all inbounds.
+func (r *restorer) clear(ctx context.Context) error {
+	former, err := pgx.CollectRows(r.query(ctx, `DELETE FROM {s}.inbounds RETURNING name`), pgx.RowTo[string])
+	if err != nil {
+		return err
+	}
+
+	for _, name := range former {
+		if err := jobqueue.DiscardAll(ctx, r.tx, r.names, name); err != nil {
+			return err
+		}
+	}
+
+	// The table of jobs is about to grow, as in jobqueue.WithIndexScans.
+	_, err = r.exec(ctx, `SET LOCAL enable_seqscan = off; SET LOCAL jit = off`)
+	return err
 }
 
 func (r *restorer) add(ctx context.Context, value json.RawMessage) error {
@@ -253,29 +166,26 @@ func (r *restorer) add(ctx context.Context, value json.RawMessage) error {
 		_, err := r.exec(ctx, `INSERT INTO {s}.inbounds (name, doubt) VALUES ($1, $2)
 			ON CONFLICT (name) DO UPDATE SET doubt = excluded.doubt`, l.Inbound, l.Doubt)
 		return err
-	case len(l.TopicID) != len(Progress{}.TopicID):
-		return fmt.Errorf("%w: a line of the inbound %.100q has no topic ID", event.ErrCorrupt, l.Inbound)
-	case l.Dropped != nil:
-		_, err := r.exec(ctx, `INSERT INTO {s}.dropped VALUES ($1, $2, $3, $4, $5) ON CONFLICT DO NOTHING`,
-			l.Inbound, l.TopicID, l.Dropped.Partition, l.Dropped.Offset, l.Dropped.Timestamp)
-		return err
-	case l.Record == nil:
+	case l.Job == nil && (l.Offsets == nil || len(l.TopicID) != len(Progress{}.TopicID)):
+		return fmt.Errorf("%w: a line of the inbound %.100q has neither offsets nor a job; the records in a backup of an "+
+			"earlier build cannot be restored", event.ErrCorrupt, l.Inbound)
+	case l.Job == nil:
 		return r.addInbound(ctx, l)
 	case r.current == nil || r.current.Name != l.Inbound:
 		return fmt.Errorf("%w: a record of the inbound %.100q comes before its offsets", event.ErrCorrupt, l.Inbound)
-	case slices.Contains(r.withoutTenants, l.Record.Tenant):
+	case slices.Contains(r.withoutTenants, l.Job.Address().Tenant):
 		return nil
-	case l.Record.Dead:
+	case l.Job.State == jobs.Dead:
 		r.current.Dead++
-	default:
+	case l.Job.State == jobs.Waiting:
 		r.current.Waiting++
 	}
 
-	if l.Record.Tenant == "" {
+	if l.Job.State != jobs.Dropped && l.Job.Address().Tenant == "" {
 		r.current.WithoutTenant++
 	}
 
-	r.batch = append(r.batch, l.record())
+	r.batch = append(r.batch, *l.Job)
 	r.batchBytes += len(value)
 	if len(r.batch) < restoreBatchRecords && r.batchBytes < restoreBatchBytes {
 		return nil
@@ -289,7 +199,6 @@ func (r *restorer) addInbound(ctx context.Context, l line) error {
 		return err
 	}
 
-	r.lastNumber = max(r.lastNumber, l.LastNumber)
 	progress := Progress{TopicID: [16]byte(l.TopicID), Positions: fromColumns(l.Offsets, l.Epochs), Stamp: r.stamp}
 	progress.ReplayEnds = l.ReplayEnds
 	r.current = &Restored{Name: l.Inbound, Progress: progress, Saved: l.Saved}
@@ -297,20 +206,12 @@ func (r *restorer) addInbound(ctx context.Context, l line) error {
 	return r.writeProgress(ctx, l.Inbound, progress)
 }
 
-// reserveNumbers keeps new records from getting a number that an operator may have noted for another record.
-func (r *restorer) reserveNumbers(ctx context.Context) error {
-	_, err := r.exec(ctx, `SELECT setval('{s}.records_id_seq',
-			greatest(last_value, $1, (SELECT max(id) FROM {s}.records)))
-		FROM {s}.records_id_seq`, r.lastNumber)
-	return err
-}
-
 func (r *restorer) flush(ctx context.Context) error {
 	if len(r.batch) == 0 {
 		return nil
 	}
 
-	err := r.insert(ctx, r.current.Name, r.batch, r.current.Saved)
+	err := r.addJobs(ctx, jobqueue.TopicShard(r.names, r.current.Name), r.batch)
 	r.batch = nil
 	r.batchBytes = 0
 	return err

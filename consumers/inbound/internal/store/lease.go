@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -52,7 +53,7 @@ func (s *Store) Acquire(ctx context.Context, owner string, duration time.Duratio
 func (l *Lease) Renew(ctx context.Context, problem string) error {
 	return l.transact(ctx, "renew the lease", func(t tables) (int64, error) {
 		return l.update(ctx, t, `lease_until = now() + make_interval(secs => $4), problem = $5`,
-			l.duration.Seconds(), printable(problem))
+			l.duration.Seconds(), jobs.Printable(problem))
 	})
 }
 

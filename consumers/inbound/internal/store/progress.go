@@ -3,6 +3,8 @@ package store
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,7 +29,7 @@ type Stamp struct {
 	Revision int64
 	// LastLoss is the generation of the log's last loss of events that an operator has considered, or 0.
 	LastLoss int64
-	// Interventions counts the changes that operators have made. The store maintains it.
+	// Interventions counts the seeks. The store maintains it.
 	Interventions int64
 }
 
@@ -182,8 +184,7 @@ func (s *Store) Seek(ctx context.Context, move func(current Progress) Progress, 
 			return err
 		}
 
-		partitions, _ := splitOffsets(reread)
-		if _, err := s.deleteRecords(ctx, t, removedBySeek, state.TopicID[:], partitions); err != nil {
+		if err := s.discardWaiting(ctx, t, state.TopicID, slices.Collect(maps.Keys(reread))); err != nil {
 			return err
 		}
 

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 )
 
 // Removed is an inbound that has stored state, but is no longer in the program.
@@ -35,16 +37,12 @@ func (s *Store) Removed(ctx context.Context, declared []string) (removed []Remov
 // deleted them.
 func (s *Store) Forget(ctx context.Context) (forgotten bool, err error) {
 	err = s.transact(ctx, "delete the state", func(t tables) error {
-		return t.queryRow(ctx, `WITH forgotten AS (
-				DELETE FROM {s}.inbounds WHERE name = $1 AND lease_until <= now() RETURNING name
-			), records AS (
-				DELETE FROM {s}.records WHERE inbound IN (SELECT name FROM forgotten)
-			), dropped AS (
-				DELETE FROM {s}.dropped WHERE inbound IN (SELECT name FROM forgotten)
-			), keys AS (
-				DELETE FROM {s}.waiting_keys WHERE inbound IN (SELECT name FROM forgotten)
-			)
-			SELECT EXISTS (SELECT FROM forgotten)`, s.name).Scan(&forgotten)
+		deleted, err := t.exec(ctx, `DELETE FROM {s}.inbounds WHERE name = $1 AND lease_until <= now()`, s.name)
+		if forgotten = deleted > 0; !forgotten {
+			return err
+		}
+
+		return jobqueue.DiscardAll(ctx, t.tx, s.db.Names, s.name)
 	})
 	return forgotten, err
 }

@@ -1,12 +1,10 @@
-// Package store keeps the state of inbound topics in PostgreSQL: the progress, the lease of the process that reads the
-// topic, and copies of the records that wait or are dead letters (docs/format/inbound.md).
+// Package store keeps the state of inbound topics in PostgreSQL: the progress, and the lease of the process that reads
+// the topic (docs/format/inbound.md). The records that are not done are jobs in package jobqueue.
 //
 // # Invariants
 //
-//   - Every record before the stored offsets is done, or has a row. Rows and offsets change in one transaction.
-//   - An order key is in waiting_keys exactly as long as it has waiting records. Only the first of them is attempted.
-//   - Every transaction that changes records first locks the inbound's row. The owner's transactions also check the
-//     lease there, so a former owner can change nothing.
+//   - Every record before the stored offsets is done, or has a job. Jobs and offsets change in one transaction.
+//   - The owner's transactions first lock the inbound's row and check the lease, so a former owner can change nothing.
 //   - A lease ends if the revision goes back, as after a failover to a standby that lacks the last transactions.
 package store
 
@@ -20,6 +18,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -31,8 +31,13 @@ var migrations embed.FS
 // schemaSuffix follows the system's prefix in the name of the schema.
 const schemaSuffix = "inbound"
 
-// Migrate creates or updates the tables. Several processes can call it at the same time.
+// Migrate creates or updates the tables, including those of jobs. Several processes can call it at the same time.
 func Migrate(ctx context.Context, database pgschema.Database, names pgschema.Names) error {
+	jobsDatabase := pgstore.Config{URL: database.URL, PoolConfig: database.PoolConfig, Prefix: names.Prefix}
+	if err := pgstore.Migrate(ctx, jobsDatabase); err != nil {
+		return err
+	}
+
 	schema := pgmigrate.Schema{Names: names, Name: names.Of(schemaSuffix), Purpose: "inbound topics", Files: migrations}
 	return schema.Up(ctx, database)
 }
@@ -87,9 +92,8 @@ type Store struct {
 
 // New returns the store of the inbound with the given name.
 func New(db pgschema.DB, name string) *Store {
-	// The tables are usually empty, and then grow within seconds. A plan that was cached for empty tables would scan
-	// them for each record until their statistics are updated.
-	db.Local += "; SET LOCAL enable_seqscan = off; SET LOCAL jit = off"
+	db = jobqueue.WithIndexScans(db)
+
 	// The progress is copied to Kafka after its commit, so a crash of PostgreSQL must not undo that commit.
 	db.Local += "; SELECT set_config('synchronous_commit', 'on', true) " +
 		"WHERE current_setting('synchronous_commit') = 'off'"

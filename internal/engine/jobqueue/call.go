@@ -1,0 +1,96 @@
+package jobqueue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/redact"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// callResult is a message from the goroutine of a call.
+type callResult struct {
+	job jobs.Row
+	// result has no verdict if there is nothing to store.
+	result  jobs.Result
+	endedAt time.Time
+	// hangs is true if the handler has not returned. Another callResult follows when it has.
+	hangs bool
+}
+
+// outage is the failure of a job that waits without a limit.
+type outage struct {
+	input string
+	err   error
+	// until is a while after the job's next attempt.
+	until time.Time
+}
+
+// call attempts a job, and sends the results to d.ended.
+func (d *Dispatcher) call(ctx context.Context, job jobs.Row) {
+	result := d.cfg.Attempt(ctx, &job)
+	if !result.Verdict.IsDone() && ctx.Err() != nil { // The call was interrupted, which says nothing about the job.
+		d.ended <- callResult{job: job}
+		return
+	}
+
+	hang, hangs := errors.AsType[*usercode.HangError](result.Err)
+	d.ended <- callResult{job: job, result: result, endedAt: d.queue.Now(), hangs: hangs}
+	if !hangs {
+		return
+	}
+
+	// The job is not attempted again meanwhile, so handlers that ignore their contexts do not accumulate.
+	var late jobs.Result
+	select {
+	case err := <-hang.Returned:
+		if err == nil {
+			late.Verdict = jobs.Succeeded
+		}
+	case <-ctx.Done():
+	}
+
+	d.ended <- callResult{job: job, result: late, endedAt: d.queue.Now()}
+}
+
+// addResult keeps the result of a call for the next exchange.
+func (d *Dispatcher) addResult(ended callResult) {
+	if !ended.hangs {
+		delete(d.running, ended.job.OrderKey)
+	}
+
+	verdict := ended.result.Verdict
+	if verdict == 0 {
+		return
+	}
+
+	after := ended.job.After(ended.result, ended.endedAt, d.cfg.RetryFor)
+	if verdict != jobs.Loaded { // The table has the record.
+		after.Record = nil
+	}
+	if verdict == jobs.Continued {
+		time.AfterFunc(jobs.ContinuePause, d.Wake)
+	}
+	if ended.job.Attempts > 0 && !after.RetryAt.IsZero() {
+		d.failedRetries++
+	}
+
+	keyChange := d.health.Observe(ended.job, verdict, ended.endedAt)
+	d.attempts = append(d.attempts, attempt{job: after, verdict: verdict, keyChange: keyChange})
+	d.observeOutage(after, ended.result)
+}
+
+func (d *Dispatcher) observeOutage(after jobs.Row, result jobs.Result) {
+	hasNoLimit := result.Verdict == jobs.Unavailable || (result.Verdict == jobs.Failed && d.cfg.RetryFor == 0)
+	if hasNoLimit {
+		// Problems are logged, so they must not quote personal data.
+		err := fmt.Errorf("the job %s waits without a limit, while others go on: %w",
+			d.cfg.Shard.idOf(&after), redact.Error(result.Err))
+		d.outage.Store(&outage{input: after.Input, err: err, until: after.RetryAt.Add(2 * stepTimeout)})
+	} else if last := d.outage.Load(); last != nil && last.input == after.Input {
+		d.outage.Store(nil)
+	}
+}
