@@ -75,7 +75,7 @@ func (p *Program) consumersKeepingErasures(settings *config.Settings, personalSt
 				runnerConfig.BatchRecords = subscribers.BatchRecords
 				return subscribers.NewVersions(versions, subscribers.Subscriber{
 					Spec:           subscriber.Spec,
-					CheckDatabase:  process.databaseCheck(subscriber.Name),
+					CheckPause:     runnerConfig.CheckPause,
 					HandlerContext: process.WithApp,
 					Aggregates:     runnerConfig.Aggregates,
 					Cipher:         runnerConfig.Cipher,

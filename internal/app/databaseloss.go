@@ -44,18 +44,6 @@ func (p *Process) DatabaseAndPauseCheck(consumer string) func(context.Context) e
 	}
 }
 
-// databaseCheck is like DatabaseAndPauseCheck, but needs Kafka only if the database has changed.
-func (p *Process) databaseCheck(consumer string) func(context.Context) error {
-	return func(ctx context.Context) error {
-		err := p.checkDatabase(ctx)
-		if _, state := p.supervisor.snapshot(); state.Pauses[consumer].Loss != "" {
-			return errPaused
-		}
-
-		return err
-	}
-}
-
 // checkDatabase compares the identity of the database with its copy in Kafka, and updates both.
 func (p *Process) checkDatabase(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, lossCheckInterval)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -101,6 +102,13 @@ func (l *Ledger) Winner(op Operation, target Target) *Action {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return copyOf(l.winner(op, target))
+}
+
+// IsResumed reports whether a resume has been recorded for the pause of a consumer that began at a time.
+func (l *Ledger) IsResumed(consumer string, since time.Time) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.resumes[pause{consumer: consumer, since: since.UnixMicro()}] != nil
 }
 
 // Won returns the targets to which an added operation applies.

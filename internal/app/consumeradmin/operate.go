@@ -47,7 +47,13 @@ type ConsumerRequest struct {
 // It needs only Kafka. A consumer that an operator has paused already keeps its pause.
 func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.Pause, error) {
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
-	if err != nil || (isPaused && !pause.Automatic) {
+	if err != nil {
+		return pause, err
+	}
+
+	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is renewed.
+	ledger, err := a.ledger(ctx)
+	if err != nil || (isPaused && !pause.Automatic && !ledger.IsResumed(request.Consumer, pause.Since)) {
 		return pause, err
 	}
 
@@ -100,6 +106,10 @@ func (a *Admin) Resume(ctx context.Context, request pipelineapi.ResumeRequest) (
 
 	action := jobs.Action{Verb: jobs.Resume, Consumer: request.Consumer}
 	if _, err := a.append(ctx, jobs.Operation{Action: action, PausedSince: pause.Since}); err != nil {
+		return request, err
+	}
+
+	if err := a.applyDrops(ctx, request.Consumer); err != nil {
 		return request, err
 	}
 

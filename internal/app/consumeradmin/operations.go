@@ -90,4 +90,10 @@ func errUnfinished(verb jobs.Verb, cause error) error {
 }
 
 // cameFirst is the reason why a verb has lost against another one.
-func cameFirst(winner *jobs.Action) string { return winner.String() + " came first" }
+func cameFirst(winner *jobs.Action) string {
+	if winner.Verb == jobs.Resume {
+		return winner.String() + " came first; run `consumer pause` again"
+	}
+
+	return winner.String() + " came first"
+}

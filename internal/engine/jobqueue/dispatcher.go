@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
-	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 const (
@@ -34,8 +33,8 @@ type Config struct {
 	// verdict jobs.Loaded, it may also set Record and Key. If the result wraps a *usercode.HangError, the job is not
 	// attempted again until that function has returned.
 	Attempt func(context.Context, *jobs.Row) jobs.Result
-	// Transact runs statements in one transaction. It fails with wire.ErrFenced if the shard has another owner, and the
-	// dispatcher then stops. finishesJobs is true if some jobs are done.
+	// Transact runs statements in one transaction. It fails with wire.ErrFenced if the shard has another owner, or
+	// PostgreSQL has lost its progress. finishesJobs is true if some jobs are done.
 	Transact func(ctx context.Context, statements *pgx.Batch, finishesJobs bool) error
 	// Check must succeed before calls start. In a restored database, jobs are due that have been done since.
 	Check func(context.Context) error
@@ -73,6 +72,8 @@ type Dispatcher struct {
 	// failedRetries counts since polledAt.
 	failedRetries                 int
 	polledAt, probedAt, checkedAt time.Time
+	// searchAgainAt limits the time for searches that read the whole backlog of a busy key, and find nothing.
+	searchAgainAt time.Time
 }
 
 // Dispatch applies the recorded operations, and starts a Dispatcher, which runs until Stop.
@@ -127,9 +128,8 @@ func (d *Dispatcher) run(ctx context.Context) {
 
 	for hasWork := true; ctx.Err() == nil; hasWork = d.await(ctx) {
 		err := d.step(ctx, callsCtx, hasWork)
-		if errors.Is(err, wire.ErrFenced) { // The owner notices that, too.
-			cancelCalls()
-			break
+		if errors.Is(err, errBehind) {
+			err = d.catchUp(ctx)
 		}
 		if err == nil || ctx.Err() != nil {
 			d.stepErr.Store(nil)
@@ -225,22 +225,29 @@ func (d *Dispatcher) poll(ctx context.Context) error {
 
 	// The process that records an operation applies it. This check is for its crash, and for a failover.
 	const maxAge = 2 * time.Second
-	_, err = d.catchUp(ctx, applied, maxAge)
+	return d.checkCurrent(ctx, applied, maxAge)
+}
+
+var errBehind = errors.New("the table of jobs lacks recorded operations")
+
+// checkCurrent returns errBehind unless the operation with the ID applied is the last one.
+func (d *Dispatcher) checkCurrent(ctx context.Context, applied string, maxAge time.Duration) error {
+	ledger, err := d.queue.operations.Ledger(ctx, maxAge)
+	if err == nil && ledger.LastQueued() != applied {
+		return errBehind
+	}
+
 	return err
 }
 
-// catchUp reports whether the table had all operations when it had applied one with an ID. If not, it applies them.
-func (d *Dispatcher) catchUp(ctx context.Context, applied string, maxAge time.Duration) (wasCurrent bool, _ error) {
-	ledger, err := d.queue.operations.Ledger(ctx, maxAge)
-	if err != nil {
-		return false, err
-	}
-	if ledger.LastQueued() == applied {
-		return true, nil
-	}
+// catchUp applies the missing operations, which can take much longer than a step.
+func (d *Dispatcher) catchUp(ctx context.Context) error {
+	const timeout = 10 * time.Minute
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 
 	d.Wake()
-	return false, d.queue.Sync(ctx)
+	return d.queue.Sync(ctx)
 }
 
 func (d *Dispatcher) demand() demand {
@@ -255,6 +262,7 @@ func (d *Dispatcher) demand() demand {
 
 // exchange stores the results. It returns the jobs that are due, and the ID of the last operation that they reflect.
 func (d *Dispatcher) exchange(ctx context.Context, wanted demand) (due []call, applied string, _ error) {
+	began := time.Now()
 	now := d.queue.Now()
 	shard := d.cfg.Shard
 	var statements pgx.Batch
@@ -274,6 +282,11 @@ func (d *Dispatcher) exchange(ctx context.Context, wanted demand) (due []call, a
 	finishesJobs := slices.ContainsFunc(d.attempts, func(a attempt) bool { return a.verdict.IsDone() })
 	if err := d.cfg.Transact(ctx, &statements, finishesJobs); err != nil {
 		return nil, "", err
+	}
+
+	if len(due) == 0 && len(wanted.busyKeys)+len(wanted.retryingKeys) > 0 {
+		const restFactor = 9
+		d.searchAgainAt = time.Now().Add(min(restFactor*time.Since(began), pollInterval))
 	}
 
 	d.markStored()
@@ -300,7 +313,7 @@ func (d *Dispatcher) startIfPermitted(ctx, callsCtx context.Context, due []call,
 		d.checkedAt = began
 	}
 
-	if wasCurrent, err := d.catchUp(ctx, applied, operations.MaxStaleness); !wasCurrent {
+	if err := d.checkCurrent(ctx, applied, operations.MaxStaleness); err != nil {
 		return err
 	}
 
@@ -308,7 +321,10 @@ func (d *Dispatcher) startIfPermitted(ctx, callsCtx context.Context, due []call,
 	limits := newLimits(d.cfg.Policy, d.running)
 	for _, next := range due {
 		if _, isRunning := d.running[next.OrderKey]; isRunning || !limits.fits(next) {
-			d.Wake() // Other jobs may fit.
+			if time.Now().After(d.searchAgainAt) {
+				d.Wake() // Other jobs may fit.
+			}
+
 			continue
 		}
 

@@ -5,14 +5,16 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
 // call is a job that is due.
 type call struct {
 	jobs.Row
-	// isProbe is true if the job's retry key is failing.
-	isProbe bool
+	// isRetry is true for an automatic retry, and isProbe if the job's retry key is failing.
+	isRetry, isProbe bool
 }
 
 // attempt is the result of a call.
@@ -33,12 +35,15 @@ type demand struct {
 	skipsRetries                             bool
 }
 
-// selectCalls prefers retries and continued work, so that they do not wait behind a backlog of new jobs.
+// selectCalls prefers continued work and retries, so that they do not wait behind a backlog of new jobs.
 const (
-	selectCalls = `SELECT ` + rowColumns + `, ` + keyIsFailing + ` FROM (
+	selectCalls = `SELECT ` + rowColumns + `, attempts > 0 AND isfinite(due_at), ` + keyIsFailing + ` FROM (
 			SELECT *, sum(octet_length(record)) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS earlier_bytes
 			FROM (
-				(` + selectFitting + ` AND due_at > '-infinity' AND due_at <= $2 ORDER BY due_at, position LIMIT $3)
+				(` + selectFitting + isDueByTime + ` AND attempts = 0 ORDER BY due_at LIMIT $3)
+				UNION ALL
+				(` + selectFitting + isDueByTime + ` AND attempts > 0 AND NOT $8
+					AND key <> ALL (coalesce($7::text[], '{}')) ORDER BY due_at, position LIMIT $3)
 				UNION ALL
 				(` + selectFitting + ` AND due_at = '-infinity' ORDER BY due_at, position LIMIT $3)
 				LIMIT $3
@@ -48,8 +53,8 @@ const (
 	selectFitting = `SELECT * FROM {meta}.job_queue j WHERE shard = $1 AND is_next AND NOT throttled
 		AND (running_until IS NULL OR running_until < now())
 		AND order_key <> ALL (coalesce($5::text[], '{}')) AND key <> ALL (coalesce($6::text[], '{}'))
-		AND (attempts = 0 OR key <> ALL (coalesce($7::text[], '{}')))
-		AND NOT ($8 AND (attempts > 0 OR ` + keyIsFailing + `))`
+		AND NOT ($8 AND ` + keyIsFailing + `)`
+	isDueByTime = ` AND due_at > '-infinity' AND due_at <= $2`
 )
 
 func (s Shard) selectDue(statements *pgx.Batch, now time.Time, d demand, due *[]call) {
@@ -57,7 +62,7 @@ func (s Shard) selectDue(statements *pgx.Batch, now time.Time, d demand, due *[]
 		s.name, now, d.calls, d.bytes, d.runningOrderKeys, d.busyKeys, d.retryingKeys, d.skipsRetries)
 	query.Query(func(rows pgx.Rows) (err error) {
 		*due, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c call, err error) {
-			err = row.Scan(append(rowFields(&c.Row), &c.isProbe)...)
+			err = row.Scan(append(rowFields(&c.Row), &c.isRetry, &c.isProbe)...)
 			return c, err
 		})
 		return err
@@ -87,8 +92,8 @@ func (s Shard) store(statements *pgx.Batch, attempts []attempt, now time.Time) {
 	if len(changed) > 0 {
 		s.queue(statements, updateRows, s.argumentsOf(changed)...)
 	}
-	if len(doneIDs) > 0 { // A call can succeed after its timeout has made the job dead.
-		s.queue(statements, `DELETE FROM {meta}.job_queue WHERE id = ANY ($1) AND (is_next OR state = 'dead')`, doneIDs)
+	if len(doneIDs) > 0 {
+		s.queue(statements, deleteDone, doneIDs, []string{personal.ForgottenType, aggregates.DeletedType})
 	}
 	if len(endedKeys) > 0 {
 		s.queue(statements, promote(givenOrderKeys), endedKeys)
@@ -97,6 +102,13 @@ func (s Shard) store(statements *pgx.Batch, attempts []attempt, now time.Time) {
 		s.queue(statements, restartRetryFor(givenOrderKeys), continuedKeys, now)
 	}
 }
+
+// deleteDone has two exceptions for jobs that are no longer next. A call can succeed after its timeout has made the job
+// dead. And a redo of an earlier event does not repeat the call, unless the call has removed data (the types in $2).
+const deleteDone = `DELETE FROM {meta}.job_queue j WHERE id = ANY ($1) AND CASE
+	WHEN is_next OR state = 'dead' THEN true
+	WHEN state = 'waiting' AND NOT read_again AND type <> ALL ($2) THEN (SELECT bool_and(o.read_again)
+		FROM {meta}.job_queue o WHERE o.order_key = j.order_key AND o.state = 'waiting' AND o.position < j.position) END`
 
 // updateRows compares the shard with IS NOT DISTINCT FROM, so that every plan uses the primary key.
 const updateRows = `UPDATE {meta}.job_queue j SET

@@ -67,16 +67,16 @@ func (l *limits) roomOf(key string) room {
 }
 
 func (l *limits) fits(c call) bool {
-	fitsKey := c.RetryKey() == "" || l.roomOf(c.Key).fits(c.Attempts > 0)
-	return fitsKey && l.shard.fits(c.Attempts > 0 || c.isProbe)
+	fitsKey := c.RetryKey() == "" || l.roomOf(c.Key).fits(c.isRetry)
+	return fitsKey && l.shard.fits(c.isRetry || c.isProbe)
 }
 
 func (l *limits) take(c call) {
-	l.shard.take(c.Attempts > 0 || c.isProbe)
+	l.shard.take(c.isRetry || c.isProbe)
 	l.bytes -= len(c.Record)
 	if key := c.RetryKey(); key != "" {
 		left := l.roomOf(key)
-		left.take(c.Attempts > 0)
+		left.take(c.isRetry)
 		l.keys[key] = left
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 )
 
 const (
@@ -28,7 +30,8 @@ func (d *Dispatcher) Stop() {
 func (d *Dispatcher) drain(cancelCalls context.CancelFunc) {
 	d.awaitCalls(time.After(drainTimeout))
 	isPaused := d.cfg.IsPaused != nil && d.cfg.IsPaused()
-	if len(d.running) > 0 && isPaused && d.storeRunning() == nil {
+	if len(d.running) > 0 && isPaused {
+		_ = d.storeRunning() // outlastPause repeats this, and reports the error
 		close(d.stopped)
 		d.outlastPause()
 		return
@@ -57,10 +60,17 @@ func (d *Dispatcher) awaitCalls(timeout <-chan time.Time) {
 }
 
 func (d *Dispatcher) outlastPause() {
-	for len(d.running) > 0 {
+	for len(d.running)+len(d.attempts) > 0 {
 		d.awaitCalls(time.After(time.Second))
-		if err := d.storeRunning(); err != nil {
-			d.cfg.Log.Warn("cannot store the state of the calls that have outlasted a pause", "error", err)
+		err := d.storeRunning()
+		if err == nil {
+			continue
+		}
+
+		d.cfg.Log.Warn("cannot store the state of the calls that have outlasted a pause", "error", err)
+		if backoff.Sleep(d.queue.lifetime, time.Second) != nil {
+			d.awaitCalls(nil)
+			return
 		}
 	}
 }

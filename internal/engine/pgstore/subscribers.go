@@ -64,14 +64,14 @@ func OwnerOf(opened runner.Session) Owner {
 // Shard returns the jobs of the partition.
 func (o Owner) Shard() jobqueue.Shard { return o.session.shard() }
 
-// Transact implements jobqueue.Config.Transact. It fails with wire.ErrFenced after a seek. The commit does not wait for
-// the disk: if a crash undoes it, events are handled again.
-func (o Owner) Transact(ctx context.Context, changes *pgx.Batch, _ bool) error {
+// Transact changes jobs. It fails with wire.ErrFenced after a seek, and if PostgreSQL has lost the progress up to the
+// offset next. The commit does not wait for the disk: if a crash undoes it, events are handled again.
+func (o Owner) Transact(ctx context.Context, changes *pgx.Batch, next int64) error {
 	store := o.session.sink.store
 	var statements pgx.Batch
 	statements.Queue(setTransactionOptions, store.synchronousCommit(false))
 	lock := o.session.queue(&statements,
-		`SELECT FROM {meta}.checkpoints WHERE`+inPartition+`AND seek[1] = $6 FOR UPDATE`, o.seek)
+		`SELECT FROM {meta}.checkpoints WHERE`+inPartition+`AND seek[1] = $6 AND next_offset >= $7 FOR UPDATE`, o.seek, next)
 	lock.Exec(func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() == 0 {
 			return fmt.Errorf("%w: the checkpoint of %s has been moved", wire.ErrFenced, o.session.partition)
@@ -114,6 +114,7 @@ func (o Owner) Unhandled(ctx context.Context) (unhandled runner.Unhandled, err e
 		case job.Log != partition.Aggregate || job.Partition != partition.Number:
 		case job.State == jobs.Waiting:
 			unhandled.Waiting = append(unhandled.Waiting, job.Offset)
+			unhandled.HasRedo = unhandled.HasRedo || job.ReadAgain
 		case job.State == jobs.Dropped:
 			unhandled.Dropped = append(unhandled.Dropped, job.Offset)
 		default:

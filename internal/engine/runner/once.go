@@ -38,6 +38,8 @@ type Unhandled struct {
 	Waiting     []int64
 	DeadLetters []int64
 	Dropped     []int64
+	// HasRedo is true if a waiting event is read again.
+	HasRedo bool
 }
 
 // Backlog describes the unfinished jobs of a partition.
@@ -161,7 +163,7 @@ func (r *Runner) findResumePoint(ctx context.Context, session Session, p Partiti
 			"PostgreSQL has lost a seek, and dead letters or waiting events from before it")
 	case hasLostProgress:
 		point.next = max(point.next, log.start)
-		err = r.afterLostProgress(ctx, p, &point, found, state)
+		err = r.afterLostProgress(ctx, p, &point, session.(OnceSession), state)
 	default:
 		err = r.afterRecovery(ctx, p, &point, log, state, hasState)
 	}
@@ -189,10 +191,21 @@ func (r *Runner) afterRecovery(
 }
 
 // afterLostProgress completes a point if the store has lost the progress from point.next on. The consumer group has
-// that progress, except for the dead letters. hasCheckpoint is true if the store still has an older checkpoint.
+// that progress, except for the dead letters.
 func (r *Runner) afterLostProgress(
-	ctx context.Context, p Partition, point *resumePoint, hasCheckpoint bool, state topology.SubscriberState,
+	ctx context.Context, p Partition, point *resumePoint, session OnceSession, state topology.SubscriberState,
 ) error {
+	unhandled, err := session.Unhandled(ctx)
+	if err != nil {
+		return err
+	}
+
+	// A redo may have come back with the older state. The later events, such as an erasure, must then follow it again.
+	if unhandled.HasRedo {
+		state.AddDeadLetter(unhandled.Waiting[0])
+	}
+
+	_, hasCheckpoint := session.Checkpoint()
 	end := max(point.next, state.Checkpoint)
 	if state.DeadLetters == 0 {
 		point.warning = "the stored checkpoint is missing or outdated; continuing at the consumer group's offset, so " +

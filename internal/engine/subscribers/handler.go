@@ -30,7 +30,7 @@ import (
 const defaultTimeout = 30 * time.Second
 
 // Subscriber is a subscriber with what it needs from its process. All fields except Cipher, IsPaused and
-// CheckDatabase are required.
+// CheckPause are required.
 type Subscriber struct {
 	subscriber.Spec
 	// HandlerContext derives the context for each call of a handler.
@@ -43,9 +43,9 @@ type Subscriber struct {
 	Client *kgo.Client
 	// IsPaused reports whether an operator has paused the subscriber.
 	IsPaused func() bool
-	// CheckDatabase returns an error if a loss of PostgreSQL has paused the subscriber.
-	CheckDatabase func(context.Context) error
-	Log           *slog.Logger
+	// CheckPause returns an error if an operator or a loss of PostgreSQL has paused the subscriber.
+	CheckPause func(context.Context) error
+	Log        *slog.Logger
 }
 
 // errErased dead-letters an event whose personal fields have been erased.

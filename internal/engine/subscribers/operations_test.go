@@ -104,3 +104,39 @@ func TestTheViewShowsAllStates(t *testing.T) {
 	require.NoError(t, f.store.Pool().QueryRow(t.Context(), query).Scan(&rows))
 	assert.Equal(t, []string{"order/a, dropped, test (claimed), a test", "order/b, dead", "order/b, blocked"}, rows)
 }
+
+func TestARedoDoesNotRepeatTheRunningCallOfALaterEvent(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.leaveWaiting()
+	first := f.queue.List("mails", jobs.Waiting)[0]
+	w := calling(func(_ context.Context, call int32) error {
+		if call == 2 {
+			f.queue.Apply(jobs.Redo, first)
+		}
+
+		return nil
+	})
+	f.run(w, consumers.Start)
+	f.awaitWaiting(0)
+	assert.True(t, w.handledInOrder("a/1", "a/2", "a/1")())
+}
+
+func TestARedoThatComesBackIsFollowedByTheLaterEvents(t *testing.T) {
+	t.Parallel()
+	f, w := newFixture(t), &recorder{}
+	f.leaveWaiting()
+	first := f.queue.List("mails", jobs.Waiting)[0]
+	stop := f.run(w, consumers.Start)
+	f.awaitWaiting(0)
+	failOver := f.snapshot()
+	f.queue.Apply(jobs.Redo, first)
+	f.ship("a")
+	poll.Until(t, "the redo and a later event are handled", w.handledInOrder("a/1", "a/2", "a/1", "a/3"))
+	stop()
+
+	failOver()
+	again := &recorder{}
+	f.run(again, consumers.Start)
+	poll.Until(t, "the stream ends with its last event", again.handledInOrder("a/1", "a/3"))
+}

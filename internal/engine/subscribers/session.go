@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -45,12 +48,16 @@ type session struct {
 	dispatcher *jobqueue.Dispatcher
 	// backlog includes the jobs that have been done since it was read.
 	backlog runner.Backlog
+	// next is an offset up to which all events have become jobs. The dispatcher reads it.
+	next atomic.Int64
 }
 
 var _ runner.OnceSession = (*session)(nil)
 
 // Start implements runner.OnceSession.
 func (s *session) Start(ctx context.Context) (err error) {
+	checkpoint, _ := s.Checkpoint()
+	s.next.Store(checkpoint.Next)
 	owner := pgstore.OwnerOf(s.Session)
 	s.dispatcher, err = s.subscriber.Queue.Dispatch(ctx, jobqueue.Config{
 		Shard: owner.Shard(),
@@ -62,8 +69,10 @@ func (s *session) Start(ctx context.Context) (err error) {
 		Attempt: func(ctx context.Context, job *jobs.Row) jobs.Result {
 			return s.subscriber.attempt(ctx, s.partition, job)
 		},
-		Transact: owner.Transact,
-		Check:    s.subscriber.CheckDatabase,
+		Transact: func(ctx context.Context, statements *pgx.Batch, _ bool) error {
+			return owner.Transact(ctx, statements, s.next.Load())
+		},
+		Check:    s.subscriber.CheckPause,
 		IsPaused: s.subscriber.IsPaused,
 		OnStored: s.subscriber.logFailure,
 		Log:      s.subscriber.Log.With("consumer", s.subscriber.Name, "partition", s.partition.String()),
@@ -152,6 +161,7 @@ func (s *session) Apply(ctx context.Context, batch *runner.Batch) error {
 	}
 
 	s.backlog.Waiting += len(batch.Events)
+	s.next.Store(batch.To.Next)
 	s.dispatcher.Wake()
 	return nil
 }

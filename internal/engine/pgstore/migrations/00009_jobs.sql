@@ -61,6 +61,7 @@ CREATE INDEX job_queue_by_consumer ON job_queue (consumer, state, shard);
 CREATE INDEX job_queue_waiting ON job_queue (order_key, position) WHERE state = 'waiting';
 CREATE INDEX job_queue_dead ON job_queue (order_key, position) WHERE state = 'dead';
 CREATE INDEX job_queue_due ON job_queue (shard, due_at, position) WHERE is_next AND NOT throttled;
+CREATE INDEX job_queue_continued ON job_queue (shard, due_at) WHERE is_next AND NOT throttled AND attempts = 0 AND due_at > '-infinity';
 CREATE INDEX job_queue_by_key ON job_queue (key, shard, throttled, due_at, position) WHERE is_next AND key <> '' AND source = 'events';
 
 -- opened_at is when the key has last got first attempts, and probed_at when it has last got a retry.
