@@ -134,8 +134,8 @@ func TestErrorsNameCauseAndFix(t *testing.T) {
 		"projection list: no operations port": {func(t *testing.T) []string {
 			return []string{"projection", "list", "--data", dev.Dir, "--ops-url", "http://" + unreachable}
 		}, 1, []string{unreachable, "CQRSFLOW_OPS_URL", "using your ops.url, and the dev on " + dev.Dir}},
-		"dead-letters list: another system's token": {func(t *testing.T) []string {
-			return []string{"dead-letters", "list", "--data", dev.Dir, "--token", "other"}
+		"jobs list: another system's token": {func(t *testing.T) []string {
+			return []string{"jobs", "list", "--data", dev.Dir, "--token", "other"}
 		}, 1, []string{"CQRSFLOW_TOKEN"}},
 		"rebuild: no such projection": {func(t *testing.T) []string {
 			return []string{"projection", "rebuild", "invoices", "--data", dev.Dir}
@@ -155,8 +155,8 @@ func TestErrorsNameCauseAndFix(t *testing.T) {
 				"postgres://" + unreachable + "/none",
 			}
 		}, 1, []string{unreachable, "CQRSFLOW_POSTGRES_URL"}},
-		"dead-letters: no operations port": {func(t *testing.T) []string {
-			return []string{"dead-letters", "list", "--data", dev.Dir, "--ops-url", "http://" + unreachable}
+		"jobs: no operations port": {func(t *testing.T) []string {
+			return []string{"jobs", "list", "--data", dev.Dir, "--ops-url", "http://" + unreachable}
 		}, 1, []string{unreachable, "CQRSFLOW_OPS_URL"}},
 		"stream: no API": {func(t *testing.T) []string {
 			return []string{"stream", "show", "order/o-1", "--server", "http://" + unreachable}

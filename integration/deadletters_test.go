@@ -19,6 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -56,7 +57,7 @@ func TestUndecodableEvent(t *testing.T) {
 			for _, p := range f.deadLetters() {
 				require.EqualValues(t, "bad-1", p.Stream)
 				require.Positive(t, p.Attempts)
-				require.NotEmpty(t, p.Reason)
+				require.NotEmpty(t, p.Error)
 
 				who = append(who, p.Consumer)
 			}
@@ -88,19 +89,20 @@ func TestUndecodableEvent(t *testing.T) {
 		assert.NotNil(t, events.Items[2].Problem)
 		assert.Equal(t, "null", string(events.Items[2].Data))
 
-		f.Must(t, "dead-letters", "show", "orders", "order/bad-1")
+		id := string(f.Jobs().Await(t, 1, "--consumer", "orders", "--stream", "order/bad-1")[0].ID)
+		f.Must(t, "jobs", "show", id)
 
-		f.Must(t, "dead-letters", "retry", "orders", "order/bad-1")
+		f.Must(t, "jobs", "retry", id)
 		poll.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
 			for _, p := range f.deadLetters() {
-				if p.Consumer == "orders" && p.Attempts > 1 && !p.Retry {
+				if p.Consumer == "orders" && p.Attempts > 1 {
 					return nil
 				}
 			}
 
 			return errors.New("not yet")
 		})
-		f.Must(t, "dead-letters", "drop", "orders", "order/bad-1") // the index only waited for the row
+		f.Must(t, "jobs", "drop", id, "--reason", "it is garbage") // the index only waited for the row
 		poll.Eventually(t, harness.Timeout, "no dead letters are left", func() error {
 			if left := f.deadLetters(); len(left) > 0 {
 				return fmt.Errorf("%+v", left)
@@ -128,7 +130,7 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 			f.post(200, "/v1/orders/"+id+"/pay", `{}`)
 		}
 
-		mine := func() (list []deadLetter) {
+		mine := func() (list []jobs.Job) {
 			for _, p := range f.deadLetters() {
 				if p.Consumer == "purchases" {
 					list = append(list, p)
@@ -145,18 +147,19 @@ func TestUndecodableEventOfAReactor(t *testing.T) {
 
 			return nil
 		})
-		f.Must(t, "dead-letters", "show", "purchases", "order/bad-2")
-		f.Must(t, "dead-letters", "retry", "purchases", "order/bad-2")
+		id := string(mine()[0].ID)
+		f.Must(t, "jobs", "show", id)
+		f.Must(t, "jobs", "retry", id)
 		poll.Eventually(t, harness.Timeout, "the dead letter has been retried", func() error {
-			if p := mine(); len(p) != 1 || p[0].Attempts != 2 || p[0].Retry {
+			if p := mine(); len(p) != 1 || p[0].Attempts != 2 {
 				return fmt.Errorf("%+v", p)
 			}
 
 			return nil
 		})
-		f.Must(t, "dead-letters", "drop", "purchases", "order/bad-2")
+		f.Must(t, "jobs", "drop", id, "--reason", "it is garbage")
 		poll.Eventually(t, harness.Timeout, "it is given up", func() error {
-			if r := f.CLI(t, "dead-letters", "retry", "purchases", "order/bad-2"); r.Code != 1 {
+			if r := f.CLI(t, "jobs", "retry", id); r.Code != 1 {
 				return errors.New(r.String())
 			}
 
@@ -183,7 +186,9 @@ func TestReactorKilled(t *testing.T) {
 		for j := range 20 {
 			if j == 18 {
 				f.writeGarbage(bad, "order.v1.OrderPaid", 2)
-				f.CLI(t, "dead-letters", "retry", "purchases") // retries those of earlier rounds
+				for _, earlier := range f.Jobs().List(t, "--consumer", "purchases", "--state", "dead") {
+					f.CLI(t, "jobs", "retry", string(earlier.ID))
+				}
 			}
 
 			id := fmt.Sprintf("fine-%d-%d", i, j)
@@ -203,7 +208,7 @@ func TestReactorKilled(t *testing.T) {
 		var got []string
 		for _, p := range f.deadLetters() {
 			if p.Consumer == "purchases" {
-				got = append(got, p.Stream)
+				got = append(got, string(p.Stream))
 			}
 		}
 
@@ -239,22 +244,9 @@ func TestReactorKilled(t *testing.T) {
 	d.Stop(t)
 }
 
-type deadLetter struct {
-	Consumer string
-	Stream   string
-	Reason   string
-	Attempts int
-	Retry    bool
-}
-
-func (f *flow) deadLetters() (list []deadLetter) {
+func (f *flow) deadLetters() []jobs.Job {
 	f.t.Helper()
-	out := f.Must(f.t, "dead-letters", "list", "--json")
-	if err := json.Unmarshal([]byte(out.Stdout), &list); err != nil {
-		f.t.Fatal(err, out)
-	}
-
-	return list
+	return f.Jobs().List(f.t, "--state", "dead")
 }
 
 // writeGarbage appends an event like the processor, in a transaction and with all headers, but with a body that is not

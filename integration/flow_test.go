@@ -441,7 +441,7 @@ func (f *flow) checkWithCommandLine() {
 	has(f.Must(f.t, "verify"), "orders", "customers", "daily_sales", "IN HISTORY")
 	has(f.Must(f.t, "projection", "list"), "orders", "customers", "daily_sales", "history")
 	f.Must(f.t, "topology", "verify")
-	has(f.Must(f.t, "dead-letters", "list"), "no dead letters")
+	has(f.Must(f.t, "jobs", "list", "--state", "dead"), "no jobs")
 	if r := f.CLI(f.t, "verify", "order/nowhere"); r.Code != 1 {
 		f.t.Errorf("a stream that does not exist: %s", r)
 	}

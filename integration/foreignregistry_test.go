@@ -37,9 +37,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/depot"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -295,9 +295,9 @@ func (s depotSystem) awaitProblem(consumer, want string) {
 
 func (s depotSystem) deadLetterKeys() (keys []string) {
 	s.t.Helper()
-	var letters []consumeradmin.DeadLetter
-	require.NoError(s.t, json.Unmarshal(s.get("/dead-letters"), &letters))
-	for _, letter := range letters {
+	var letters jobs.Page
+	require.NoError(s.t, json.Unmarshal(s.get("/jobs?state=dead"), &letters))
+	for _, letter := range letters.Items {
 		keys = append(keys, letter.Key)
 	}
 

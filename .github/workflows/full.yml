@@ -16,7 +16,8 @@ jobs:
         part:
           [release, race, recovery, robustness, takeover, warm-stores, scale-out, keyed, acl, kafka3, three-brokers,
           broker-faults, late-requests,
-          erasure, topics, webhooks, commit, platforms, tiered, clients, browser, long-log, rebuilds, soak, random, mutants]
+          erasure, topics, webhooks, jobs, commit, platforms, tiered, clients, browser, long-log, rebuilds, soak,
+          random, mutants]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6

@@ -360,7 +360,7 @@ func (d *depot) testInboundCannotSet(t *testing.T) {
 		kgo.KeyStringRecord("partner", `{"zone": "a"}`)).FirstErr())
 
 	poll.Until(t, "the record with a price is a dead letter", func() bool {
-		_, pipeline := ask(d.app, "/v1/pipeline", "ada")
+		_, pipeline := ask(d.app, "/v1/pipeline/jobs?state=dead", "ada")
 		return strings.Contains(pipeline, "priceCents is set by the server")
 	})
 

@@ -29,7 +29,7 @@ func (s *system) retryDeadLetters(t *testing.T) {
 		got, err := s.readStatus(c.name)
 		require.NoError(t, err)
 		if got.DeadLetters > 0 {
-			s.must(t, "dead-letters", "retry", c.name)
+			s.jobs().Apply(t, "retry", "--consumer", c.name)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func TestPanic(t *testing.T) {
 		} else {
 			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 			s.awaitMetric(t, c, "dead_letters", 1)
-			assert.Contains(t, s.must(t, "dead-letters", "list", c.name), "panicked")
+			assert.Contains(t, s.awaitDeadJob(t, c).Error, "panicked")
 		}
 
 		s.requireNoEffect(t, c, "bad")
@@ -66,16 +66,11 @@ func TestDeadLetter(t *testing.T) {
 	s.functions.behave("bad", deadLetter)
 	s.feed("bad")
 
-	forEach(t, withoutFunctions(exemptions{schedule: noDeadLetters}), func(t *testing.T, c consumer) {
+	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
-		assert.Contains(t, s.must(t, "consumer", "list", c.name), "the input is wrong")
+		assert.Contains(t, s.must(t, "jobs", "list", "--consumer", c.name), "the input is wrong")
 
-		letter := "booking/bad"
-		if c == inbound {
-			letter = "all"
-		}
-
-		s.must(t, "dead-letters", "drop", c.name, letter)
+		s.mustDrop(t, s.awaitDeadJob(t, c))
 		s.awaitIdle(t, c)
 		s.requireNoEffect(t, c, "bad")
 	})
@@ -115,7 +110,12 @@ func TestContinue(t *testing.T) {
 			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 		}
 
-		assert.Contains(t, s.must(t, "consumer", "list", c.name), want)
+		if c == schedule {
+			assert.Contains(t, s.must(t, "consumer", "list", c.name), want)
+		} else {
+			s.jobs().Await(t, 1, "--consumer", c.name, "--error", want)
+		}
+
 		s.requireNoEffect(t, c, "long")
 	})
 }
@@ -131,6 +131,12 @@ func (s *system) awaitCalls(t *testing.T, c consumer, input string, atLeast int)
 	})
 }
 
+func (s *system) requireCalls(t *testing.T, c consumer, input string, want int) {
+	t.Helper()
+	calls, _ := s.functions.count(call{c.name, input})
+	require.Equal(t, want, calls, "the calls of %s for %s", c.name, input)
+}
+
 // A function that ignores its context is reported, and is not called again while it runs.
 func TestHang(t *testing.T) {
 	s := newSystem(t)
@@ -144,11 +150,14 @@ func TestHang(t *testing.T) {
 		case projection, schedule:
 			s.awaitStatus(t, c.name, "it fails", isFailing)
 			s.awaitMetric(t, c, "failing", 1)
+		case subscriber:
+			s.awaitStatus(t, c.name, "it fails", isFailing)
+			fallthrough
 		case retrying:
-			assert.Contains(t, s.must(t, "consumer", "list", c.name), "has not returned")
+			s.jobs().Await(t, 1, "--consumer", c.name, "--state", "waiting", "--error", "has not returned")
 		default:
 			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
-			assert.Contains(t, s.must(t, "dead-letters", "list", c.name), "has not returned")
+			assert.Contains(t, s.awaitDeadJob(t, c).Error, "has not returned")
 		}
 
 		calls, _ := s.functions.count(call{c.name, "slow"})

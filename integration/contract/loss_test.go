@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // requirePausedByLoss requires that each consumer with effects is paused until an operator has read about a loss.
@@ -38,7 +39,7 @@ func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	})
 	s.requirePausedByLoss("was restored")
 
-	s.must(t, "dead-letters", "drop", retrying.name, "booking/payout")
+	s.mustDrop(t, s.awaitJobs(t, retrying, jobs.Waiting, 1)[0])
 	s.must(t, "consumer", "resume", "--all", "--yes")
 	s.feedTopics("later")
 	s.awaitEffects(t, retrying, "later", 1)
@@ -72,4 +73,32 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"empty")
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
+}
+
+func TestADropSurvivesALossOfPostgreSQL(t *testing.T) {
+	s := newSystem(t)
+	queued := []consumer{subscriber, retrying, inbound}
+	s.functions.behave("settled", deadLetter)
+	s.feedTopics("settled")
+	for _, c := range queued {
+		s.mustDrop(t, s.awaitDeadJob(t, c))
+	}
+
+	s.process.Terminate(t)
+	s.functions.behave("settled", succeed)
+	harness.Exec(t, s.Postgres, "DROP SCHEMA first_meta, first_inbound CASCADE")
+	s.start()
+	s.requirePausedByLoss("PostgreSQL was lost")
+	s.feedTopics("later")
+
+	for _, c := range queued {
+		s.seek(t, c, "start")
+		s.awaitEffects(t, c, "later", 1)
+		s.awaitIdle(t, c)
+		s.requireCalls(t, c, "settled", 1)
+
+		drop := s.awaitJobs(t, c, jobs.Dropped, 1)[0].Drop
+		require.NotNil(t, drop)
+		assert.Equal(t, harness.DropReason, drop.Reason)
+	}
 }

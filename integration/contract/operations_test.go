@@ -19,7 +19,7 @@ func TestStatusAndMetrics(t *testing.T) {
 
 	table := s.must(t, "consumer", "list")
 	forEach(t, nil, func(t *testing.T, c consumer) {
-		assert.Regexp(t, `(?m)^`+c.name+` +`+c.kind+` +running +0 +0 +0 +-$`, table)
+		assert.Regexp(t, `(?m)^`+c.name+` +`+c.kind+` +running +0 +0 +0 +0 +-$`, table)
 		for _, metric := range []string{"paused", "failing", "waiting", "dead_letters"} {
 			s.awaitMetric(t, c, metric, 0)
 		}
@@ -71,8 +71,7 @@ func TestRemoval(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("bad", deadLetter)
 	s.feed("bad")
-	hasNone := withoutFunctions(exemptions{schedule: noDeadLetters})
-	forEach(t, hasNone, func(t *testing.T, c consumer) {
+	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 	})
 
@@ -85,9 +84,9 @@ func TestRemoval(t *testing.T) {
 	s.deploy(names...)
 	forEach(t, exemptions{deadline: "it stores nothing"}, func(t *testing.T, c consumer) {
 		got := s.awaitStatus(t, c.name, "it is removed", func(got status) bool { return got.State == "removed" })
-		if hasNone[c] == "" {
+		if withoutDeadJobs[c] == "" {
 			assert.Equal(t, 1, got.DeadLetters)
-			assert.Contains(t, s.must(t, "dead-letters", "list"), c.name)
+			assert.Contains(t, s.must(t, "jobs", "list", "--state", "dead"), c.name)
 		}
 
 		assert.Contains(t, s.run(t, "consumer", "forget", c.name).Stderr, "add --yes")
@@ -108,7 +107,7 @@ func TestRestore(t *testing.T) {
 	s.functions.behave("bad", deadLetter)
 	s.feed("bad")
 	s.awaitEffects(t, schedule, "bad", 1)
-	forEach(t, withoutFunctions(exemptions{schedule: noDeadLetters}), func(t *testing.T, c consumer) {
+	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 	})
 
@@ -120,7 +119,7 @@ func TestRestore(t *testing.T) {
 	})
 
 	s.resumeAll()
-	forEach(t, withoutFunctions(exemptions{schedule: noDeadLetters}), func(t *testing.T, c consumer) {
+	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 	})
 

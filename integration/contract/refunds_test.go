@@ -98,11 +98,14 @@ func TestOneEventRefundsManyOrders(t *testing.T) {
 	t.Logf("%d refunds took %v, with %d calls to the provider", orders, time.Since(began), allCalls)
 }
 
-func TestAnEventThatContinuesIsFinishedAfterARestoreOrASeek(t *testing.T) {
+func TestAnEventThatContinuesIsFinishedAfterARestoreOrARefusedRedo(t *testing.T) {
 	const orders = 450
 	for name, replay := range map[string]func(*system){
 		"restore": func(s *system) { s.restoreBackup() },
-		"seek":    func(s *system) { s.must(s.t, "consumer", "seek", refunds.name, "--to", "start", "--yes") },
+		"redo": func(s *system) {
+			plan := s.jobs().Plan(s.t, "redo", refunds.name, "--stream", "order/concert")
+			require.Contains(s.t, plan.Text, "The plan has no jobs", "the event is unfinished")
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newRefundSystem(t, orders)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -39,11 +39,73 @@ var withoutCommands = func() exemptions {
 }()
 
 // seek pauses a consumer, moves it and resumes it.
-func (s *system) seek(t *testing.T, c consumer, to string, flags ...string) {
+func (s *system) seek(t *testing.T, c consumer, to string) {
 	t.Helper()
 	s.must(t, "consumer", "pause", c.name)
-	s.must(t, append([]string{"consumer", "seek", c.name, "--to", to, "--yes"}, flags...)...)
+	s.must(t, "consumer", "seek", c.name, "--to", to, "--yes")
 	s.must(t, "consumer", "resume", c.name, "--yes")
+}
+
+// longAgo is a time before all inputs.
+const longAgo = "2020-01-01T00:00:00Z"
+
+// usesRedo reports whether a consumer repeats its inputs by `jobs redo`, and not by a seek.
+func (c consumer) usesRedo() bool { return c.kind == "subscriber" || c.kind == "reactor" }
+
+// planReplay returns the plan for repeating a consumer's inputs since a time.
+func (s *system) planReplay(t *testing.T, c consumer, since string) harness.Plan {
+	t.Helper()
+	if c.usesRedo() {
+		return s.jobs().Plan(t, "redo", c.name, "--from", since)
+	}
+
+	seek := []string{"consumer", "seek", c.name, "--to", since}
+	return harness.Plan{Text: s.must(t, seek...), Confirmation: append(seek, "--yes")}
+}
+
+// requestReplay confirms the plan of a replay. A seek needs a pause, and the redo of a reactor is refused during one.
+func (s *system) requestReplay(t *testing.T, c consumer, since string) {
+	t.Helper()
+	s.must(t, s.planReplay(t, c, since).Confirmation...)
+}
+
+// replay makes a running consumer repeat its inputs since a time.
+func (s *system) replay(t *testing.T, c consumer, since string) {
+	t.Helper()
+	if c.usesRedo() {
+		s.requestReplay(t, c, since)
+	} else {
+		s.seek(t, c, since)
+	}
+}
+
+// awaitHandled waits until a consumer has handled an input exactly want times. For a reactor it counts the commands,
+// because the plan of a redo also calls the reactor's function.
+func (s *system) awaitHandled(t *testing.T, c consumer, input string, want int) {
+	t.Helper()
+	if c != reactor {
+		s.awaitCalls(t, c, input, want)
+		s.requireCalls(t, c, input, want)
+		return
+	}
+
+	poll.Eventually(t, harness.Timeout, fmt.Sprint(want, " commands are sent for ", input), func() error {
+		commands, err := s.records(s.Topic("guest.commands"), c.name+"-"+input, "hotel.v1.Note")
+		if err == nil && len(commands) != want {
+			return fmt.Errorf("%d were sent", len(commands))
+		}
+
+		return err
+	})
+}
+
+// repeats returns a pattern for the plan of a replay of count inputs.
+func repeats(c consumer, count int) string {
+	if c.usesRedo() {
+		return fmt.Sprintf(`The plan has %d jobs?\.`, count)
+	}
+
+	return fmt.Sprintf(`again: (at most )?%d\. Skipped: (at most )?0\.`, count)
 }
 
 // timeOf returns the time at which the booking of an input was recorded.
@@ -77,20 +139,21 @@ func TestRefusedSeeksChangeNothing(t *testing.T) {
 			return
 		}
 
-		refuses(t, "is not paused", c.name, "--to", "start")
+		refuses(t, "is not paused", c.name, "--to", "end")
 		s.must(t, "consumer", "pause", c.name)
 		refuses(t, "a time with its zone", c.name, "--to", "2026-01-31 09:00")
 		refuses(t, "in the future", c.name, "--to", time.Now().Add(time.Hour).Format(time.RFC3339))
-		assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "Nothing has been changed")
+		if c.usesRedo() {
+			refuses(t, "jobs redo", c.name, "--to", "start")
+		}
+
+		assert.Contains(t, s.planReplay(t, c, longAgo).Text, "Nothing has been changed")
 		s.must(t, "consumer", "resume", c.name)
 	})
 
 	s.feed("two")
 	s.awaitDone(t, "one", "two")
-	forEach(t, immovable, func(t *testing.T, c consumer) {
-		calls, _ := s.functions.count(call{c.name, "one"})
-		assert.Equal(t, 1, calls)
-	})
+	forEach(t, immovable, func(t *testing.T, c consumer) { s.awaitHandled(t, c, "one", 1) })
 }
 
 func TestSeekForward(t *testing.T) {
@@ -123,13 +186,12 @@ func TestReplay(t *testing.T) {
 	s.functions.behave("wrong", succeed)
 	since := s.timeOf(t, "wrong")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
-		plan := s.must(t, "consumer", "seek", c.name, "--to", since)
-		assert.Regexp(t, `again: (at most )?2\. Skipped: (at most )?0\.`, plan)
-		s.seek(t, c, since)
+		assert.Regexp(t, repeats(c, 2), s.planReplay(t, c, since).Text)
+		s.replay(t, c, since)
 	})
 
 	forEach(t, immovable, func(t *testing.T, c consumer) {
-		s.awaitCalls(t, c, "unchanged", 2)
+		s.awaitHandled(t, c, "unchanged", 2)
 		calls, _ := s.functions.count(call{c.name, "early"})
 		assert.Equal(t, 1, calls)
 		if c == outbound {
@@ -154,7 +216,7 @@ func TestACommandToADeletedStreamIsADeadLetter(t *testing.T) {
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 		s.awaitEffects(t, c, "later", 1)
-		s.must(t, "dead-letters", "drop", c.name, "all")
+		s.jobs().Apply(t, "drop", "--consumer", c.name)
 		s.awaitIdle(t, c)
 	})
 }
@@ -172,7 +234,7 @@ func TestACommandThatIsReadAgainBringsNoErasedDataBack(t *testing.T) {
 		guest := c.name + "-eve"
 		s.post(t, "/v1/guests/"+guest+"/note", `{"text": "personal first"}`)
 		require.Contains(t, s.erase(t, guest), `"status":"complete"`)
-		s.seek(t, c, "start")
+		s.replay(t, c, longAgo)
 
 		var history string
 		poll.Eventually(t, harness.Timeout, "the erasure is repeated", func() error {
@@ -195,9 +257,9 @@ func TestAForgedCauseHasNoEffect(t *testing.T) {
 	s.awaitCalls(t, reactor, "eve", 1)
 	s.awaitIdle(t, reactor)
 	s.awaitCalls(t, retrying, "eve", 1)
-	s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting")
+	s.dropWaiting(t, retrying)
 	s.awaitStatus(t, subscriber.name, "it has a dead letter", hasDeadLetter)
-	s.must(t, "dead-letters", "drop", subscriber.name, "all")
+	s.jobs().Apply(t, "drop", "--consumer", subscriber.name)
 
 	genuine, err := validate.ReadTopic(t.Context(), s.Target, s.Topic("guest.commands"))
 	require.NoError(t, err)
@@ -214,11 +276,11 @@ func TestAForgedCauseHasNoEffect(t *testing.T) {
 	s.restoreBackup()
 	s.feedTopics("later")
 	s.awaitEffects(t, reactor, "later", 1)
-	assert.Contains(t, s.must(t, "dead-letters", "list", reactor.name), "may be forged")
+	assert.Contains(t, s.awaitDeadJob(t, reactor).Error, "may be forged")
 	s.requireNoEffect(t, reactor, "eve")
 	assert.Regexp(t, `"status":"complete".*unverified-dead-letters`, s.erase(t, "eve"))
 
-	s.must(t, "dead-letters", "drop", reactor.name, "all", "--unverified")
+	s.jobs().Apply(t, "drop", "--consumer", reactor.name)
 	s.awaitIdle(t, reactor)
 }
 
@@ -230,9 +292,9 @@ func TestAReplaySendsTheCommandsThatWereSkipped(t *testing.T) {
 		s.seek(t, c, "end")
 		s.requireNoEffect(t, c, "skipped")
 
-		plan := s.must(t, "consumer", "seek", c.name, "--to", "start")
+		plan := s.planReplay(t, c, longAgo).Text
 		assert.Contains(t, plan, "in addition to the former one")
-		s.seek(t, c, "start")
+		s.replay(t, c, longAgo)
 		s.awaitEffects(t, c, "skipped", 1)
 		s.awaitIdle(t, c)
 	})
@@ -247,35 +309,36 @@ func TestAReactorRepeatsRejectedCommandsOnlyIfTheyAreConfirmed(t *testing.T) {
 	s.feedTopics("later")
 	s.awaitEffects(t, reactor, "later", 1)
 	s.functions.behave("settled", succeed)
-	s.seek(t, reactor, s.timeOf(t, "later"))
+	s.awaitIdle(t, reactor)
 
-	s.must(t, "consumer", "pause", reactor.name)
-	toStart := []string{"consumer", "seek", reactor.name, "--to", "start"}
-	for _, flags := range [][]string{{"--yes"}, {"--yes", "--repeat-rejected", "0123456789ab"}} {
-		assert.Contains(t, s.run(t, slices.Concat(toStart, flags)...).Stderr, "1 rejected commands")
-	}
-
-	plan := s.must(t, toStart...)
-	require.Contains(t, plan, "guest/"+reactor.name+"-settled")
+	plan := s.planReplay(t, reactor, longAgo)
+	require.Regexp(t, `booking/settled.*rejected`, plan.Text)
+	s.must(t, plan.Confirmation...)
+	s.awaitHandled(t, reactor, "later", 2)
+	s.awaitIdle(t, reactor)
 	s.requireNoEffect(t, reactor, "settled")
-	s.seek(t, reactor, "start", strings.Fields(regexp.MustCompile(`--repeat-rejected \w+`).FindString(plan))...)
+
+	s.jobs().Apply(t, "redo", reactor.name, "--stream", "booking/settled", "--rejected")
 	s.awaitEffects(t, reactor, "settled", 1)
-	assert.NotContains(t, s.must(t, toStart...), "--repeat-rejected")
+	s.awaitIdle(t, reactor)
+	assert.Regexp(t, repeats(reactor, 2), s.planReplay(t, reactor, longAgo).Text)
 }
 
-func TestASeekLeavesDeadLetters(t *testing.T) {
+func TestAReplayLeavesDeadLetters(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(projection.name, succeed)
 	s.functions.behave("dead", deadLetter)
 	s.feedTopics("dead")
+	s.feedTopics("done")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitEffects(t, c, "done", 1)
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 	})
 
 	s.functions.behave("dead", succeed)
 	forEach(t, immovable, func(t *testing.T, c consumer) {
-		assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "stay as they are: 1")
-		s.seek(t, c, "start")
+		assert.Regexp(t, `stay as they are: 1|booking/dead/.*dead`, s.planReplay(t, c, longAgo).Text)
+		s.replay(t, c, longAgo)
 	})
 
 	s.feedTopics("later")
@@ -285,7 +348,7 @@ func TestASeekLeavesDeadLetters(t *testing.T) {
 		calls, _ := s.functions.count(call{c.name, "dead"})
 		assert.Equal(t, 1, calls)
 
-		s.must(t, "dead-letters", "retry", c.name)
+		s.jobs().Apply(t, "retry", "--consumer", c.name)
 		s.awaitEffects(t, c, "dead", 1)
 		s.awaitIdle(t, c)
 	})
@@ -296,22 +359,25 @@ func TestADroppedInputStaysDropped(t *testing.T) {
 	s.functions.behave(projection.name, succeed)
 	s.functions.behave("dropped", deadLetter)
 	s.feedTopics("dropped")
+	s.feedTopics("done")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
+		s.awaitEffects(t, c, "done", 1)
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
-		s.must(t, "dead-letters", "drop", c.name, "all")
+		s.jobs().Apply(t, "drop", "--consumer", c.name)
 		s.awaitIdle(t, c)
 	})
 
 	s.functions.behave("dropped", succeed)
 	replayAll := func(marker string) {
 		forEach(t, immovable, func(t *testing.T, c consumer) {
-			assert.Contains(t, s.must(t, "consumer", "seek", c.name, "--to", "start"), "stay dropped")
-			s.seek(t, c, "start")
+			assert.Regexp(t, `stay dropped|booking/dropped/.*dropped`, s.planReplay(t, c, longAgo).Text)
+			s.replay(t, c, longAgo)
 		})
 
 		s.feedTopics(marker)
 		forEach(t, immovable, func(t *testing.T, c consumer) {
 			s.awaitEffects(t, c, marker, 1)
+			s.awaitIdle(t, c)
 			calls, _ := s.functions.count(call{c.name, "dropped"})
 			assert.Equal(t, 1, calls)
 		})
@@ -330,15 +396,19 @@ func TestAReplayAfterARestore(t *testing.T) {
 	s.awaitDone(t, "newer")
 	since := s.timeOf(t, "newer")
 	s.restoreBackup()
-	s.pauseAll()
 
 	forEach(t, immovable, func(t *testing.T, c consumer) {
-		assert.Regexp(t, `again: (at most )?1\.`, s.must(t, "consumer", "seek", c.name, "--to", since))
+		assert.Regexp(t, repeats(c, 1), s.planReplay(t, c, since).Text)
 	})
 
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
-		s.seek(t, c, since)
-		s.awaitCalls(t, c, "newer", 2)
+		s.replay(t, c, since)
+		if c == reactor {
+			s.awaitHandled(t, c, "newer", 1) // A backup has no commands.
+		} else {
+			s.awaitHandled(t, c, "newer", 2)
+		}
+
 		s.awaitIdle(t, c)
 		s.awaitEffects(t, c, "newer", 1)
 	})
@@ -359,7 +429,7 @@ func TestAnInboundCorrectionAfterARestoreIsNotLost(t *testing.T) {
 
 	write("the corrected text")
 	s.awaitStatus(t, inbound.name, "it has a dead letter", hasDeadLetter)
-	assert.Contains(t, s.must(t, "dead-letters", "list", inbound.name), "a correction needs a new ID")
+	assert.Contains(t, s.awaitDeadJob(t, inbound).Error, "a correction needs a new ID")
 	s.awaitEffects(t, inbound, "paid", 1)
 }
 
@@ -380,9 +450,10 @@ func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
 	s.awaitIdle(t, retrying)
 
 	feedWaiting("dropped-1", "dropped-2")
-	assert.NotZero(t, s.run(t, "dead-letters", "drop", retrying.name, "all").Code, "they are no dead letters")
-	assert.Contains(t, s.must(t, "dead-letters", "drop", retrying.name, "all", "--waiting"),
-		"2 events dropped; that stops further attempts")
+	refused := s.drop(t, s.awaitJobs(t, retrying, jobs.Waiting, 2)[0])
+	assert.Equal(t, 1, refused.Code)
+	assert.Contains(t, refused.Stdout+refused.Stderr, "consumer pause "+retrying.name)
+	assert.Equal(t, 2, s.dropWaiting(t, retrying))
 	s.awaitIdle(t, retrying)
 
 	s.functions.behave(retrying.name, succeed)
@@ -392,7 +463,7 @@ func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
 	s.requireNoEffect(t, retrying, "dropped-2")
 }
 
-// A process that was frozen in the middle of a call cannot store its progress over a seek.
+// A process that was frozen in the middle of a call cannot store its progress over a seek or a redo.
 func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 	s := newSystem(t)
 	s.feed("first")
@@ -416,9 +487,18 @@ func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		assert.Equal(t, http.StatusOK, s.Do(t, http.MethodPost, "/v1/pipeline/"+c.name+"/pause", "").Status)
 	})
+	forEach(t, immovable, func(t *testing.T, c consumer) { s.must(t, "consumer", "pause", c.name) })
+	s.feedTopics("third")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
-		s.must(t, "consumer", "pause", c.name)
-		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes")
+		if c.usesRedo() {
+			s.must(t, "consumer", "seek", c.name, "--to", "end", "--yes")
+		} else {
+			s.requestReplay(t, c, longAgo)
+		}
+
+		if c.kind == "subscriber" {
+			s.jobs().Apply(t, "redo", c.name, "--stream", "booking/first")
+		}
 	})
 
 	// An orderly stop stores everything that the process still has.
@@ -427,7 +507,13 @@ func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.must(t, "consumer", "resume", c.name)
-		s.awaitCalls(t, c, "first", 2)
+		if c != reactor {
+			s.awaitCalls(t, c, "first", 2)
+		}
+
 		s.awaitIdle(t, c)
+		if c.usesRedo() {
+			s.requireCalls(t, c, "third", 0)
+		}
 	})
 }

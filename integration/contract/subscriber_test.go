@@ -3,11 +3,14 @@
 package contract_test
 
 import (
+	"maps"
 	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // erase returns the receipt for a subject.
@@ -34,14 +37,15 @@ func TestAReceiptWaitsForASubscriber(t *testing.T) {
 	s.functions.behave("erase-ada", deadLetter)
 	s.must(t, "consumer", "resume", retrying.name)
 	s.awaitStatus(t, retrying.name, "it has a dead letter", hasDeadLetter)
-	s.must(t, "dead-letters", "drop", retrying.name, "booking/ada")
-	s.awaitIdle(t, retrying)
+	refused = s.drop(t, s.awaitDeadJob(t, retrying))
+	assert.Equal(t, 1, refused.Code)
+	assert.Contains(t, refused.Stdout+refused.Stderr, jobs.ErasureRefusal)
 	requirePending()
 
 	s.restoreBackup()
-	s.awaitStatus(t, retrying.name, "the dropped erasure is a dead letter again", hasDeadLetter)
+	s.awaitStatus(t, retrying.name, "the erasure is still a dead letter", hasDeadLetter)
 	s.functions.behave("erase-ada", succeed)
-	s.must(t, "dead-letters", "retry", retrying.name)
+	s.jobs().Apply(t, "retry", "--consumer", retrying.name)
 	s.awaitIdle(t, retrying)
 	assert.Contains(t, s.erase(t, "ada"), `"status":"complete"`)
 }
@@ -61,7 +65,7 @@ func TestARollbackSkipsNoErasure(t *testing.T) {
 	s.deploy()
 	require.Regexp(t, `"status":"pending".*"consumer":"carrier"`, s.erase(t, "ada"))
 
-	s.must(t, "dead-letters", "retry", retrying.name)
+	s.jobs().Apply(t, "retry", "--consumer", retrying.name)
 	s.awaitCalls(t, retrying, "erase-ada", 1)
 	s.awaitIdle(t, retrying)
 	assert.Contains(t, s.erase(t, "ada"), `"status":"complete"`)
@@ -76,13 +80,13 @@ func TestAReplayContinuesAfterARestore(t *testing.T) {
 
 	s.functions.behave("wrong", succeed)
 	s.pauseAll()
-	forEach(t, immovable, func(t *testing.T, c consumer) {
-		s.must(t, "consumer", "seek", c.name, "--to", "start", "--yes")
-	})
+	exempt := maps.Clone(immovable)
+	exempt[reactor] = "its redo sends the commands at once"
+	forEach(t, exempt, func(t *testing.T, c consumer) { s.requestReplay(t, c, longAgo) })
 	s.restoreBackup()
 	s.resumeAll()
 
-	forEach(t, immovable, func(t *testing.T, c consumer) {
+	forEach(t, exempt, func(t *testing.T, c consumer) {
 		if c == outbound {
 			s.awaitEffects(t, c, "wrong", 2)
 			return

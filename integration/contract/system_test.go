@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -173,6 +174,39 @@ func (s *system) must(t testing.TB, args ...string) string {
 	return result.Stdout + result.Stderr
 }
 
+func (s *system) jobs() harness.Jobs { return s.run }
+
+// awaitJobs waits until a consumer has exactly count jobs in a state.
+func (s *system) awaitJobs(t testing.TB, c consumer, state jobs.State, count int) []jobs.Job {
+	t.Helper()
+	return s.jobs().Await(t, count, "--consumer", c.name, "--state", string(state))
+}
+
+func (s *system) awaitDeadJob(t testing.TB, c consumer) jobs.Job {
+	t.Helper()
+	return s.awaitJobs(t, c, jobs.Dead, 1)[0]
+}
+
+// drop tries to drop one job.
+func (s *system) drop(t testing.TB, job jobs.Job) harness.Result {
+	return s.run(t, "jobs", "drop", string(job.ID), "--reason", harness.DropReason)
+}
+
+func (s *system) mustDrop(t testing.TB, job jobs.Job) {
+	t.Helper()
+	result := s.drop(t, job)
+	require.Zero(t, result.Code, "drop %s: %s", job.ID, result)
+}
+
+// dropWaiting drops a consumer's waiting jobs during a pause, and returns their number.
+func (s *system) dropWaiting(t testing.TB, c consumer) int {
+	t.Helper()
+	s.must(t, "consumer", "pause", c.name)
+	dropped := s.jobs().Apply(t, "drop", "--consumer", c.name, "--state", "waiting")
+	s.must(t, "consumer", "resume", c.name)
+	return dropped
+}
+
 // post sends a request to the API until it succeeds.
 func (s *system) post(t testing.TB, path, body string, headers ...string) {
 	t.Helper()
@@ -237,9 +271,9 @@ func (s *system) resumeAll() {
 
 // status is an item of GET /v1/pipeline/consumers.
 type status struct {
-	Name, Kind, State, Problem string
-	Lag, Waiting, DeadLetters  int
-	Pause                      struct{ Reason string }
+	Name, Kind, State, Problem         string
+	Lag, Waiting, Blocked, DeadLetters int
+	Pause                              struct{ Reason string }
 }
 
 // readStatus returns the zero value for a consumer that is not listed.

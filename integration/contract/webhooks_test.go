@@ -118,7 +118,7 @@ func TestOneEndpointHangs(t *testing.T) {
 	require.NoError(t, s.book("broken", 0, streams))
 	s.deliverOne()
 	s.awaitWaiting(streams * eventsPerStream)
-	assert.Contains(t, s.Do(t, "GET", "/v1/pipeline/consumers?aggregate=booking&stream=broken49", "").String(),
+	assert.Contains(t, s.Do(t, "GET", "/v1/pipeline/jobs?stream=booking/broken49", "").String(),
 		`"key":"broken"`, "an operator sees why one stream waits")
 
 	require.NoError(t, s.process.Kill9())

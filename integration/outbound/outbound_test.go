@@ -342,12 +342,12 @@ func (s *scenario) rejectRecords() {
 	}
 
 	callers.Wait()
-	s.awaitOutput([]string{"dead-letters", "list"}, "MESSAGE_TOO_LARGE", "INVALID_RECORD", "INVALID_TIMESTAMP")
+	s.awaitOutput([]string{"jobs", "list", "--json"}, "MESSAGE_TOO_LARGE", "INVALID_RECORD", "INVALID_TIMESTAMP")
 	s.awaitPublished(0)
 
 	for student := range names {
 		stream := strings.Replace(keyOf(student), "/", "/student/", 1)
-		s.Must(s.t, "dead-letters", "drop", "addresses", stream)
+		s.Jobs().Apply(s.t, "drop", "--consumer", "addresses", "--stream", stream)
 		s.want[student] = append(s.want[student], waiting[student])
 	}
 

@@ -50,7 +50,7 @@ func TestCustomIndex(t *testing.T) {
 
 	t.Run("the event of a rejected document is a dead letter without personal data", func(t *testing.T) {
 		s.book(t, "rejected", "ada", 1)
-		letters := s.awaitOutput(t, "failed to parse field [price]", "dead-letters", "list", "--json")
+		letters := s.awaitOutput(t, "failed to parse field [price]", "jobs", "list", "--state", "dead", "--json")
 		assert.NotContains(t, letters+process.Stderr.String(), "lovelace")
 	})
 
@@ -107,7 +107,7 @@ func TestCustomIndex(t *testing.T) {
 		poll.Within(t, harness.Timeout, "the release has the reason", func() bool {
 			return strings.Contains(unfit.Stderr.String(), "it has rejected 4 documents and the active version 0")
 		})
-		assert.Contains(t, s.Must(t, "dead-letters", "list", "--json").Stdout, "failed to parse field [price]")
+		assert.Contains(t, s.Must(t, "jobs", "list", "--state", "dead", "--json").Stdout, "failed to parse field [price]")
 		assert.Equal(t, active, s.activeIndex(t, "stays"))
 		assert.Contains(t, s.get(t, "/v1/stays").String(), "acme/later")
 	})

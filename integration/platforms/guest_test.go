@@ -71,7 +71,9 @@ func TestGuest(t *testing.T) {
 
 	for role, operates := range map[string]bool{"api": true, "identity": false} {
 		r := s.CLI(t, "doctor", "--roles", role)
-		writes := map[string]bool{"user.commands": true, "user.dead-letters": operates, "consumers": operates}
+		writes := map[string]bool{
+			"user.commands": true, "user.dead-letters": operates, "consumers": operates, "operations": operates,
+		}
 		for topic, want := range writes {
 			if got := strings.Contains(r.Stdout, "--topic shop."+topic); got != want {
 				t.Errorf("doctor asks for %s to write to %s: got %t, want %t\n%s", role, topic, got, want, r)
@@ -97,7 +99,7 @@ func TestGuest(t *testing.T) {
 	}
 
 	harness.Exec(t, database, regexp.MustCompile(`GRANT .*;`).FindString(advice))
-	doctor(1, "22 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
+	doctor(1, "23 topics do not exist", "--operation Create", "PostgreSQL: ok", "leads to a pooler")
 
 	// The platform team sets only the required topic settings, and keeps its defaults for the rest.
 	creates := allow(kadm.NewACLs().Topics("shop.").Operations(kadm.OpCreate), true)
@@ -118,7 +120,9 @@ func TestGuest(t *testing.T) {
 	}
 
 	compacted := map[string]*string{"cleanup.policy": new("compact")}
-	for _, topic := range []string{topology.SchemasTopic("shop"), topology.ConsumersTopic("shop")} {
+	for _, topic := range []string{
+		topology.SchemasTopic("shop"), topology.ConsumersTopic("shop"), topology.OperationsTopic("shop"),
+	} {
 		if _, err := admin.CreateTopic(t.Context(), 1, 1, compacted, topic); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -18,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
@@ -26,6 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -168,15 +170,14 @@ func (s *system) checkResult(w *workload) {
 	s.awaitRead("credits", 0)
 	checkCredits(s.t, "recorded", w, s.recordedCredits())
 
-	conn, err := pgx.Connect(s.t.Context(), s.Postgres)
-	if err != nil {
-		s.t.Fatal(err)
+	var got []string
+	for _, job := range s.operator().Jobs().List(s.t, "--state", "dead") {
+		var details jobs.Details
+		s.operator().Do(s.t, http.MethodGet, "/v1/pipeline/jobs/show?id="+string(job.ID), "").Decode(s.t, &details)
+		require.NotNil(s.t, details.Record, job.ID)
+		got = append(got, fmt.Sprintf("%d %d %x %x", job.Partition, job.Offset, details.Record.Key, details.Record.Value))
 	}
-	defer conn.Close(s.t.Context())
 
-	rows, _ := conn.Query(s.t.Context(), `SELECT concat_ws(' ', partition, "offset", encode(key, 'hex'),
-		encode(value, 'hex')) FROM `+s.Prefix+`_inbound.records WHERE dead`)
-	got, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	var want []string
 	for _, r := range w.garbage {
 		want = append(want, fmt.Sprintf("%d %d %x %x", r.Partition, r.Offset, r.Key, r.Value))
@@ -184,8 +185,8 @@ func (s *system) checkResult(w *workload) {
 
 	slices.Sort(got)
 	slices.Sort(want)
-	if err != nil || !slices.Equal(got, want) {
-		s.t.Errorf("got %d dead letters and %v, want copies of exactly the %d bad records", len(got), err, len(want))
+	if !slices.Equal(got, want) {
+		s.t.Errorf("got %d dead letters, want copies of exactly the %d bad records", len(got), len(want))
 	}
 }
 

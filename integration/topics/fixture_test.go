@@ -165,6 +165,13 @@ func (s *system) serve(roles string) *process {
 	return p
 }
 
+// operator returns the addresses of the first process.
+func (s *system) operator() harness.Target {
+	first := s.processes[0]
+	addresses := []string{"CQRSFLOW_SERVER=" + first.api, "CQRSFLOW_OPS_URL=" + first.ops}
+	return harness.Target{API: first.api, Settings: slices.Concat(s.Settings, addresses)}
+}
+
 // status returns the status of an inbound, as the first process reports it.
 func (s *system) status(inbound string) (status pipelineapi.Consumer, err error) {
 	path := "/consumers?consumer=" + inbound

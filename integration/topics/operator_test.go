@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
@@ -39,21 +40,22 @@ func TestSubcommandsOnDev(t *testing.T) {
 	target := dev.Start(t)
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", "--header", "from=a,b", "garbage\x1b")
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", `{"id": "c-1", "amount": 5}`)
-	awaitOutput(t, target, "purse_unknown: it is not open", "consumer", "list", "credits")
-	awaitOutput(t, target, `credits record 1, key "ada"`, "dead-letters", "list")
-	awaitOutput(t, target, "header \"from\": `a,b` value \"garbage\\x1b\"", "dead-letters", "show", "credits", "1")
-	awaitOutput(t, target, "is not the number of a record", "dead-letters", "drop", "credits", "purse/ada")
+	awaitOutput(t, target, "purse_unknown: it is not open", "jobs", "list", "--consumer", "credits")
+	garbage := target.Jobs().Await(t, 1, "--state", "dead")[0]
+	assert.Equal(t, "ada", garbage.Key)
+	id := string(garbage.ID)
+	awaitOutput(t, target, "header \"from\": `a,b` value \"garbage\\x1b\"", "jobs", "show", id)
+	awaitOutput(t, target, "is not the ID of a job", "jobs", "drop", "purse/ada", "--reason", "it is garbage")
 
 	target.Must(t, "inbound", "produce", "openings", "--key", "ada", "{}")
-	awaitOutput(t, target, "credits inbound running 0 0 1", "consumer", "list")
-	awaitOutput(t, target, "1 record will be retried", "dead-letters", "retry", "credits")
-	awaitOutput(t, target, "2 attempts", "dead-letters", "show", "credits", "1")
-	awaitOutput(t, target, "1 record dropped", "dead-letters", "drop", "credits", "all")
-	awaitOutput(t, target, "no dead letters", "dead-letters", "list")
+	awaitOutput(t, target, "credits inbound running 0 0 0 1", "consumer", "list")
+	assert.Equal(t, 1, target.Jobs().Apply(t, "retry", "--consumer", "credits"))
+	awaitOutput(t, target, "attempts 2", "jobs", "show", id)
+	assert.Equal(t, 1, target.Jobs().Apply(t, "drop", "--consumer", "credits"))
+	awaitOutput(t, target, "no jobs", "jobs", "list", "--state", "dead")
 
-	awaitOutput(t, target, `no consumer "credit"`, "dead-letters", "list", "credit")
-	awaitOutput(t, target, "no dead letters", "dead-letters", "list", "credits")
-	awaitOutput(t, target, "drop them one at a time", "dead-letters", "drop", "history", "all")
+	awaitOutput(t, target, `no consumer "credit"`, "jobs", "list", "--consumer", "credit")
+	awaitOutput(t, target, "no jobs", "jobs", "list", "--state", "dead", "--consumer", "credits")
 	awaitOutput(t, target, "only a removed consumer", "consumer", "forget", "credits")
 
 	awaitOutput(t, target, "Nothing has been changed", "consumer", "seek", "credits", "--to", "start")
@@ -61,14 +63,14 @@ func TestSubcommandsOnDev(t *testing.T) {
 	target.Must(t, "consumer", "pause", "credits")
 	target.Must(t, "consumer", "seek", "credits", "--to", "start", "--yes")
 	target.Must(t, "consumer", "resume", "credits")
-	awaitOutput(t, target, "credits inbound running 0 0 0", "consumer", "list")
+	awaitOutput(t, target, "credits inbound running 0 0 0 0", "consumer", "list")
 	events := string(target.Do(t, "GET", "/v1/purses/ada/events", "").Body)
 	if strings.Count(events, "Credited") != 1 || !strings.Contains(events, "service:inbound.credits") {
 		t.Errorf("got %s, want one credit from the service inbound.credits", events)
 	}
 
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", `{"id": "c-1", "amount": 6}`)
-	awaitOutput(t, target, `a different command was accepted for the ID "c-1"`, "dead-letters", "list")
+	awaitOutput(t, target, `a different command was accepted for the ID "c-1"`, "jobs", "list")
 
 	dev.Stop(t)
 }
@@ -78,7 +80,7 @@ func TestLostProgressOnDev(t *testing.T) {
 	dev := harness.NewDev(t)
 	target := dev.Start(t)
 	target.Must(t, "inbound", "produce", "credits", "--key", "ada", "garbage")
-	awaitOutput(t, target, "credits inbound running 0 0 1", "consumer", "list")
+	awaitOutput(t, target, "credits inbound running 0 0 0 1", "consumer", "list")
 	dev.Stop(t) // The consumer group now has the last progress.
 
 	target = dev.Start(t)
@@ -94,7 +96,7 @@ func TestLostProgressOnDev(t *testing.T) {
 	target.Must(t, "consumer", "pause", "credits")
 	awaitOutput(t, target, lost, "consumer", "seek", "credits", "--to", "committed", "--yes")
 	target.Must(t, "consumer", "resume", "credits")
-	awaitOutput(t, target, "credits inbound running 0 0 0", "consumer", "list")
+	awaitOutput(t, target, "credits inbound running 0 0 0 0", "consumer", "list")
 	dev.Stop(t)
 }
 
@@ -113,7 +115,7 @@ func TestTablesAreLostWhileAllConsumersArePaused(t *testing.T) {
 
 	for _, suffix := range []string{"inbound", "meta"} {
 		dropSchema(t, target, suffix)
-		awaitOutput(t, target, "no dead letters", "dead-letters", "list")
+		awaitOutput(t, target, "no jobs", "jobs", "list", "--state", "dead")
 		awaitOutput(t, target, "credits inbound paused", "consumer", "list")
 	}
 

@@ -244,7 +244,7 @@ func TestACustomerLeaves(t *testing.T) {
 	t.Run("a reactor's command becomes a dead letter", func(t *testing.T) {
 		send(t, "admin", "/v1/invoices/late/issue", `{"customer":"ada","cents":5}`)
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
-			letters := call(t, "admin", http.MethodGet, "/v1/pipeline", "")
+			letters := call(t, "admin", http.MethodGet, "/v1/pipeline/jobs?state=dead", "")
 			assert.Contains(c, letters.body, "stream_deleted")
 		}, timeout, poll)
 	})

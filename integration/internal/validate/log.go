@@ -27,6 +27,7 @@ type Record struct {
 	Headers       map[string]string
 	Value         []byte
 	Transactional bool
+	Timestamp     time.Time
 }
 
 func (r *Record) String() string {
@@ -190,6 +191,7 @@ func record(aggregate string, r *kgo.Record) Record {
 	out := Record{
 		Aggregate: aggregate, Partition: r.Partition, Offset: r.Offset, Key: string(r.Key), Value: r.Value,
 		Headers: make(map[string]string, len(r.Headers)), Transactional: r.Attrs.IsTransactional(),
+		Timestamp: r.Timestamp,
 	}
 	for _, h := range r.Headers {
 		out.Headers[h.Key] = string(h.Value)
