@@ -23,8 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/personaldata"
@@ -128,13 +127,13 @@ func processOf(t *testing.T, app *cqrsflow.App) *internalapp.Process {
 }
 
 // awaitDeadLetters waits until exactly the given consumers, in alphabetical order, have one dead letter each.
-func awaitDeadLetters(t *testing.T, app *cqrsflow.App, consumers ...string) (letters []consumeradmin.DeadLetter) {
+func awaitDeadLetters(t *testing.T, app *cqrsflow.App, consumers ...string) (letters []jobs.Job) {
 	t.Helper()
 	admin := processOf(t, app).Consumers()
 	require.EventuallyWithT(t, func(collect *assert.CollectT) {
-		var err error
-		letters, err = admin.DeadLetters(t.Context(), "")
+		page, err := admin.Jobs(t.Context(), jobs.ListRequest{Filter: jobs.Filter{States: []jobs.State{jobs.Dead}}})
 		assert.NoError(collect, err)
+		letters = page.Items
 
 		var names []string
 		for _, letter := range letters {
@@ -147,11 +146,26 @@ func awaitDeadLetters(t *testing.T, app *cqrsflow.App, consumers ...string) (let
 	return letters
 }
 
+func asOperator(t *testing.T) context.Context {
+	return jobs.WithAuthor(t.Context(), jobs.Author{Claimed: "operator"})
+}
+
+// deadJobsOf returns a request for all dead jobs of a consumer.
+func deadJobsOf(t *testing.T, app *cqrsflow.App, consumer string) jobs.ChangeRequest {
+	t.Helper()
+	request := jobs.ChangeRequest{Reason: "a test"}
+	filter := jobs.Filter{Consumer: consumer, States: []jobs.State{jobs.Dead}}
+	require.NoError(t, processOf(t, app).Consumers().EachJob(t.Context(), filter, func(job jobs.Job) {
+		request.Jobs = append(request.Jobs, job.Ref)
+	}))
+	return request
+}
+
 func mustRetry(t *testing.T, app *cqrsflow.App, consumer string) {
 	t.Helper()
-	request := consumeradmin.DeadLetterRequest{Consumer: consumer}
-	_, err := processOf(t, app).Consumers().RetryDeadLetters(t.Context(), request)
+	result, err := processOf(t, app).Consumers().RetryJobs(asOperator(t), deadJobsOf(t, app, consumer))
 	require.NoError(t, err)
+	require.Empty(t, result.Skipped)
 }
 
 // storedKeysOf counts the keys of a subject that have not been destroyed.
@@ -236,15 +250,11 @@ func TestASubscribersCommandForAnErasedEventIsARepetition(t *testing.T) {
 	mustErase(ctx, t, s.App, "ada", personaldata.StatusComplete)
 
 	admin := processOf(t, s.App).Consumers()
-	_, err := admin.Pause(ctx, consumeradmin.PauseRequest{Consumer: "payments"})
+	plan, err := admin.PlanRedo(ctx, jobs.RedoSelection{Consumer: "payments", Streams: []string{"booking/b-1"}})
 	require.NoError(t, err)
-	toStart := pipelineapi.SeekRequest{Consumer: "payments", To: "start", Yes: true}
-	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		_, err := admin.Seek(ctx, toStart)
-		assert.NoError(t, err)
-	}, erasureTimeout, erasureTick)
-	_, err = admin.Resume(ctx, pipelineapi.ResumeRequest{Consumer: "payments"})
+	redone, err := admin.Redo(asOperator(t), jobs.RedoRequest{Consumer: "payments", Events: plan.Events})
 	require.NoError(t, err)
+	require.Empty(t, redone.Skipped)
 	require.NoError(t, <-results)
 	assert.True(t, isRepetition.Load())
 }
@@ -339,7 +349,7 @@ func TestErasureDoesNotChangeEffects(t *testing.T) {
 
 	t.Run("an event whose key is destroyed is dead-lettered", func(t *testing.T) {
 		for _, letter := range awaitDeadLetters(t, s.App, "contacts", "mails", "registrations") {
-			assert.Contains(t, letter.Reason, "set AcceptErased")
+			assert.Contains(t, letter.Error, "set AcceptErased")
 		}
 	})
 

@@ -478,7 +478,7 @@ func (a *attempt) unfinished() (pending []Pending) {
 			Consumer: name,
 			Description: fmt.Sprintf("The reactor %s has not finished the events of a stream with the data. It may "+
 				"still need the data or copy it, so the erasure waits. Check the roles react and command, and "+
-				"`cqrsflow dead-letters list`.", name),
+				"`cqrsflow jobs list`.", name),
 		})
 	}
 

@@ -32,7 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -478,22 +478,13 @@ func TestEraseInApplication(t *testing.T) {
 		assert.Equal(t, []string{"dead_letter names stay/poisoned"}, pendingOf(receipt))
 	})
 
-	t.Run("a dropped erasure stays pending after further events", func(t *testing.T) {
-		pool, err := s.Pool(t.Context())
+	t.Run("an erasure cannot be dropped, and stays pending after further events", func(t *testing.T) {
+		result, err := processOf(t, s.App).Consumers().DropJobs(asOperator(t), deadJobsOf(t, s.App, "names"))
 		require.NoError(t, err)
-		poisoned := event.Address{Tenant: "acme", Stream: "poisoned"}
-		selection := pgstore.Selection{Consumer: "names", Stream: poisoned.Key()}
-		dropped, err := processOf(t, s.App).Store.Drop(t.Context(), selection)
-		require.NoError(t, err)
-		require.Equal(t, 1, dropped)
+		require.Len(t, result.Skipped, 1)
+		assert.Equal(t, jobs.ErasureRefusal, result.Skipped[0].Reason)
 
 		mustSend(acme, t, s.App, tenantStays, "poisoned", bookingOf("another guest", name))
-		require.Eventually(t, func() bool {
-			var waiting int
-			const sql = `SELECT count(*) FROM cqrsflow_meta.dropped WHERE NOT passed`
-			return pool.QueryRow(t.Context(), sql).Scan(&waiting) == nil && waiting == 0
-		}, erasureTimeout, erasureTick, "the projection has not applied the next event")
-
 		receipt := mustErase(acme, t, s.App, "poisoned", personaldata.StatusPending)
 		assert.Equal(t, []string{"dead_letter names stay/poisoned"}, pendingOf(receipt))
 	})

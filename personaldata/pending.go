@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -116,14 +117,9 @@ func unhandledErasure(consumer contract.Description) Pending {
 	return Pending{
 		Kind:     strings.ReplaceAll(consumer.Kind.Noun(), " ", "_"),
 		Consumer: consumer.Name,
-		Description: fmt.Sprintf("The %s has not passed the erasure on yet, or has dropped it; `cqrsflow consumer "+
-			"list %s` shows its state.", consumer, consumer.Name),
+		Description: fmt.Sprintf("The %s has not passed the erasure on yet; `cqrsflow consumer list %s` shows "+
+			"its state.", consumer, consumer.Name),
 	}
-}
-
-// passesErasures reports whether the consumer with a name removes erased data from another system.
-func (s service) passesErasures(name string) bool {
-	return len(s.effectConsumers(func(c contract.Description) bool { return c.Name == name && c.PassesErasures })) > 0
 }
 
 // isUnhandled reports whether the Forgotten event of a stream is among the unfinished work of a consumer.
@@ -137,7 +133,7 @@ func (a *attempt) isUnhandled(consumer contract.Description, work contract.Pendi
 	next, _ := work.Next(forgotten)
 	isForgotten := func(unfinished contract.PendingEvent) bool { return unfinished.Event == forgotten }
 	isUnread := next <= stream.Offset
-	return isUnread || slices.ContainsFunc(work.Events, isForgotten) || slices.Contains(work.Dropped, forgotten)
+	return isUnread || slices.ContainsFunc(work.Events, isForgotten)
 }
 
 // whyBehind explains why a read model may still contain erased data. It returns "" if the active version, and a version
@@ -205,48 +201,28 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 		}
 	}
 
-	add := func(consumer string, stream erasure.Stream, format string) {
-		item := Pending{
-			Kind:        pendingDeadLetter,
-			Consumer:    consumer,
-			Stream:      nameOf(stream).String(),
-			Description: fmt.Sprintf(format, consumer, nameOf(stream)),
-		}
-		if !slices.Contains(pending, item) {
-			pending = append(pending, item)
-		}
-	}
-
 	letters, err := a.currentDeadLetters(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, letter := range letters {
-		stream, isErased := streams[logStream{log: letter.Aggregate, key: letter.Stream}]
-		isLater := stream.Version > 0 && letter.Source == runner.Events && letter.Offset > stream.Offset
-		if isErased && !isLater && !letter.Unverified { // Anybody can cause an unverified dead letter.
-			add(letter.Consumer, stream, "The consumer %s has dead-lettered the stream %s, and may still have its "+
-				"data. Remove the cause, and run `cqrsflow dead-letters retry`. If an earlier event can never be "+
-				"applied, `cqrsflow dead-letters drop` skips that event.")
+		stream, isErased := streams[logStream{log: letter.Log, key: letter.Stream}]
+		isLater := stream.Version > 0 && letter.Source == jobs.SourceEvents && letter.Offset > stream.Offset
+		if !isErased || isLater || letter.NeedsReview { // Anybody can cause an unverified dead letter.
+			continue
 		}
-	}
 
-	dropped, err := a.store().DroppedEvents(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, skipped := range dropped {
-		stream := streams[logStream{log: skipped.Log, key: skipped.Stream}]
-		isForgotten := stream.Version > 0 && skipped.Offset == stream.Offset
-		if isForgotten && a.isReadModel(skipped.Projection) {
-			add(skipped.Projection, stream, "The read model %s has not applied the erasure of %s, because that dead "+
-				"letter was dropped. Rebuild the read model.")
+		item := Pending{
+			Kind:     pendingDeadLetter,
+			Consumer: letter.Consumer,
+			Stream:   nameOf(stream).String(),
+			Description: fmt.Sprintf("The consumer %s has dead-lettered the stream %s, and may still have its data. "+
+				"Remove the cause, and run `cqrsflow jobs retry`. If an earlier event can never be applied, "+
+				"`cqrsflow jobs drop` skips that event.", letter.Consumer, nameOf(stream)),
 		}
-		if isForgotten && a.passesErasures(skipped.Projection) {
-			add(skipped.Projection, stream, "The subscriber %s has not handled the erasure of %s, because that dead "+
-				"letter was dropped. Let it handle the event again with `cqrsflow consumer seek`.")
+		if !slices.Contains(pending, item) {
+			pending = append(pending, item)
 		}
 	}
 
@@ -259,10 +235,20 @@ func (s service) isReadModel(name string) bool {
 	return err == nil
 }
 
-// currentDeadLetters returns the dead letters of all consumers, except those of retired versions, which nobody can
-// retry.
-func (s service) currentDeadLetters(ctx context.Context) ([]consumeradmin.DeadLetter, error) {
-	letters, err := consumeradmin.DeadLettersOf(ctx, s.Consumers().Consumers...)
+// currentDeadLetters returns the dead letters of the program's consumers of events, except those of retired versions,
+// which nobody can retry.
+func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
+	isOfEvents := map[string]bool{}
+	for _, consumer := range s.Consumers().Consumers {
+		isOfEvents[consumer.Name()] = consumer.Kind() != contract.Inbound
+	}
+
+	var letters []jobs.Job
+	err := s.Consumers().EachJob(ctx, jobs.Filter{States: []jobs.State{jobs.Dead, jobs.Blocked}}, func(job jobs.Job) {
+		if isOfEvents[job.Consumer] {
+			letters = append(letters, job)
+		}
+	})
 	if err != nil || len(letters) == 0 {
 		return nil, err
 	}
@@ -281,11 +267,7 @@ func (s service) currentDeadLetters(ctx context.Context) ([]consumeradmin.DeadLe
 		current[version{consumer: p.Consumer, number: p.Version}] = true
 	}
 
-	for _, consumer := range s.Effects() {
-		current[version{consumer: consumer.Describe().Name, number: contract.EffectVersion}] = true
-	}
-
-	return slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool {
-		return !current[version{consumer: letter.Consumer, number: letter.Version}]
+	return slices.DeleteFunc(letters, func(letter jobs.Job) bool {
+		return s.isReadModel(letter.Consumer) && !current[version{consumer: letter.Consumer, number: letter.Version}]
 	}), nil
 }

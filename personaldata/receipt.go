@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
 
@@ -236,22 +236,28 @@ func (s service) remaindersWithoutData(ctx context.Context) ([]Remainder, error)
 
 // unverifiedRemainders counts the dead letters of reactors whose causes may be forged. They delay no erasure.
 func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) {
-	senders := s.effectConsumers(copiesData)
-	isNoSender := func(c consumeradmin.Consumer) bool {
-		return !slices.ContainsFunc(senders, func(sender effectConsumer) bool { return sender.Name == c.Name() })
+	unverified := 0
+	count := func(job jobs.Job) {
+		if job.NeedsReview {
+			unverified++
+		}
 	}
-	selected := slices.DeleteFunc(slices.Clone(s.Consumers().Consumers), isNoSender)
-	letters, err := consumeradmin.DeadLettersOf(ctx, selected...)
-	letters = slices.DeleteFunc(letters, func(letter consumeradmin.DeadLetter) bool { return !letter.Unverified })
-	if len(letters) == 0 {
-		return nil, err
+	for _, sender := range s.effectConsumers(copiesData) {
+		filter := jobs.Filter{Consumer: sender.Name, States: []jobs.State{jobs.Dead, jobs.Blocked}}
+		if err := s.Consumers().EachJob(ctx, filter, count); err != nil {
+			return nil, err
+		}
+	}
+
+	if unverified == 0 {
+		return nil, nil
 	}
 
 	return []Remainder{{
 		Place: "unverified-dead-letters",
 		Description: fmt.Sprintf("The erasure has not waited for %d dead-lettered commands that lack the signature of "+
 			"a reactor. If such a command is genuine and needs the erased data, it can no longer be retried.",
-			len(letters)),
+			unverified),
 	}}, nil
 }
 

@@ -104,7 +104,7 @@ func inboundRemainders(p *app.Process) []Remainder {
 	return []Remainder{{
 		Place: placeInboundRecords,
 		Description: "Records of inbound topics that wait or are dead letters are stored unchanged until " +
-			"they are processed or dropped. `cqrsflow dead-letters list` shows them. After a retry, erase again. " +
+			"they are processed or dropped. `cqrsflow jobs list` shows them. After a retry, erase again. " +
 			"Backups that were taken in the meantime keep them.",
 	}}
 }

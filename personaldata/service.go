@@ -198,7 +198,7 @@ func (s service) rebuildIfOutdated(ctx context.Context) (outdated bool, err erro
 		return false, err
 	}
 
-	result, err := s.Consumers().Rebuild(ctx, consumeradmin.VersionRequest{Projection: erasure.Name})
+	result, err := s.Consumers().RebuildUnrecorded(ctx, consumeradmin.VersionRequest{Projection: erasure.Name})
 	if result.Began {
 		s.Log.Info("further fields are marked as personal; searching the log for their unencrypted values",
 			"projection", erasure.Name, "version", result.Version)

@@ -66,33 +66,7 @@ func (t *Topology) MissingACLs(ctx context.Context, userName string, usage Usage
 		})
 	}
 	pattern := t.prefixPatternArgs()
-	var allTopics, writtenTopics []string
-	for _, aggregate := range t.aggregates {
-		for kind, name := range TopicsOf(t.cfg.Prefix, aggregate).All() {
-			allTopics = append(allTopics, name)
-			if usage.writes(topicKind(kind)) {
-				writtenTopics = append(writtenTopics, name)
-			}
-		}
-	}
-
-	if usage.Decides { // the "command" role records the application's schemas
-		allTopics = append(allTopics, SchemasTopic(t.cfg.Prefix))
-		writtenTopics = append(writtenTopics, SchemasTopic(t.cfg.Prefix))
-	}
-
-	allTopics = append(allTopics, ConsumersTopic(t.cfg.Prefix))
-	if usage.Reacts || usage.Projects || usage.Operates || usage.Follows {
-		writtenTopics = append(writtenTopics, ConsumersTopic(t.cfg.Prefix))
-	}
-
-	if len(t.cfg.Personal) > 0 {
-		allTopics = append(allTopics, KeysTopic(t.cfg.Prefix))
-		if usage.Decides {
-			writtenTopics = append(writtenTopics, KeysTopic(t.cfg.Prefix))
-		}
-	}
-
+	allTopics, writtenTopics := t.usedTopics(usage)
 	allowed, broker, err := t.allowedOperations(ctx, allTopics)
 	if err != nil {
 		return nil, t.wrapError("query the allowed operations", err)
@@ -130,6 +104,42 @@ func (t *Topology) MissingACLs(ctx context.Context, userName string, usage Usage
 	}
 
 	return found, nil
+}
+
+// usedTopics returns the topics that a process uses, and those of them that it writes to.
+func (t *Topology) usedTopics(usage Usage) (allTopics, writtenTopics []string) {
+	for _, aggregate := range t.aggregates {
+		for kind, name := range TopicsOf(t.cfg.Prefix, aggregate).All() {
+			allTopics = append(allTopics, name)
+			if usage.writes(topicKind(kind)) {
+				writtenTopics = append(writtenTopics, name)
+			}
+		}
+	}
+
+	if usage.Decides { // the "command" role records the application's schemas
+		allTopics = append(allTopics, SchemasTopic(t.cfg.Prefix))
+		writtenTopics = append(writtenTopics, SchemasTopic(t.cfg.Prefix))
+	}
+
+	allTopics = append(allTopics, ConsumersTopic(t.cfg.Prefix))
+	if usage.Reacts || usage.Projects || usage.Operates || usage.Follows {
+		writtenTopics = append(writtenTopics, ConsumersTopic(t.cfg.Prefix))
+	}
+
+	allTopics = append(allTopics, OperationsTopic(t.cfg.Prefix))
+	if usage.Reacts || usage.Projects || usage.Operates { // their operations ports accept the actions of operators
+		writtenTopics = append(writtenTopics, OperationsTopic(t.cfg.Prefix))
+	}
+
+	if len(t.cfg.Personal) > 0 {
+		allTopics = append(allTopics, KeysTopic(t.cfg.Prefix))
+		if usage.Decides {
+			writtenTopics = append(writtenTopics, KeysTopic(t.cfg.Prefix))
+		}
+	}
+
+	return allTopics, writtenTopics
 }
 
 // grantCommand returns the command that adds an ACL.

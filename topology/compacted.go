@@ -38,21 +38,47 @@ func (t *Topology) CheckConsumersTopic(ctx context.Context) error {
 	return t.checkCompacted(ctx, ConsumersTopic(t.cfg.Prefix), "the pauses of consumers")
 }
 
+// CheckOperationsTopic is like CheckSchemasTopic, for the operations topic.
+func (t *Topology) CheckOperationsTopic(ctx context.Context) error {
+	err := t.checkCompacted(ctx, OperationsTopic(t.cfg.Prefix), "the recorded drops of jobs")
+	if errors.Is(err, ErrNotApplied) {
+		return fmt.Errorf("%w, or `cqrsflow recover` if the topic has been lost with its recorded drops", err)
+	}
+
+	return err
+}
+
 // EnsureConsumersTopic creates the consumers topic if it is missing, as it can be after a loss.
 func (t *Topology) EnsureConsumersTopic(ctx context.Context) error {
+	return t.ensureCompacted(ctx, ConsumersTopic(t.cfg.Prefix), t.CheckConsumersTopic(ctx))
+}
+
+// EnsureOperationsTopic is like EnsureConsumersTopic, for the operations topic.
+func (t *Topology) EnsureOperationsTopic(ctx context.Context) error {
+	return t.ensureCompacted(ctx, OperationsTopic(t.cfg.Prefix), t.CheckOperationsTopic(ctx))
+}
+
+// ensureCompacted applies the change of planCompacted.
+func (t *Topology) ensureCompacted(ctx context.Context, topic string, checkErr error) error {
 	var plan Plan
-	if err := t.planCompacted(&plan, ConsumersTopic(t.cfg.Prefix), t.CheckConsumersTopic(ctx)); err != nil {
+	if err := t.planCompacted(&plan, topic, checkErr); err != nil {
 		return err
 	}
 
 	return t.Apply(ctx, &plan)
 }
 
-// checkCompacted checks that a topic exists and is compacted. contents describes its records for the error.
+// checkCompacted checks that a topic exists, has one partition and is compacted. contents describes its records for
+// the error.
 func (t *Topology) checkCompacted(ctx context.Context, topic, contents string) error {
 	found, err := t.requireTopic(ctx, topic)
 	if err != nil {
 		return err
+	}
+
+	if count := found[topic].partitions; count != 1 {
+		return fmt.Errorf("%w: topic %s has %d partitions, but %s are read only from the first; create it with one",
+			event.ErrConfig, topic, count, contents)
 	}
 
 	if err := t.loadSettingsIfAllowed(ctx, found); err != nil {

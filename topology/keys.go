@@ -38,14 +38,18 @@ func (t *Topology) planKeysTopic(ctx context.Context, plan *Plan) error {
 	return nil
 }
 
-// PlanSharedTopics adds the creation of the missing topics that belong to no log: those for schemas, consumers and
-// keys. It returns the same errors as Plan.
+// PlanSharedTopics adds the creation of the missing topics that belong to no log: those for schemas, consumers,
+// operations and keys. It returns the same errors as Plan.
 func (t *Topology) PlanSharedTopics(ctx context.Context, plan *Plan) error {
 	if err := t.planCompacted(plan, SchemasTopic(t.cfg.Prefix), t.CheckSchemasTopic(ctx)); err != nil {
 		return err
 	}
 
 	if err := t.planCompacted(plan, ConsumersTopic(t.cfg.Prefix), t.CheckConsumersTopic(ctx)); err != nil {
+		return err
+	}
+
+	if err := t.planCompacted(plan, OperationsTopic(t.cfg.Prefix), t.CheckOperationsTopic(ctx)); err != nil {
 		return err
 	}
 

@@ -129,6 +129,7 @@ func TestOwnTopicsAreRejected(t *testing.T) {
 		"shop.eu.order.commands":   true,
 		"shop.eu.future.snapshots": true,
 		"shop.eu.schemas":          true,
+		"shop.eu.operations":       true,
 		"shop.eu.consumers":        true,
 		"__consumer_offsets":       true,
 		"shop.eu.notes":            false,

@@ -46,12 +46,15 @@ type seekPlan struct {
 	Repeats, Skips int
 	// asked is when the successful request was sent, or zero if there was none.
 	asked time.Time
+	// needsRedo is true if the seek was refused because it would repeat events.
+	needsRedo bool
 }
 
 // unknownSkips stands for the skips of a seek that got no response, and that may have been executed.
 const unknownSkips = 1_000_000
 
-// seek pauses a consumer for the duration of the step, and moves it backwards or forwards.
+// seek pauses a consumer for the duration of the step, and moves it backwards or forwards. Subscribers and
+// reactors do not move backwards, so it redoes their events.
 func (r *run) seek(s step) {
 	p := r.processes[s.process]
 	consumer := movable[s.choice%len(movable)]
@@ -73,12 +76,19 @@ func (r *run) seek(s step) {
 		to = since.UTC().Format(time.RFC3339Nano)
 	}
 
-	got := r.move(p, consumer, to, s.lasts.Milliseconds()%2 == 0)
+	got := r.move(p, consumer, to, repeatsRejected(s))
 	r.journal.record(func(f *facts) { f.skips[consumer] += got.Skips })
 	if !got.asked.IsZero() {
 		r.abort(r.checkSeek(consumer, since, got))
+		r.abort(checkDirection(r.journal.read(), consumer, got))
+	}
+	if got.needsRedo {
+		r.redo(s, consumer, since)
 	}
 }
+
+// repeatsRejected selects the steps whose operator also repeats rejected commands.
+func repeatsRejected(s step) bool { return s.tenant == 0 }
 
 // move pauses a consumer, moves it, and resumes it. It tries again while a process is starting or still runs the
 // consumer, or if another step has ended the pause. It repeats rejected commands only if repeatsRejected is set.
@@ -112,6 +122,8 @@ func (r *run) move(p *process, consumer, to string, repeatsRejected bool) (got s
 			if to != "start" {
 				hiddenSkips = unknownSkips
 			}
+		case bytes.Contains(resp.Body, []byte("jobs redo")):
+			return seekPlan{Skips: hiddenSkips, needsRedo: true}
 		case bytes.Contains(resp.Body, []byte("--repeat-rejected")):
 			if !repeatsRejected {
 				return seekPlan{Skips: hiddenSkips}

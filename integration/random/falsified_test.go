@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 	bankv1 "github.com/cqrsflow/cqrsflow/integration/random/internal/bank/v1"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
@@ -26,6 +27,7 @@ func TestTheLawOfEffectsCanFail(t *testing.T) {
 	arrival := &bankv1.Credited{Ref: "r/in", Amount: 5}
 	bonus := &bankv1.Credited{Ref: "r/bonus", Amount: 1}
 	accepted := []call{{stream: from, event: debit, accepted: now}}
+	dead := jobs.Job{Consumer: bank.Subscriber, Subject: jobs.Subject{Log: "bank", Stream: "north/account/a0"}}
 	complete := eventLog{from: {debit, bonus}, to: {arrival}}
 
 	for name, test := range map[string]struct {
@@ -58,8 +60,13 @@ func TestTheLawOfEffectsCanFail(t *testing.T) {
 			eventLog{from: {debit}, to: {arrival}},
 			"r/bonus} is missing",
 		},
+		"a drop that has lost": {
+			facts{calls: accepted, repairs: []repair{{jobs.Drop, dead, skipped, now}}},
+			eventLog{from: {debit}, to: {arrival}},
+			"r/bonus} is missing",
+		},
 		"a dropped dead letter": {
-			facts{calls: accepted, drops: map[queue]int{{bank.Subscriber, from.String()}: 1}},
+			facts{calls: accepted, repairs: []repair{{jobs.Drop, dead, applied, now}}},
 			eventLog{from: {debit}, to: {arrival}},
 			"",
 		},
@@ -99,6 +106,8 @@ func TestTheLawOfSeeksCanFail(t *testing.T) {
 	events := []message{creditAt(now.Add(-time.Minute), ""), creditAt(now, "")}
 	assertVerdict(t, "", checkRepeats(bank.Outbound, now, seekPlan{Repeats: 1}, events))
 	assertVerdict(t, "repeats 2", checkRepeats(bank.Outbound, now, seekPlan{Repeats: 2}, events))
+	assertVerdict(t, "", checkDirection(facts{}, bank.Outbound, seekPlan{Repeats: 1}))
+	assertVerdict(t, "back", checkDirection(facts{}, bank.Reactor, seekPlan{Repeats: 1}))
 }
 
 func TestTheLawOfOutcomesCanFail(t *testing.T) {

@@ -45,8 +45,8 @@ var operations = []action{
 	{name: "rebuild", perform: (*run).rebuild, weight: 2},
 	{name: "pause", perform: (*run).pauseConsumer, weight: 3, longest: 10 * time.Second},
 	{name: "seek", perform: (*run).seek, weight: 6, longest: 3 * time.Second},
-	{name: "retry", perform: (*run).retryDeadLetters, weight: 1, longest: 10 * time.Second},
-	{name: "drop", perform: (*run).dropDeadLetter, weight: 2, longest: 10 * time.Second},
+	{name: "retry", perform: (*run).retryJobs, weight: 1, longest: 10 * time.Second},
+	{name: "drop", perform: (*run).dropJobs, weight: 2, longest: 10 * time.Second},
 	{name: "settle", perform: (*run).settleRejections, weight: 3, longest: 5 * time.Second},
 }
 
@@ -78,6 +78,9 @@ var defects = []action{
 // tears is added to the plans after their scenes, so that it can coincide with any other step.
 var tears = action{name: "tear", perform: (*run).tearTransactions, weight: 1, longest: 3 * time.Second}
 
+// disputes is added early in every plan, so that the later steps meet dropped jobs.
+var disputes = action{name: "dispute", perform: (*run).dispute, weight: 1, longest: 10 * time.Second}
+
 // shortWindowAction marks a plan that runs with a short deduplication window, from its beginning to its end.
 const shortWindowAction = "short-window"
 
@@ -92,7 +95,7 @@ func allActions() []action {
 		{name: keyedAction, perform: nothing},
 		{name: followersAction, perform: nothing},
 	}
-	return slices.Concat(traffic, operations, interruptions, defects, markers, []action{tears})
+	return slices.Concat(traffic, operations, interruptions, defects, markers, []action{tears, disputes})
 }
 
 func (a action) disturbs() bool { return !slices.Contains(namesOf(traffic), a.name) }
@@ -171,7 +174,11 @@ func plans(on platform) *rapid.Generator[plan] {
 			p = slices.Insert(p, i+1, torn)
 		}
 
-		return p.withLongerTraffic()
+		i := uniform(1+len(p)/4).Draw(t, "place of the dispute")
+		dispute := steps([]action{disputes}).Draw(t, "step with a dispute")
+		dispute.at = p[i].at
+		dispute.lasts = disputes.longest
+		return slices.Insert(p.withLongerTraffic(), i+1, dispute)
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // journal records what callers and operators have done, and what they were told. The laws derive their expectations
@@ -37,8 +38,8 @@ type facts struct {
 	waivers []waiver
 	// skips counts the events and records that seeks have said they would skip, by consumer.
 	skips map[string]int
-	// drops counts the requests to drop a dead letter. A request without a response may have had its effect, too.
-	drops map[queue]int
+	// repairs has an element for each job in each request to retry or drop.
+	repairs []repair
 	// undone has the periods from the beginning of a backup to the end of its restore.
 	undone []period
 	// replacements has the periods in which the database was replaced.
@@ -50,9 +51,7 @@ type facts struct {
 }
 
 func newJournal() *journal {
-	return &journal{entries: facts{
-		drops: map[queue]int{}, skips: map[string]int{}, performed: map[string]bool{},
-	}}
+	return &journal{entries: facts{skips: map[string]int{}, performed: map[string]bool{}}}
 }
 
 func (j *journal) record(change func(*facts)) {
@@ -69,7 +68,7 @@ func (j *journal) read() facts {
 	f.calls = slices.Clone(f.calls)
 	f.undone = slices.Clone(f.undone)
 	f.replacements = slices.Clone(f.replacements)
-	f.drops = maps.Clone(f.drops)
+	f.repairs = slices.Clone(f.repairs)
 	f.skips = maps.Clone(f.skips)
 	f.performed = maps.Clone(f.performed)
 	return f
@@ -152,6 +151,37 @@ func (f facts) performedAny(actions ...string) bool {
 
 // wasInterrupted reports whether one of the interruptions has begun.
 func (f facts) wasInterrupted() bool { return f.performedAny(namesOf(interruptions)...) }
+
+// mayDelayCommands reports whether a command can reach Kafka long after its attempt has begun.
+func (f facts) mayDelayCommands() bool {
+	return f.performedAny("freeze", "freeze-in-commit", "freeze-in-handover", "cut-kafka", "broker")
+}
+
+// drops counts the jobs whose effects an operator may have given up. Forgeries and duplicates have no effects.
+func (f facts) drops() map[queue]int {
+	counts := map[queue]int{}
+	counted := map[jobs.ID]bool{}
+	for _, r := range f.repairs {
+		if r.mayHaveDropped() && !r.job.NeedsReview && !isLateDuplicate(r.job) && !counted[r.job.ID] {
+			counted[r.job.ID] = true
+			counts[queueOf(r.job)]++
+		}
+	}
+
+	return counts
+}
+
+// givenUp counts the events of a consumer that may have been skipped or dropped.
+func (f facts) givenUp(consumer string) int {
+	total := f.skips[consumer]
+	for q, count := range f.drops() {
+		if q.consumer == consumer {
+			total += count
+		}
+	}
+
+	return total
+}
 
 func (f facts) peopleOf(tenant string) []person {
 	return slices.DeleteFunc(slices.Clone(f.people), func(p person) bool { return p.tenant != tenant })

@@ -5,7 +5,6 @@ package random_test
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -86,7 +85,7 @@ func checkEffects(f facts, log eventLog, rejected map[string]bool, faults period
 	missing := slices.DeleteFunc(effects, func(e effect) bool {
 		return !e.required || found[idOf(e.stream, e.event)] || rejected[e.event.GetRef()]
 	})
-	return checkAllWereGivenUp(missing, maps.Clone(f.drops), f.skips)
+	return checkAllWereGivenUp(missing, f.drops(), f.skips)
 }
 
 // checkAllWereGivenUp uses up one drop, or one event that a seek has skipped, for each missing effect.
@@ -151,9 +150,9 @@ func senderOf(e message) string {
 // checkWaivers requires that a rejected command stays without effect once the operator has dealt with it.
 func checkWaivers(f facts, log eventLog) error {
 	// A second attempt can be on its way while the operator drops the dead letter of the first one.
-	mayOverlap := f.wasInterrupted() || f.performedAny("retry")
+	mayOverlap := f.mayDelayCommands()
 
-	// A seek decides a reactor's rejected commands again if the operator confirms that, or the history has lost them.
+	// A redo decides a reactor's rejected commands again if the operator confirms that, or the history has lost them.
 	mayDecideAgain := f.performedAny("repeat-rejected") || (f.performedAny("seek") && f.performedAny("restore"))
 
 	var errs []error

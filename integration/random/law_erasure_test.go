@@ -23,7 +23,7 @@ const (
 
 // checkNames requires that no table has an erased name, and that logs and most topics have no names at all.
 func (r *run) checkNames(f facts) error {
-	tables, err := r.readTables(inboundRecords, inactiveVersions)
+	tables, err := r.readTables(inactiveVersions)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (r *run) readTables(except ...string) (map[string]string, error) {
 	for _, table := range tables {
 		place := ""
 		switch {
-		case table.Schema == target.Prefix+"_inbound":
+		case strings.Contains(table.Name, "job_queue"):
 			place = inboundRecords
 		case versionSchema.MatchString(table.Schema) && !slices.Contains(active, table.Schema):
 			place = inactiveVersions

@@ -21,7 +21,7 @@ var handledEvents = map[string][]protoreflect.Name{
 	bank.Outbound:   {"Credited"},
 }
 
-// checkSeek checks the plan of a seek to the time since.
+// checkSeek checks the plan of a seek to the time since, or of a redo from that time.
 func (r *run) checkSeek(consumer string, since time.Time, got seekPlan) error {
 	events, err := r.readEvents()
 
@@ -50,6 +50,16 @@ func checkRepeats(consumer string, since time.Time, got seekPlan, events []messa
 	if got.Repeats > newer {
 		return lawSeeks.violated("a seek of %s repeats %d events, but only %d are as new as its target",
 			consumer, got.Repeats, newer)
+	}
+
+	return nil
+}
+
+// checkDirection requires that a seek takes a subscriber or a reactor back only if its position may be lost.
+func checkDirection(f facts, consumer string, got seekPlan) error {
+	mayGoBack := consumer == bank.Inbound || consumer == bank.Outbound || f.performedAny("failover", "lose-database")
+	if got.Repeats > 0 && !mayGoBack {
+		return lawSeeks.violated("a seek has taken %s back by %d events", consumer, got.Repeats)
 	}
 
 	return nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -56,14 +57,13 @@ func (r *run) failOneEvent(p plan) error {
 
 // checkFailureIsListed requires that an operator sees a stream whose webhook has failed.
 func (r *run) checkFailureIsListed() error {
-	type listedStream struct{ Waiting struct{ Attempts int } }
-	var statuses []struct{ Streams []listedStream }
-	if err := r.get(r.processes[0].ops+"/consumers?consumer="+bank.Webhooks, &statuses); err != nil {
+	waiting, err := r.listJobs(r.processes[0], "state=waiting&consumer="+bank.Webhooks)
+	if err != nil {
 		return err
 	}
 
-	if !slices.ContainsFunc(statuses[0].Streams, func(s listedStream) bool { return s.Waiting.Attempts > 0 }) {
-		return lawStreams.unmet("the status lists no stream whose call has failed")
+	if !slices.ContainsFunc(waiting, func(job jobs.Job) bool { return job.Attempts > 0 }) {
+		return lawStreams.unmet("no job is listed whose call has failed")
 	}
 
 	return nil

@@ -22,7 +22,9 @@ const (
 	lawEffects law = "effects"
 	// Each command has one outcome, which agrees with its events, with the state, and with what its caller was told.
 	lawOutcomes law = "outcomes"
-	// A seek repeats nothing that is older than its target.
+	// Of the verbs for a job as it was listed, exactly one applies. A dropped job is never attempted afterwards.
+	lawRepairs law = "repairs"
+	// A seek or a redo repeats nothing that is older than its target.
 	lawSeeks law = "seeks"
 	// Rows and the results of queries equal the model's.
 	lawRows law = "rows"
@@ -87,7 +89,8 @@ func (r *run) checkResults(ended time.Time) error {
 		checkRepetitions(events),
 		checkWaivers(f, log),
 		checkOutbound(log, published, f.performedAny("restore", "seek"), f.skips[bank.Outbound]),
-		checkWebhooks(log, string(deliveries), f.skips[bank.Webhooks]),
+		checkWebhooks(log, string(deliveries), f.givenUp(bank.Webhooks)),
+		r.checkRepairs(f),
 		checkResponses(f, log),
 		r.checkOutcomes(),
 		r.checkRows(f, log),

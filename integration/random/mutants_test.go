@@ -148,17 +148,21 @@ var mutants = []mutant{
 			// While an erased key is retained, the receipt also waits for every subscriber that could need the key.
 			file: "personaldata/retained.go",
 			old:  "return c.Name == handling.Subscriber }",
-			new:  "return c.Name == handling.Subscriber || (MUTANT && a.passesErasures(c.Name)) }",
+			new:  "return c.Name == handling.Subscriber || (MUTANT && c.PassesErasures) }",
 		}},
 		needs: pausesContacts,
 	},
 	{
-		name: "a restore skips the events that consumers had not read",
+		name: "a restore skips the events that consumers had not handled",
 		laws: []law{lawEffects},
 		edits: []edit{{
 			file: "internal/engine/subscribers/resume.go",
-			old:  "case status.IsUnread:",
-			new:  "case status.IsUnread && !MUTANT:",
+			old:  "if status.IsUnread && !status.WasWaiting {",
+			new:  "if status.IsUnread && !status.WasWaiting && !MUTANT {",
+		}, {
+			file: "internal/engine/subscribers/resume.go",
+			old:  "case wasJob:",
+			new:  "case wasJob && !(MUTANT && status.WasWaiting):",
 		}},
 		needs: func(p plan) bool { return p.has("endpoint", "restore") || p.has("pause", "restore") },
 	},
@@ -166,13 +170,43 @@ var mutants = []mutant{
 		name: "a failing event blocks its key",
 		laws: []law{lawStreams},
 		edits: []edit{{
-			file: "internal/engine/pgstore/waiting.go",
-			old:  "q.queueAttempts(statements, attempts)",
-			new: "q.queueAttempts(statements, attempts); if MUTANT { q.session.queue(statements, " +
-				"`UPDATE {meta}.waiting SET due_at = now() + interval '5 seconds' WHERE`+inPartition+`AND " +
-				"due_at IS NOT NULL AND reason = '' AND key IN (SELECT key FROM {meta}.waiting WHERE reason <> '')`) }",
+			file: "internal/engine/jobqueue/exchange.go",
+			old:  "query := s.queue(statements, selectCalls,",
+			new: "if MUTANT { s.queue(statements, `UPDATE {meta}.job_queue SET due_at = now() + interval '5 seconds' " +
+				"WHERE shard = $1 AND is_next AND error = '' AND key IN " +
+				"(SELECT key FROM {meta}.job_queue WHERE error <> '')`, s.name) }; " +
+				"query := s.queue(statements, selectCalls,",
 		}},
 	},
+	{
+		name: "a drop is lost with its row",
+		laws: []law{lawRepairs},
+		edits: []edit{{
+			file: "internal/engine/jobqueue/sync.go",
+			old:  "s.insert(statements, column(targets,",
+			new:  "if MUTANT { targets = nil }; s.insert(statements, column(targets,",
+		}},
+		needs: losesDatabaseAfterDispute,
+	},
+	{
+		name: "the loser of a race is told that it has won",
+		laws: []law{lawRepairs},
+		edits: []edit{{
+			file: "internal/app/consumeradmin/operations.go",
+			old:  "winner.ID != recorded.ID {",
+			new:  "winner.ID != recorded.ID && !MUTANT {",
+		}},
+		needs: func(p plan) bool { // The two requests must begin almost together.
+			return slices.ContainsFunc(p, func(s step) bool { return s.action == disputes.name && s.choice < 10 })
+		},
+	},
+}
+
+// losesDatabaseAfterDispute selects the plans whose dispute has time to end before any outage.
+func losesDatabaseAfterDispute(p plan) bool {
+	dispute := slices.IndexFunc(p, func(s step) bool { return s.action == disputes.name })
+	outage := slices.IndexFunc(p, func(s step) bool { return slices.Contains(namesOf(interruptions), s.action) })
+	return p.has("lose-database") && !p.has("restore") && p[outage].at > p[dispute].at+5*time.Second
 }
 
 // aimsAt selects the plans with a fault at a step of a commit.

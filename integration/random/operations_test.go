@@ -69,32 +69,6 @@ func (r *run) rebuild(s step) {
 	r.requestRebuild(r.processes[s.process], names[s.choice%len(names)])
 }
 
-func (r *run) retryDeadLetters(s step) {
-	p := r.processes[s.process]
-	if letter, found := r.pickDeadLetter(p, s); found {
-		r.requestRetry(p, letter.Consumer)
-	}
-}
-
-func (r *run) dropDeadLetter(s step) {
-	p := r.processes[s.process]
-	if letter, found := r.pickDeadLetter(p, s); found {
-		r.requestDrop(p, letter)
-	}
-}
-
-// pickDeadLetter waits a few seconds for dead letters, because an operator would act only if there are some.
-func (r *run) pickDeadLetter(p *process, s step) (letter deadLetter, found bool) {
-	for until := time.Now().Add(s.lasts); time.Now().Before(until) && r.pause(time.Second); {
-		var letters []deadLetter
-		if r.get(p.ops+"/dead-letters", &letters) == nil && len(letters) > 0 {
-			return letters[s.choice%len(letters)], true
-		}
-	}
-
-	return deadLetter{}, false
-}
-
 // logFailure logs the failure of an operation. An overlapping fault can make any operation fail.
 func (r *run) logFailure(operation string, err error) {
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // remedy is what the operator does if the system reports a certain problem.
@@ -29,7 +30,7 @@ var remedies = []remedy{
 	{regexp.MustCompile("unknown type"), hasRolledBack, (*run).rollForward},
 	{regexp.MustCompile("projection rebuild (\\w+)` with this release"), hasRolledBack, (*run).rebuildAgain},
 	{regexp.MustCompile(`projection cancel (\w+)`), hasChangedReleases, (*run).cancelRebuild},
-	{regexp.MustCompile(`consumer seek \w+ --to committed`), mayHaveLostDecisions, (*run).resumeInbound},
+	{regexp.MustCompile(`consumer seek \w+ --to committed`), mayHaveLostPositions, (*run).resumeInbound},
 	{regexp.MustCompile(`subscriber has handled; .*consumer seek (\w+)`), hasLostTheDatabase, (*run).resumeSubscriber},
 	{regexp.MustCompile(`^(\S+) is paused`), hasPaused, (*run).endPause},
 	{regexp.MustCompile("runbook/missing-keys"), mayHaveLostRestoredKeys, (*run).importKeys},
@@ -40,24 +41,23 @@ func hasRolledBack(f facts) bool { return f.performedAny("rollback") }
 func hasChangedReleases(f facts) bool { return f.performedAny("update", "rollback") }
 
 func hasPaused(f facts) bool {
-	return f.performedAny("pause", "seek", "restore") || mayHaveLostDecisions(f)
+	return f.performedAny("pause", "seek", "restore") || mayHaveLostPositions(f)
 }
 
 func hasLostTheDatabase(f facts) bool { return f.performedAny("lose-database") }
 
-// mayHaveLostDecisions also covers a failover that loses what an operator has decided about a dead letter or
-// a position.
-func mayHaveLostDecisions(f facts) bool {
-	return hasLostTheDatabase(f) || (f.performedAny("failover") && f.performedAny("drop", "retry", "seek"))
+// mayHaveLostPositions also covers a failover that loses a seek.
+func mayHaveLostPositions(f facts) bool {
+	return hasLostTheDatabase(f) || (f.performedAny("failover") && f.performedAny("seek"))
 }
 
 // mayHaveLostRestoredKeys reports whether the database is lost after a restore. Kafka has no copies of restored keys.
 func mayHaveLostRestoredKeys(f facts) bool { return f.databaseLost && len(f.undone) > 0 }
 
-// mayRetry reports whether the steps explain a dead letter. A restore replaces the reason, which a retry shows again.
-func mayRetry(f facts, letter deadLetter) bool {
-	isRestored := strings.Contains(letter.Reason, "at the time of the backup")
-	return isRestored || f.performedAny("defect", "update", "rollback")
+// mayRetry reports whether the steps explain a dead job. A restore replaces the error, which a retry shows again.
+func mayRetry(f facts, job jobs.Job) bool {
+	isRestored := strings.Contains(job.Error, "at the time of the backup")
+	return isRestored || strings.Contains(job.Error, bank.Disputed) || f.performedAny("defect", "update", "rollback")
 }
 
 // operate applies each remedy that the status asks for, and handles the dead letters.
@@ -74,38 +74,46 @@ func (r *run) operate(current status) {
 	}
 
 	r.dropForgeries(f, current)
-	retried := map[string]bool{}
-	for _, letter := range current.deadLetters {
-		_, isOverdraft := findOverdraft(letter.Reason)
-		switch {
-		case letter.Unverified:
-		case strings.Contains(letter.Reason, "can no longer be compared"):
-			// A late duplicate has had its effect, so its drop excuses nothing.
-			if r.hasShortWindow || f.performedAny("restore") {
-				r.postDrop(r.processes[0], letter)
-			}
-		case isOverdraft:
-			r.requestDrop(r.processes[0], letter)
-		case strings.Contains(letter.Reason, "personal fields of the event have been erased"):
-			// A key file lacks the keys that are retained for effects, a seek returns to events whose keys are
-			// gone, and the operator's seek after a loss can record events whose data is erased at once.
-			if f.performedAny("restore", "seek") || mayHaveLostDecisions(f) {
-				r.requestDrop(r.processes[0], letter)
-				return
-			}
-		case mayRetry(f, letter) && !retried[letter.Consumer]:
-			retried[letter.Consumer] = true
-			r.requestRetry(r.processes[0], letter.Consumer)
+	byVerb := map[jobs.Verb][]jobs.Job{}
+	for _, job := range current.dead {
+		if verb, isJustified := r.verbFor(f, job); isJustified {
+			byVerb[verb] = append(byVerb[verb], job)
 		}
 	}
+
+	for verb, selected := range byVerb {
+		r.request(r.processes[0], verb, selected...)
+	}
+}
+
+// verbFor returns how the operator repairs a dead job, and whether the steps explain that job.
+func (r *run) verbFor(f facts, job jobs.Job) (verb jobs.Verb, isJustified bool) {
+	_, isOverdraft := findOverdraft(job.Error)
+	switch {
+	case isForged(job):
+		return "", false
+	case isLateDuplicate(job):
+		return jobs.Drop, r.hasShortWindow || f.performedAny("restore")
+	case job.NeedsReview: // The record has the command of a dropped record.
+		isEarlierDrop := func(r repair) bool { return r.mayHaveDropped() && queueOf(r.job) == queueOf(job) }
+		return jobs.Drop, slices.ContainsFunc(f.repairs, isEarlierDrop)
+	case isOverdraft:
+		return jobs.Drop, true
+	case strings.Contains(job.Error, "personal fields of the event have been erased"):
+		// A key file lacks the keys that are retained for effects, a redo returns to events whose keys are gone, and
+		// the operator's seek after a loss can record events whose data is erased at once.
+		return jobs.Drop, f.performedAny("restore", "seek", "lose-database")
+	}
+
+	return jobs.Retry, mayRetry(f, job)
 }
 
 // dropForgeries drops the dead letters that attackers have caused, once nothing else is left. No erasure may have to
 // wait for that.
 func (r *run) dropForgeries(f facts, current status) {
-	isGenuine := func(letter deadLetter) bool { return !letter.Unverified }
-	hasOtherWork := len(current.problems) > 0 || slices.ContainsFunc(current.deadLetters, isGenuine)
-	if hasOtherWork || len(current.deadLetters) == 0 || !f.performedAny("forge") {
+	isGenuine := func(job jobs.Job) bool { return !isForged(job) }
+	hasOtherWork := len(current.problems) > 0 || slices.ContainsFunc(current.dead, isGenuine)
+	if hasOtherWork || len(current.dead) == 0 || !f.performedAny("forge") {
 		r.forgeriesLeftAt = time.Time{}
 		return
 	}
@@ -116,8 +124,7 @@ func (r *run) dropForgeries(f facts, current status) {
 		return
 	}
 
-	request := harness.Object{"consumer": bank.Reactor, "all": true, "unverified": true}
-	r.post(r.processes[0].ops+"/dead-letters/drop", request)
+	r.request(r.processes[0], jobs.Drop, current.dead...)
 }
 
 // rollForward deploys the release that knows all recorded events.
@@ -154,36 +161,21 @@ func (r *run) requestRebuild(p *process, projection string) {
 	r.post(p.ops+"/projections/rebuild", harness.Object{"projection": projection})
 }
 
-func (r *run) requestRetry(p *process, consumer string) {
-	r.journal.record(func(f *facts) { f.performed["retry"] = true })
-	r.post(p.ops+"/dead-letters/retry", harness.Object{"consumer": consumer})
-}
-
-// requestDrop gives up the effects of a dead letter, and reports whether the request has succeeded.
-func (r *run) requestDrop(p *process, letter deadLetter) bool {
-	r.journal.record(func(f *facts) { f.drops[letter.queue()]++ })
-	if !r.postDrop(p, letter) {
-		return false
-	}
-
-	if o, found := findOverdraft(letter.Reason); found {
-		r.waive(waiver{letter.Consumer, o.ref, time.Now()})
-	}
-
-	return true
-}
-
-func (r *run) postDrop(p *process, letter deadLetter) bool {
-	return r.post(p.ops+"/dead-letters/drop", harness.Object{
-		"consumer": letter.Consumer, "aggregate": letter.Aggregate, "stream": letter.Stream,
-		"record": letter.Record,
-	})
-}
-
 // post sends a request to an operations port, logs its result, and reports whether it has succeeded.
 func (r *run) post(url string, request harness.Object) bool {
 	resp, _ := r.postForResponse(url, request) // the error has been logged
 	return resp.Status == http.StatusOK
+}
+
+// postFor is like post, and decodes a successful response.
+func (r *run) postFor(url string, request harness.Object, into any) bool {
+	resp, _ := r.postForResponse(url, request) // the error has been logged
+	if resp.Status != http.StatusOK {
+		return false
+	}
+
+	r.must(json.Unmarshal(resp.Body, into))
+	return true
 }
 
 // postForResponse is like post, but returns the response.
@@ -197,6 +189,6 @@ func (r *run) postForResponse(url string, request harness.Object) (harness.Respo
 		return harness.Response{}, err
 	}
 
-	r.logf("%s %s: %d %s", url, body, resp.Status, strings.TrimSpace(string(resp.Body)))
+	r.logf("%s %.1000s: %d %.1000s", url, body, resp.Status, strings.TrimSpace(string(resp.Body)))
 	return resp, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // overdraft is a negative credit that an account has rejected.
@@ -41,10 +42,10 @@ func (r *run) settleRejections(s step) {
 	p := r.processes[s.process]
 
 	// The rejections of inbound topics and subscribers are dead letters.
-	var letters []deadLetter
-	r.logFailure("dead-letters list", r.get(p.ops+"/dead-letters", &letters))
-	for _, letter := range letters {
-		if o, found := findOverdraft(letter.Reason); found && r.requestDrop(p, letter) {
+	dead, err := r.listJobs(p, "state=dead")
+	r.logFailure("jobs list", err)
+	for _, job := range dead {
+		if o, found := findOverdraft(job.Error); found && len(r.request(p, jobs.Drop, job)) > 0 {
 			r.takeByHand(s, o)
 		}
 	}

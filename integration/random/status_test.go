@@ -12,39 +12,30 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // status is what the system tells an operator.
 type status struct {
 	// problems has a sentence for each part that is not ready, has a problem, or is behind.
-	problems    []string
-	deadLetters []deadLetter
+	problems []string
+	dead     []jobs.Job
 }
 
-// deadLetter is an element of the list on the operations port.
-type deadLetter struct {
-	Consumer          string
-	Aggregate, Stream string
-	// Record and Key identify a record of an inbound topic.
-	Record     int64
-	Key        string
-	Reason     string
-	Unverified bool
+func queueOf(job jobs.Job) queue {
+	if job.Consumer == bank.Inbound {
+		return queue{job.Consumer, job.Key}
+	}
+
+	return queue{job.Consumer, job.StreamName()}
 }
 
-func (l deadLetter) queue() queue {
-	if l.Consumer == bank.Inbound {
-		return queue{l.Consumer, l.Key}
-	}
+// isForged reports whether a job is a command that lacks the reactor's signature.
+func isForged(job jobs.Job) bool { return job.NeedsReview && job.Consumer == bank.Reactor }
 
-	// The key of a stream lacks the aggregate type, unless that is in a boundary.
-	parts := strings.Split(l.Stream, "/")
-	aggregate := l.Aggregate
-	if len(parts) == 3 {
-		aggregate = parts[1]
-	}
-
-	return queue{l.Consumer, stream{parts[0], aggregate, parts[len(parts)-1]}.String()}
+// isLateDuplicate reports whether a job is a record whose command has had its effect before the deduplication window.
+func isLateDuplicate(job jobs.Job) bool {
+	return strings.Contains(job.Error, "can no longer be compared")
 }
 
 func (r *run) readStatus() (s status) {
@@ -53,7 +44,8 @@ func (r *run) readStatus() (s status) {
 	}
 
 	s.problems = append(s.problems, r.readPipeline(r.processes[0])...)
-	if err := r.get(r.processes[0].ops+"/dead-letters", &s.deadLetters); err != nil {
+	var err error
+	if s.dead, err = r.listJobs(r.processes[0], "state=dead"); err != nil {
 		s.problems = append(s.problems, err.Error())
 	}
 
@@ -84,9 +76,10 @@ func (r *run) readReadiness(p *process) (problems []string) {
 func (r *run) readPipeline(p *process) (problems []string) {
 	var pipeline struct {
 		Consumers []struct {
-			Name, Problem  string
-			Lag, Waiting   int
-			Rebuild, Pause any
+			Name, Problem        string
+			Lag, Waiting         int
+			Blocked, DeadLetters int
+			Rebuild, Pause       any
 		}
 	}
 	if err := r.get(p.api+"/v1/pipeline", &pipeline); err != nil {
@@ -101,6 +94,8 @@ func (r *run) readPipeline(p *process) (problems []string) {
 			problems = append(problems, c.Name+": "+c.Problem)
 		case c.Rebuild != nil:
 			problems = append(problems, fmt.Sprintf("%s is being rebuilt: %v", c.Name, c.Rebuild))
+		case c.Blocked > 0 && c.DeadLetters == 0:
+			problems = append(problems, c.Name+" has blocked jobs, but no dead one")
 		case c.Lag > 0 || c.Waiting > 0:
 			problems = append(problems, fmt.Sprintf("%s has the lag %d, and %d wait", c.Name, c.Lag, c.Waiting))
 		}
@@ -112,8 +107,8 @@ func (r *run) readPipeline(p *process) (problems []string) {
 // checkIdle returns nil if the system reports neither problems nor remaining work.
 func (s status) checkIdle() error {
 	lines := s.problems
-	for _, letter := range s.deadLetters {
-		lines = append(lines, fmt.Sprintf("the dead letter %+v", letter))
+	for _, job := range s.dead {
+		lines = append(lines, fmt.Sprintf("the dead job %+v", job))
 	}
 
 	if len(lines) > 0 {

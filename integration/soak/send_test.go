@@ -29,14 +29,14 @@ const (
 	callTimeout = 4 * time.Minute
 )
 
-// inboundNamespace is the namespace of the command IDs of inbound topics (docs/format/inbound.md).
-var inboundNamespace = uuid.MustParse("8c1f6a52-4d0b-4e57-9a35-6f2b7d90c3e1")
+// permanentNamespace is the namespace of permanent command IDs (docs/format/records.md).
+var permanentNamespace = uuid.MustParse("3b0e5d7a-91c4-4f26-8a6d-5e2f0c7b19d4")
 
 // commandID returns the ID that the command has in the log. The command of a webhook has a random ID, so it is
 // identified by its payment.
 func (c *call) commandID() string {
 	if c.channel == viaBank {
-		return uuid.NewSHA1(inboundNamespace, []byte("payments/id/"+c.key)).String()
+		return "once:" + uuid.NewSHA1(permanentNamespace, []byte("inbound\x00payments\x00id\x00"+c.key)).String()
 	}
 
 	return c.key

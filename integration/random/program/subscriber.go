@@ -17,21 +17,21 @@ import (
 // bonuses pays a bonus for each debit and each reward, and takes a fee for each payment of a card.
 func bonuses() cqrsflow.Part {
 	spec := subscriber.Spec{Name: bank.Subscriber, BeginAt: consumers.Start, On: []subscriber.Handler{
-		subscriber.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Debited) error {
+		logged(bank.Subscriber, func(ctx context.Context, e *event.Recorded, body *bankv1.Debited) error {
 			if err := payBonus(ctx, e.Stream, body.Ref); err != nil {
 				return err
 			}
 
 			return sendMail(e, body)
 		}),
-		subscriber.On(func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
+		logged(bank.Subscriber, func(ctx context.Context, _ *event.Recorded, body *bankv1.Paid) error {
 			return chargeFee(ctx, body)
 		}),
 	}}
 	if release() == 2 {
 		spec.RetryFor = time.Hour
 		spec.On = append(spec.On,
-			subscriber.On(func(ctx context.Context, e *event.Recorded, body *bankv1.Rewarded) error {
+			logged(bank.Subscriber, func(ctx context.Context, e *event.Recorded, body *bankv1.Rewarded) error {
 				return payBonus(ctx, e.Stream, body.Ref)
 			}))
 	}

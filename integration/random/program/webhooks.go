@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
@@ -29,12 +30,16 @@ func webhooks() cqrsflow.Part {
 
 			return ""
 		},
-		On: []subscriber.Handler{subscriber.On(callWebhook)},
+		On: []subscriber.Handler{logged(bank.Webhooks, callWebhook)},
 	})
 }
 
 // callWebhook needs two calls for every fourth event: the first announces the credit, and the second delivers it.
 func callWebhook(ctx context.Context, e *event.Recorded, body *bankv1.Credited) error {
+	if isFirstDispute(body.Ref) {
+		return consumers.DeadLetter(fmt.Errorf("the partner refuses %s", body.Ref))
+	}
+
 	announcement := filepath.Join(os.Getenv(bank.DefectsEnv), "announced."+url.PathEscape(body.Ref))
 	if _, err := os.Stat(announcement); err != nil && e.Version%4 == 0 {
 		if err := callOtherSystem(ctx, e, announcement, body.Ref); err != nil {
@@ -46,6 +51,12 @@ func callWebhook(ctx context.Context, e *event.Recorded, body *bankv1.Credited) 
 
 	line := fmt.Sprintf("%s/%s %s", e.Tenant, e.Stream, body.Ref)
 	return callOtherSystem(ctx, e, bank.DeliveriesFile(os.Getenv(bank.DefectsEnv)), line)
+}
+
+// isFirstDispute is true once for each disputed credit, in all processes together.
+func isFirstDispute(ref string) bool {
+	marker := filepath.Join(os.Getenv(bank.DefectsEnv), "refused."+url.PathEscape(ref))
+	return strings.HasSuffix(ref, bank.Disputed) && os.Mkdir(marker, 0o700) == nil
 }
 
 // callOtherSystem appends a line to the file that stands for another system, unless the test makes the calls of the
@@ -60,11 +71,5 @@ func callOtherSystem(ctx context.Context, e *event.Recorded, path, line string) 
 		return errors.New("the endpoint is down")
 	}
 
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return err
-	}
-
-	_, err = fmt.Fprintln(file, line)
-	return errors.Join(err, file.Close())
+	return appendLine(path, line)
 }

@@ -273,6 +273,7 @@ func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d
 
 	d.addProblem(topics.CheckKeysTopic(ctx))
 	d.addProblem(topics.CheckConsumersTopic(ctx))
+	d.addProblem(topics.CheckOperationsTopic(ctx))
 
 	program := c.program.Described(deployment.HasRole(c.settings, config.RoleCommand))
 	result, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, program)

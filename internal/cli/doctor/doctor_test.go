@@ -23,6 +23,6 @@ func TestDoctorCountsTheSharedTopics(t *testing.T) {
 	err = checkTopics(t.Context(), orders, "ANONYMOUS", &Diagnosis{})
 
 	missing := append(topology.TopicsOf("shop", "order").All(), topology.SchemasTopic("shop"),
-		topology.ConsumersTopic("shop"))
+		topology.ConsumersTopic("shop"), topology.OperationsTopic("shop"))
 	require.ErrorContains(t, err, fmt.Sprint(len(missing), " topics do not exist"))
 }

@@ -126,6 +126,6 @@ func IsReserved(prefix, topic string) bool {
 	aggregate, _, _ := strings.Cut(strings.TrimPrefix(topic, prefix+"."), ".")
 	own := append(topology.TopicsOf(prefix, aggregate).All(),
 		topology.RecoveriesTopic(prefix), topology.SchemasTopic(prefix), topology.KeysTopic(prefix),
-		topology.ConsumersTopic(prefix))
+		topology.ConsumersTopic(prefix), topology.OperationsTopic(prefix))
 	return slices.Contains(own, topic) || strings.HasPrefix(topic, "__")
 }

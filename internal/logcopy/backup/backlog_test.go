@@ -43,6 +43,7 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 		behind := func(c pgstore.EventCheckpoint) bool { return c.Next < 4 }
 		return len(checkpoints) == 2 && !slices.ContainsFunc(checkpoints, behind)
 	})
+	live.awaitNoLag()
 	stop()
 	debit(slow, 3)
 

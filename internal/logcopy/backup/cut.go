@@ -129,7 +129,7 @@ func (c *copier) findStart(ctx context.Context) error {
 	end := ends[topics.Events]
 	if start > c.NextEvent || end < c.NextEvent {
 		return fmt.Errorf("%w: %s/%d has the offsets %d to %d, but the backup continues at %d: the log has lost "+
-			"events (docs/runbook/log-lost.md)",
+			"events (docs/runbook/losses.md)",
 			event.ErrCorrupt, topics.Events, c.Partition, start, end, c.NextEvent)
 	}
 

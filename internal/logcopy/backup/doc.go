@@ -24,7 +24,7 @@
 //  3. Copy further events up to T, and repeat until an iteration finds no more. A cause is recorded and committed
 //     before its effect, so the causes of all copied events have now been copied too (cut.go).
 //  4. Record the pending work of each transactional consumer for these events, such as the commands of a reactor that
-//     were not decided within the cut (contract.Effects).
+//     were not decided within the cut (contract.Effects). Then copy the new operations (operations.go).
 //  5. If the application has personal data, replace the key file (keys.go). Warn if pending work needs keys that the
 //     file omits (withheld.go).
 //
@@ -41,6 +41,8 @@
 // consumer restores its own pending work (resume.go).
 // Finally, the Restorer reads the topics back, compares the checksums, and sets the consumers' offsets (finish.go). No
 // role starts before the restore is complete.
+//
+// The operations are written before the events, with their IDs and in their order (operations.go).
 //
 // With personal data, a further pass checks the keys before anything is written. The key file is imported before the
 // events, and personal fields that are clear text in the source are encrypted for each transaction (keys.go).

@@ -100,8 +100,8 @@ func TestStateOfFeatures(t *testing.T) {
 
 	t.Run("a program without the feature gets a warning", func(t *testing.T) {
 		notes := newFixture(t, 1, saga.Parts(false)).restore(Options{Path: dir}).Notes
-		if len(notes) != 2 || !strings.Contains(notes[0], "no part counters") {
-			t.Errorf("got the notes %q, want a warning about the part counters, and the pauses", notes)
+		if len(notes) != 3 || !strings.Contains(notes[0], "no part counters") {
+			t.Errorf("got the notes %q, want a warning about the part counters, the drops and the pauses", notes)
 		}
 	})
 

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
@@ -164,6 +165,15 @@ func (l *fixture) startReactor() (r *reactors.Reactor, stop func()) {
 	return r, l.run(r, err)
 }
 
+// jobsOf returns the jobs of a reactor, or none if they cannot be read.
+func (l *fixture) jobsOf(r *reactors.Reactor) (all []jobs.Job) {
+	if err := r.EachJob(l.t.Context(), func(job jobs.Job) { all = append(all, job) }); err != nil {
+		return nil
+	}
+
+	return all
+}
+
 // send sends a command to "[tenant/]aggregate/id" and returns its outcome.
 func (l *fixture) send(id, stream string, body proto.Message) wire.Outcome {
 	l.t.Helper()
@@ -248,5 +258,9 @@ func (l *fixture) assertRestoreFails(o Options, category error, text string) {
 func restore(ctx context.Context, s System, o Options) (*Restored, error) {
 	r := NewRestorer(s, o)
 	defer r.Close()
-	return r.Run(ctx)
+	return r.Run(asOperator(ctx))
+}
+
+func asOperator(ctx context.Context) context.Context {
+	return jobs.WithAuthor(ctx, jobs.Author{Claimed: "operator"})
 }

@@ -57,6 +57,10 @@ type manifest struct {
 	PersonalStores []string `json:"personalStores,omitempty"`
 	// Features contains the file with the state of each feature that has one (app.Backup), by the feature's name.
 	Features map[string]file `json:"features,omitempty"`
+	// Operations is nil if no operation was recorded since the previous increment. LastOperation is the ID of the
+	// operation after which the next increment continues.
+	Operations    *file  `json:"operations,omitempty"`
+	LastOperation string `json:"lastOperation,omitempty"`
 	// Omissions describes the system's data that the increment does not contain.
 	Omissions []string `json:"elsewhere,omitempty"`
 	// Warnings describes the unfinished work that a restore of the increment cannot continue.
@@ -102,6 +106,10 @@ func (p *partitionState) at(offset int64) event.Position {
 func (m *manifest) files() (all []file) {
 	for _, p := range m.Partitions {
 		all = append(all, p.Files...)
+	}
+
+	if m.Operations != nil {
+		all = append(all, *m.Operations)
 	}
 
 	all = slices.AppendSeq(all, maps.Values(m.Features))

@@ -25,6 +25,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/jobtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -85,6 +87,8 @@ func TestAWrongLineIsNamed(t *testing.T) {
 type mailFixture struct {
 	*fixture
 	sent chan int32
+	// queue is set by subscribe.
+	queue jobtest.Queue
 }
 
 func newMailFixture(
@@ -127,11 +131,13 @@ func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
 		Logger:     m.Logger,
 	})
 	m.must(err)
+	m.queue = jobtest.New(m.t, store.Pool(), m.kafka, func(t time.Time) time.Time { return t })
 	cfg.Sink, err = subscribers.NewVersions(versions, subscribers.Subscriber{
 		Spec:           s.Spec,
 		HandlerContext: func(ctx context.Context) context.Context { return ctx },
 		Aggregates:     m.Program.ByName(),
-		TimeAt:         func(t time.Time) time.Time { return t },
+		Queue:          m.queue.Queue,
+		Client:         m.client,
 		Log:            m.Logger,
 	}).Prepare(ctx, 1)
 	m.must(err)
@@ -217,6 +223,7 @@ func TestWithPostgres(t *testing.T) {
 	t.Run("a lost dead letter stays pending", func(t *testing.T) { testBackupAfterAFailover(t, server, db) })
 	t.Run("a backup after a recovery", func(t *testing.T) { testBackupAfterARecovery(t, server, db) })
 
+	t.Run("a drop outlasts Kafka and PostgreSQL", func(t *testing.T) { testRestoredDrop(t, server, db) })
 	t.Run("merged partitions repeat no mails", func(t *testing.T) { testMergedPartitions(t, server, db) })
 
 	t.Run("subscribers continue at their offsets after only Kafka was lost", func(t *testing.T) {
@@ -236,11 +243,10 @@ func TestWithPostgres(t *testing.T) {
 		m := newMailFixture(t, server, "cqrsflow", 1)
 		m.assertRestoreFails(Options{Path: dir}, event.ErrConfig, "--empty-read-models")
 		m.restore(Options{Path: dir, EmptyReadModels: true})
-		store, _ := m.subscribe()
+		m.subscribe()
 		m.expect(3)
-		if letters, err := store.DeadLetters(t.Context(), pgstore.Selection{Consumer: "mails"}); err != nil ||
-			len(letters) != 1 || letters[0].Stream != "c" {
-			t.Errorf("got %+v, %v, want one dead letter of stream c", letters, err)
+		if letters := m.queue.List("mails", jobs.Dead); len(letters) != 1 || letters[0].Stream != "c" {
+			t.Errorf("got %+v, want one dead letter of stream c", letters)
 		}
 	})
 }

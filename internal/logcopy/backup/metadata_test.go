@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
@@ -33,18 +34,14 @@ func TestMetadataSurvivesADeadLetterAndARestartOfTheProcessor(t *testing.T) {
 		return outcome
 	}
 	require.Equal(t, event.Accepted, transfer("first").Kind)
-	poll.Until(t, "the credit is dead-lettered", func() bool {
-		letters, err := credits.DeadLetters(t.Context())
-		return err == nil && len(letters) == 1
-	})
+	poll.Until(t, "the credit is dead-lettered", func() bool { return len(l.jobsOf(credits)) == 1 })
 
 	stopProcessor()
 	l.Program = newFixture(t, 1, saga.Parts(false)).Program
 	l.startProcessor(stores)
 	require.True(t, transfer("second").Replayed)
 
-	_, err := credits.Retry(t.Context(), "", "")
-	require.NoError(t, err)
+	require.NoError(t, credits.ChangeJobs(t.Context(), jobs.Retry, l.jobsOf(credits)))
 	l.awaitEvents(1, &schoolv1.Credited{})
 
 	got := map[string]string{}

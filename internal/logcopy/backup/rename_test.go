@@ -77,8 +77,8 @@ func TestDeadLetteredCommandIsRestoredForANewRelease(t *testing.T) {
 	live.startProcessor(t.TempDir())
 	awaitLetter := func(r *reactors.Reactor, reason string) {
 		poll.Until(t, "there is a dead letter about "+reason, func() bool {
-			letters, _ := r.DeadLetters(t.Context())
-			return len(letters) == 1 && strings.Contains(letters[0].Reason, reason)
+			letters := live.jobsOf(r)
+			return len(letters) == 1 && strings.Contains(letters[0].Error, reason)
 		})
 	}
 	running, _ := live.startReactor()

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 )
 
@@ -96,7 +97,8 @@ type Restorer struct {
 	Restored
 	// runs are the ordered sequences of commands in the source, which each pass merges (merge.go).
 	runs []*run
-	// lastManifest is the manifest of the last increment; nil for another store's events.
+	// manifests describes the increments, and lastManifest the last one. Both are nil for another store's events.
+	manifests    []*manifest
 	lastManifest *manifest
 	// misread contains an error for each event type whose schema is incompatible with the one in the backup.
 	misread map[string]error
@@ -191,7 +193,14 @@ func (r *Restorer) Check(ctx context.Context) error {
 // Run creates the topics of a system that has no events, and writes the source's events to them. It checks everything
 // before it writes anything. No role starts until Run has succeeded. After an interruption, a new Restorer with the
 // same arguments continues the restore. After a success, such a Restorer does nothing.
+//
+// Each attempt is recorded as an operation, so ctx needs an author (jobs.WithAuthor).
 func (r *Restorer) Run(ctx context.Context) (_ *Restored, err error) {
+	action := jobs.Action{Verb: restoreVerb, Author: jobs.AuthorOf(ctx)}
+	if err := action.Check(); err != nil {
+		return nil, err
+	}
+
 	if r.system, err = r.connect(); err != nil {
 		return nil, err
 	}
@@ -279,6 +288,10 @@ func (r *Restorer) checkEmpty(ctx context.Context) error {
 	if err := r.topology.CheckEmpty(ctx); err != nil {
 		return err
 	}
+
+	if err := r.checkSurvivingOperations(ctx); err != nil {
+		return err
+	}
 	if !r.Settings.Has("postgres.url") || r.EmptyReadModels {
 		return nil
 	}
@@ -332,6 +345,7 @@ func (r *Restorer) openSource(ctx context.Context) error {
 
 // openBackup sets the runs of a backup, verifies its files, and compares its schemas with the application's.
 func (r *Restorer) openBackup(ctx context.Context, manifests []*manifest) (err error) {
+	r.manifests = manifests
 	r.lastManifest = manifests[len(manifests)-1]
 	r.runs = runsOf(manifests)
 	r.Restored.Increment = new(r.lastManifest.describe(len(manifests)))

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 )
 
 // resumedConsumer is a consumer of the application, with its progress in the source.
@@ -128,7 +128,7 @@ func (r *Restorer) pauses() map[string]consumerstate.Pause {
 		return r.lastManifest.Pauses
 	}
 
-	loss := "the backup of " + r.lastManifest.Taken.Format(time.RFC3339) + " was restored"
+	loss := r.describeSource() + " was restored"
 	return consumerstate.AfterLoss(r.lastManifest.Pauses, r.Program.NamesWithEffects(), loss)
 }
 
@@ -156,7 +156,7 @@ func (r *Restorer) noteWaitingConsumers() {
 	}
 
 	if names := r.Program.NamesWithEffects(); len(names) > 0 && !r.isClean() {
-		r.Notes = append(r.Notes, consumerstate.LossNote(names))
+		r.Notes = append(r.Notes, recovery.LostDropsNote, consumerstate.LossNote(names))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -56,7 +57,7 @@ func testBackupAfterAFailover(t *testing.T, server *postgres.Server, db *pgx.Con
 	live.awaitNoLag()
 	stop()
 
-	_, err = store.Pool().Exec(t.Context(), `DELETE FROM {meta}.dead_letters; UPDATE {meta}.checkpoints SET next_offset = 0`)
+	_, err = store.Pool().Exec(t.Context(), `DELETE FROM {meta}.job_queue; UPDATE {meta}.checkpoints SET next_offset = 0`)
 	require.NoError(t, err)
 	dir := t.TempDir()
 	live.take(dir)
@@ -88,9 +89,38 @@ func testBackupAfterARecovery(t *testing.T, server *postgres.Server, db *pgx.Con
 	assert.Len(t, manifests[0].BeforeCut["mails"].Events, 1, "the dead letters in the backup")
 }
 
+// testRestoredDrop takes a backup while only the operations topic has a drop.
+func testRestoredDrop(t *testing.T, server *postgres.Server, db *pgx.Conn) {
+	for _, name := range []string{"before_drop", "after_drop"} {
+		_, err := db.Exec(t.Context(), "CREATE DATABASE "+name)
+		require.NoError(t, err)
+	}
+
+	live := newMailFixture(t, server, "before_drop", 2)
+	live.startProcessor(t.TempDir())
+	live.send("", "purse/d", &schoolv1.Transfer{To: "a", Amount: 4}) // becomes a dead letter
+	live.send("", "purse/d", &schoolv1.Transfer{To: "a", Amount: 1})
+	_, stop := live.subscribe()
+	poll.Until(t, "the second event is blocked", func() bool { return len(live.queue.List("mails", jobs.Blocked)) == 1 })
+	stop()
+
+	dead := live.queue.List("mails", jobs.Dead)
+	live.queue.Append(jobs.Drop, dead...)
+	dir := t.TempDir()
+	live.take(dir)
+
+	restored := newMailFixture(t, server, "after_drop", 1)
+	restored.restore(Options{Path: dir})
+	restored.subscribe()
+	restored.expect(1)
+	dropped := restored.queue.List("mails", jobs.Dropped)
+	require.Len(t, dropped, 1)
+	assert.Equal(t, dead[0].ID, dropped[0].ID)
+}
+
 func (m *mailFixture) awaitNoLag() {
-	poll.Until(m.t, "the subscriber has committed all events", func() bool {
+	poll.Until(m.t, "the subscriber has handled all events", func() bool {
 		lags, _ := m.admin.Lag(m.t.Context(), contract.GroupID("", "mails", 1))
-		return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0
+		return len(lags) == 1 && lags.Sorted()[0].Lag.Total() == 0 && len(m.queue.List("mails", jobs.Waiting)) == 0
 	})
 }

@@ -125,6 +125,7 @@ func take(ctx context.Context, s System, dir string, withoutLogs []string, isFin
 		increment.copyCut,
 		increment.checkCoverage, // again, because a release may have added a log during the cut
 		increment.recordAfterCut,
+		increment.saveOperations,
 		increment.recordPersonalStores,
 		increment.saveKeys,
 		increment.warnOfWithheldKeys,
@@ -208,6 +209,7 @@ func (t *incrementWriter) begin(ctx context.Context, earlier []*manifest) error 
 	// Find the latest state of each partition. The new increment keeps the offsets, but lists only its own files.
 	known := map[event.Position]*partitionState{}
 	for _, m := range earlier {
+		t.LastOperation = m.LastOperation
 		for _, partition := range m.Partitions {
 			known[partition.at(0)] = partition
 			partition.Files = nil

@@ -61,7 +61,7 @@ func TestNothingPassesOverATornTransaction(t *testing.T) {
 	topics := l.topics("purse")
 	l.commitOpening([]byte{}, topics.Events)
 
-	_, err := recovery.Recover(t.Context(), l.Settings, l.Program, l.client, topics.Commands)
+	_, err := recovery.Recover(asOperator(t.Context()), l.Settings, l.Program, l.client, topics.Commands)
 	require.ErrorContains(t, err, "accepted commands open (offset 0)")
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)

@@ -56,6 +56,8 @@ func (m *manifest) validate(earlier []*manifest) error {
 		return errors.New("it has no format")
 	case m.Schemas.Name != schemasFile:
 		return fmt.Errorf("it names the schemas %.100q instead of %s", m.Schemas.Name, schemasFile)
+	case m.Operations != nil && m.Operations.Name != operationsFile:
+		return fmt.Errorf("it names the operations %.100q instead of %s", m.Operations.Name, operationsFile)
 	case len(m.Partitions) == 0:
 		return errors.New("it has no partitions")
 	}

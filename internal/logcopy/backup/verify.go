@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // These limits, in bytes, prevent a small compressed file from expanding to a large amount of memory. The limits of a
@@ -70,6 +71,10 @@ func verify(ctx context.Context, s System, manifests []*manifest) error {
 			}
 
 			checker.mergeLimit += mergeBytesPerFileByte * f.Bytes
+		}
+
+		if err := increment.eachOperation(func(jobs.Operation) error { return nil }); err != nil {
+			return damagedError(i+1, err)
 		}
 
 		for _, p := range increment.Partitions {

@@ -100,13 +100,22 @@ func (r *Restorer) writeAll(ctx context.Context) error {
 		return nil
 	}
 
-	if r.keys != nil {
-		notes, err := r.keys.Import(ctx)
+	return w.writeRest(ctx)
+}
+
+// writeRest writes all that earlier attempts have not written.
+func (w *writer) writeRest(ctx context.Context) error {
+	if err := w.writeOperations(ctx); err != nil {
+		return incompleteError(err)
+	}
+
+	if w.keys != nil {
+		notes, err := w.keys.Import(ctx)
 		if err != nil {
 			return incompleteError(err)
 		}
 
-		r.Notes = append(r.Notes, notes...)
+		w.Notes = append(w.Notes, notes...)
 	}
 
 	if err := w.writeCommands(ctx); err != nil {

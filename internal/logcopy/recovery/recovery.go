@@ -1,5 +1,5 @@
 // Package recovery implements `cqrsflow recover`. It prepares a stopped system to continue after its log has lost data,
-// or on a copy of the log.
+// or on a copy of the log. A recovery is recorded as an operation, so its context needs an author (jobs.WithAuthor).
 package recovery
 
 import (
@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -49,11 +50,14 @@ func Recover(
 			return err
 		}
 
-		return survey.pauseConsumers(ctx, "the log was recovered after it had lost records")
+		return survey.record(ctx, "the log was recovered after it had lost records")
 	}
 	result.Lost, err = topics.Recover(ctx, knownLosses...)
-	if err != nil || len(result.Lost) == 0 {
+	if err != nil {
 		return result, err
+	}
+	if len(result.Lost) == 0 {
+		return result, survey.recoverOperations(ctx, result)
 	}
 
 	if result.Notes, err = survey.report(ctx, result.Lost); err != nil {
@@ -63,7 +67,7 @@ func Recover(
 	return result, nil
 }
 
-// pauseConsumers pauses all consumers with effects. It must precede the step that lets the roles start.
+// pauseConsumers pauses all consumers with effects.
 func (s *survey) pauseConsumers(ctx context.Context, loss string) error {
 	names := s.Program.NamesWithEffects()
 	if len(names) == 0 {
@@ -89,6 +93,11 @@ func NeedsPostgres(program *app.Program) bool {
 
 // begin checks that a recovery is possible, and notes the positions of the consumers before it.
 func begin(ctx context.Context, system app.BackupSystem) (*survey, error) {
+	action := jobs.Action{Verb: verb, Author: jobs.AuthorOf(ctx)}
+	if err := action.Check(); err != nil {
+		return nil, err
+	}
+
 	if NeedsPostgres(system.Program) {
 		const purpose = "a recovery with personal data or schedules"
 		if err := system.Settings.RequireKeys(purpose, "postgres.url"); err != nil {
@@ -128,7 +137,7 @@ func RecoverCopy(
 		}
 	}
 
-	if err := survey.pauseConsumers(ctx, "the system has switched to a copy of its log"); err != nil {
+	if err := survey.record(ctx, "the system has switched to a copy of its log"); err != nil {
 		return nil, err
 	}
 

@@ -27,6 +27,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -75,7 +78,7 @@ func newSystem(t *testing.T) app.BackupSystem {
 
 func TestRecoverCountsWhatConsumersSkipOrRepeat(t *testing.T) {
 	s := newSystem(t)
-	result, err := recovery.Recover(t.Context(), s.Settings, s.Program, s.Client,
+	result, err := recovery.Recover(asOperator(t.Context()), s.Settings, s.Program, s.Client,
 		"cqrsflow.order.events", "cqrsflow.customer.events")
 	require.NoError(t, err)
 
@@ -88,17 +91,64 @@ func TestRecoverCountsWhatConsumersSkipOrRepeat(t *testing.T) {
 
 func TestRecoverCopyLeavesNoConsumerToChance(t *testing.T) {
 	s := newSystem(t)
-	result, err := recovery.RecoverCopy(t.Context(), s.Settings, s.Program, s.Client, slog.New(slog.DiscardHandler))
+	log := slog.New(slog.DiscardHandler)
+	result, err := recovery.RecoverCopy(asOperator(t.Context()), s.Settings, s.Program, s.Client, log)
 	require.NoError(t, err)
 
 	notes := strings.Join(result.Notes, "\n")
 	assert.Contains(t, notes, "The reactor purchases waits for `consumer seek purchases --to`, because it is not "+
 		"known which of its 3 copied")
 	assert.Contains(t, notes, "The subscriber mails waits for `consumer seek mails --to`")
+	assert.Contains(t, notes, "drops may be lost")
 	assert.Contains(t, notes, "The schedule fees has no progress in this database, so it continues at the last copied")
 
 	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), contract.GroupID("", "mails", 1))
 	require.NoError(t, err)
 	state, _ := topology.ParseSubscriberState(offsets["cqrsflow.order.events"][0].Metadata)
 	assert.True(t, state.Copied, "the subscriber's offset is marked as that of a copy")
+}
+
+func asOperator(ctx context.Context) context.Context {
+	return jobs.WithAuthor(ctx, jobs.Author{Claimed: "operator"})
+}
+
+func TestRecoverFromTheLossOfTheOperations(t *testing.T) {
+	s := newSystem(t)
+	ctx := t.Context()
+	topics := s.Program.Topology(s.Client, s.Settings)
+	require.NoError(t, topics.EnsureOperationsTopic(ctx))
+	_, err := kadm.NewClient(s.Client).DeleteTopic(ctx, topology.OperationsTopic(""))
+	require.NoError(t, err)
+
+	_, err = recovery.Recover(ctx, s.Settings, s.Program, s.Client)
+	require.ErrorContains(t, err, "needs an author")
+	require.ErrorIs(t, topics.CheckOperationsTopic(ctx), topology.ErrNotApplied)
+
+	result, err := recovery.Recover(asOperator(ctx), s.Settings, s.Program, s.Client)
+	require.NoError(t, err)
+	assert.Contains(t, result.Notes, recovery.LostDropsNote)
+
+	state, err := consumerstate.New(s.Client, nil, "").Read(ctx)
+	require.NoError(t, err)
+	assert.Contains(t, state.Pauses, "mails")
+
+	again, err := recovery.Recover(asOperator(ctx), s.Settings, s.Program, s.Client)
+	require.NoError(t, err)
+	assert.Empty(t, again.Lost)
+
+	var recorded []string
+	require.NoError(t, operations.New(s.Client, nil, "").ReadAfter(ctx, "", func(op jobs.Operation) error {
+		recorded = append(recorded, string(op.Verb)+" by "+op.Author.Claimed)
+		return nil
+	}))
+	assert.Equal(t, []string{"recover by operator"}, recorded)
+}
+
+func TestRecoverRefusesOperationsInSeveralPartitions(t *testing.T) {
+	s := newSystem(t)
+	_, err := kadm.NewClient(s.Client).CreateTopic(t.Context(), 2, 1, nil, topology.OperationsTopic(""))
+	require.NoError(t, err)
+
+	_, err = recovery.Recover(asOperator(t.Context()), s.Settings, s.Program, s.Client)
+	assert.ErrorContains(t, err, "has 2 partitions")
 }

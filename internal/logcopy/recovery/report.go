@@ -39,11 +39,17 @@ func (s *survey) report(ctx context.Context, losses []topology.Loss) (notes []st
 		notes = append(notes, ofFeature...)
 	}
 
-	if names := s.Program.NamesWithEffects(); len(names) > 0 {
-		notes = append(notes, consumerstate.LossNote(names))
+	return append(notes, s.describePauses()...), nil
+}
+
+// describePauses says which consumers are paused, and what to check before they are resumed.
+func (s *survey) describePauses() []string {
+	names := s.Program.NamesWithEffects()
+	if len(names) == 0 {
+		return nil
 	}
 
-	return notes, nil
+	return []string{LostDropsNote, consumerstate.LossNote(names)}
 }
 
 // describe says where a consumer continues.
@@ -107,7 +113,7 @@ func (s *survey) describeLostReactions(r contract.Description, losses []topology
 
 	slices.Sort(lostTargets)
 	return append(notes, fmt.Sprintf("Warning: reactions of %s may have been lost with %s. It does not repeat them "+
-		"for the partitions in which it still has offsets. To repeat them, use `consumer seek %[1]s --all --to` with "+
+		"for the partitions in which it still has offsets. To repeat them, use `jobs redo %[1]s --from` with "+
 		"a time before the loss%[3]s.",
 		r.Name, strings.Join(slices.Compact(lostTargets), ", "), s.lastIntactEvent(losses)))
 }

@@ -182,21 +182,3 @@ func (s Store) LostMarks(ctx context.Context) (fields []string, err error) {
 	})
 	return fields, readstore.StoreError(ctx, "compare the personal fields with those of other releases", err)
 }
-
-// DroppedEvent is a dead letter that an operator has dropped, so that a projection has never applied the event.
-type DroppedEvent struct {
-	Projection string
-	// Log and Stream identify the event's stream.
-	Log    string
-	Stream event.StreamKey
-	Offset int64
-}
-
-// DroppedEvents returns the dropped events of all versions that are active or being built.
-func (s Store) DroppedEvents(ctx context.Context) ([]DroppedEvent, error) {
-	rows, _ := s.DB.Query(ctx, `
-		SELECT consumer, aggregate, stream, "offset" FROM {meta}.dropped JOIN {meta}.versions USING (consumer, version)
-		WHERE source = 'events' AND state IN ('active', 'building')`)
-	dropped, err := pgx.CollectRows(rows, pgx.RowToStructByPos[DroppedEvent])
-	return dropped, readstore.StoreError(ctx, "list the dropped dead letters", err)
-}

@@ -37,6 +37,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embeddedkafka "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
@@ -134,6 +135,7 @@ func (s *system) environ() []string {
 		"CQRSFLOW_KAFKA_BROKERS=" + s.broker,
 		"CQRSFLOW_POSTGRES_URL=" + s.databaseURL,
 		"CQRSFLOW_PREFIX=" + s.prefix,
+		"CQRSFLOW_BY=operator",
 		"CQRSFLOW_PARTITIONS=2",
 		"CQRSFLOW_REPLICATION=1",
 		"CQRSFLOW_PERSONAL_DATA_KEYS=" + s.wrappingKeys,
@@ -416,4 +418,8 @@ func assertOnlyFile(t *testing.T, path string) {
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	assert.Equal(t, fs.FileMode(0o600), info.Mode())
+}
+
+func asOperator(ctx context.Context) context.Context {
+	return jobs.WithAuthor(ctx, jobs.Author{Claimed: "operator"})
 }

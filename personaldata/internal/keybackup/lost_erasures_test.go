@@ -5,6 +5,7 @@ package keybackup_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,12 +25,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
 
+// refusedStreams contains the streams whose records the portal dead-letters.
+var refusedStreams sync.Map
+
 // portal books for the contact in a record's value, with the companion Xanthippe. The record's key is the stream.
 var portal = inbound.Part(inbound.Spec{
 	Name:    "portal",
 	Topic:   "portal",
 	BeginAt: consumers.Start,
 	On: inbound.Raw(func(_ context.Context, record *kgo.Record) (inbound.Command[*hotelv1.Book], error) {
+		if _, isRefused := refusedStreams.Load(string(record.Key)); isRefused {
+			return inbound.Command[*hotelv1.Book]{}, consumers.DeadLetter(assert.AnError)
+		}
+
 		return inbound.Command[*hotelv1.Book]{Stream: event.StreamID(record.Key), Body: &hotelv1.Book{
 			GuestId:    strings.ToLower(string(record.Value)),
 			Contact:    &hotelv1.Contact{Name: string(record.Value)},
@@ -85,7 +93,7 @@ func TestInboundRecordDoesNotUndoALaterErasure(t *testing.T) {
 	assert.Equal(t, "Quirinal", s.awaitBooking("b-1", 3).Contact.GetName(), "a record from after the erasure")
 
 	s.bookAtPortal("b-1", "Quirinal", time.Now().Add(-time.Hour))
-	assert.Contains(t, s.awaitPortalDeadLetter().Reason, "would also erase the subject's newer data")
+	assert.Contains(t, s.awaitPortalDeadLetter().Error, "would also erase the subject's newer data")
 	assert.Contains(t, s.readable(s.events(), s.rows()), "Quirinal", "an old record must not erase newer data")
 }
 
@@ -126,7 +134,7 @@ func TestLaterErasureCoversEventsThatWereClearText(t *testing.T) {
 	earlier.Program.Feature("personaldata").KeyBackup = nil
 	restorer := backup.NewRestorer(earlier, backup.Options{Path: clearLines(t)})
 	defer restorer.Close()
-	_, err := restorer.Run(t.Context())
+	_, err := restorer.Run(asOperator(t.Context()))
 	require.NoError(t, err)
 
 	dir, keyFile := newPaths(t)

@@ -60,7 +60,7 @@ func TestMigrationOfABackupFromBeforeTheMarks(t *testing.T) {
 	earlier.Program.Feature("personaldata").KeyBackup = nil
 	restorer := backup.NewRestorer(earlier, backup.Options{Path: clearLines(t)})
 	defer restorer.Close()
-	_, err := restorer.Run(t.Context())
+	_, err := restorer.Run(asOperator(t.Context()))
 	require.NoError(t, err)
 	require.Equal(t, people, source.readable(source.events(), nil))
 
@@ -169,7 +169,7 @@ func TestInterruptedMigrationResumes(t *testing.T) {
 	}
 	restorer := backup.NewRestorer(interrupted, backup.Options{Path: path})
 	defer restorer.Close()
-	_, err := restorer.Run(ctx)
+	_, err := restorer.Run(asOperator(ctx))
 	require.ErrorIs(t, err, context.Canceled)
 	written := s.events()
 	require.Less(t, len(written), count)

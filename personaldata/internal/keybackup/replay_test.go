@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -32,7 +32,8 @@ func startWithPausedPortal(t *testing.T) *system {
 // seekPortal moves the paused inbound topic.
 func (s *system) seekPortal(to string) {
 	s.t.Helper()
-	_, err := s.consumers().Seek(s.t.Context(), pipelineapi.SeekRequest{Consumer: "portal", To: to, Yes: true})
+	request := pipelineapi.SeekRequest{Consumer: "portal", To: to, Yes: true}
+	_, err := s.consumers().Seek(asOperator(s.t.Context()), request)
 	require.NoError(s.t, err)
 }
 
@@ -43,15 +44,14 @@ func (s *system) replayPortal() {
 	s.resume("portal")
 }
 
-func (s *system) awaitPortalDeadLetter() consumeradmin.DeadLetter {
+func (s *system) awaitPortalDeadLetter() (dead jobs.Job) {
 	s.t.Helper()
-	var letters []consumeradmin.DeadLetter
+	filter := jobs.Filter{Consumer: "portal", States: []jobs.State{jobs.Dead}}
 	poll.Until(s.t, "the inbound topic has a dead letter", func() bool {
-		var err error
-		letters, err = s.consumers().DeadLetters(s.t.Context(), "portal")
-		return err == nil && len(letters) > 0
+		err := s.consumers().EachJob(s.t.Context(), filter, func(job jobs.Job) { dead = job })
+		return err == nil && dead.ID != ""
 	})
-	return letters[0]
+	return dead
 }
 
 // descriptionAt returns the description of a place in a receipt, or "" if the receipt does not list the place.
@@ -75,7 +75,7 @@ func TestReplayDoesNotEraseNewerData(t *testing.T) {
 	s.book("b-1", "QUIRINAL", "Xanthippe")
 
 	s.replayPortal()
-	assert.Contains(t, s.awaitPortalDeadLetter().Reason, "would also erase the subject's newer data in booking/b-1")
+	assert.Contains(t, s.awaitPortalDeadLetter().Error, "would also erase the subject's newer data in booking/b-1")
 	assert.Equal(t, "QUIRINAL", s.awaitBooking("b-1", 3).Contact.GetName())
 }
 
@@ -111,4 +111,25 @@ func TestReplayRespectsAnErasureThatFoundNoData(t *testing.T) {
 
 	s.bookAtPortal("b-1", "Quirinal", time.Now())
 	assert.Equal(t, "Quirinal", s.awaitBooking("b-1", 3).Contact.GetName(), "a record outside the replay")
+}
+
+func TestRetryRespectsOnlyTheErasuresSinceTheJobWasStored(t *testing.T) {
+	t.Parallel()
+	s := startWithPausedPortal(t)
+	s.resume("portal")
+	s.book("b-1", "Quirinal", "Xanthippe")
+	s.erase(t.Context(), "xanthippe")
+
+	refusedStreams.Store("retried", true)
+	s.bookAtPortal("retried", "Quirinal", time.Now())
+	dead := s.awaitPortalDeadLetter()
+	s.erase(t.Context(), "quirinal")
+
+	refusedStreams.Delete("retried")
+	_, err := s.consumers().RetryJobs(asOperator(t.Context()), jobs.ChangeRequest{Jobs: []jobs.Ref{dead.Ref}})
+	require.NoError(t, err)
+
+	booking := s.awaitBooking("retried", 2)
+	assert.Nil(t, booking.Contact, "the erased contact")
+	assert.Equal(t, "Xanthippe", booking.Companions[0].Name, "the companion who has returned after an erasure")
 }

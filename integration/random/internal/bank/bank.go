@@ -64,6 +64,13 @@ const Hang = "hang"
 // DeliveriesFile returns the path of a file with a line "TENANT/ACCOUNT REF" for each successful call of a webhook.
 func DeliveriesFile(dir string) string { return filepath.Join(dir, "deliveries") }
 
+// Disputed ends the ref of a credit whose webhook becomes a dead job at its first call.
+const Disputed = "/disputed"
+
+// CallsFile returns the path of a file with a line "TIME CONSUMER IDEMPOTENCY-KEY" for each call of the bonuses and the
+// webhooks.
+func CallsFile(dir string) string { return filepath.Join(dir, "calls") }
+
 // ContactsFile returns the path of a file with a [ContactChange] in each line, as JSON.
 func ContactsFile(dir string) string { return filepath.Join(dir, "contacts") }
 
