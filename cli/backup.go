@@ -195,7 +195,7 @@ type restoreCmd struct {
 func newRestoreCmd(program *app.Program) restoreCmd {
 	return restoreCmd{
 		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
-			"Schemas", "personaldata"),
+			"Schemas", "personaldata", "Operator"),
 	}
 }
 
@@ -216,11 +216,16 @@ func (c *restoreCmd) Run(env *subcommand.Env) error {
 		}
 	}
 
+	ctx, err := subcommand.WithAuthor(env.Ctx, "restore", settings.Operator.By)
+	if err != nil {
+		return err
+	}
+
 	options.EmptyReadModels = c.EmptyReadModels
 	steps := progress.New(env.Stderr).Steps()
 	restorer := backup.NewRestorer(backupSystem(env, settings, steps, c.keyOptions()), options)
 	defer restorer.Close()
-	restored, err := restorer.Run(env.Ctx)
+	restored, err := restorer.Run(ctx)
 	steps.End()
 	if err != nil {
 		return explainInterruption(err)

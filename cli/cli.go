@@ -21,6 +21,8 @@ var commandLine = tool.Tool{
 	Grammar:     grammar,
 	Optional: map[string]string{
 		"user":          "accounts.Part()",
+		"login":         "accounts.Part()",
+		"logout":        "accounts.Part()",
 		"personal-data": "personaldata.Part()",
 		"experiment":    "experiments.Part()",
 		"compare":       "compare.Part()",
@@ -38,9 +40,10 @@ type cli struct {
 	Stream   streamCmd          `cmd:"" group:"Streams" help:"Inspect the events of a stream and its current or past state."`
 	Refusals refusalsCmd        `cmd:"" group:"Streams" help:"List the commands that were not accepted, by sender, code and time."`
 
-	Consumer    consumerCmd    `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
-	Projection  projectionCmd  `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`
-	DeadLetters deadLettersCmd `cmd:"" group:"Consumers" help:"Show, retry or drop events and records that a consumer could not handle."`
+	Consumer   consumerCmd   `cmd:"" group:"Consumers" help:"List, pause, resume, move and forget consumers of all kinds."`
+	Projection projectionCmd `cmd:"" group:"Consumers" help:"List, rebuild and roll back projections."`
+	Jobs       jobsCmd       `cmd:"" group:"Consumers" help:"List, retry and drop unfinished work, and redo past events."`
+	Operations operationsCmd `cmd:"" group:"Consumers" help:"List what operators have done, latest first."`
 
 	Config   configCmd   `cmd:"" group:"Operations" help:"Validate configuration files."`
 	Topology topologyCmd `cmd:"" group:"Operations" help:"Create and check the topics on Kafka."`
@@ -60,24 +63,25 @@ type cli struct {
 
 func newCLI(program *app.Program) *cli {
 	return &cli{
-		Dev:         newDevCmd(program),
-		Serve:       newServeCmd(program),
-		Import:      newImportCmd(),
-		Consumer:    newConsumerCmd(),
-		DeadLetters: newDeadLettersCmd(program),
-		Publish:     subcommand.NewPublish(program),
-		Projection:  newProjectionCmd(),
-		Verify:      verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
-		Stream:      newStreamCmd(),
-		Refusals:    refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},
-		Policy:      newPolicyCmd(),
-		Topology:    newTopologyCmd(),
-		Backup:      newBackupCmd(program),
-		Restore:     newRestoreCmd(program),
-		Recover:     newRecoverCmd(program),
-		Doctor:      newDoctorCmd(program),
-		Ready:       readyCmd{newOpsFlags()},
-		Smoke:       newSmokeCmd(),
+		Dev:        newDevCmd(program),
+		Serve:      newServeCmd(program),
+		Import:     newImportCmd(),
+		Consumer:   newConsumerCmd(),
+		Jobs:       newJobsCmd(program),
+		Operations: operationsCmd{OpsFlags: newOperatorFlags()},
+		Publish:    subcommand.NewPublish(program),
+		Projection: newProjectionCmd(),
+		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
+		Stream:     newStreamCmd(),
+		Refusals:   refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},
+		Policy:     newPolicyCmd(),
+		Topology:   newTopologyCmd(),
+		Backup:     newBackupCmd(program),
+		Restore:    newRestoreCmd(program),
+		Recover:    newRecoverCmd(program),
+		Doctor:     newDoctorCmd(program),
+		Ready:      readyCmd{newOpsFlags()},
+		Smoke:      newSmokeCmd(),
 	}
 }
 
@@ -107,6 +111,11 @@ func grammar(program *app.Program) (any, []kong.Option) {
 // newOpsFlags returns the flags of a subcommand that calls the operations port.
 func newOpsFlags() subcommand.OpsFlags {
 	return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
+}
+
+// newOperatorFlags is like newOpsFlags, with the flags that identify the operator.
+func newOperatorFlags() subcommand.OpsFlags {
+	return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
 }
 
 // newEventReaderFlags is like newOpsFlags, for a subcommand that also reads events from Kafka. extraSections names

@@ -110,9 +110,9 @@ func TestUsage(t *testing.T) {
 		"near commands": {args: []string{"strem"}, code: 2, err: `unexpected argument strem, did you mean "stream"?`},
 		"a near one":    {args: []string{"stream", "stat"}, code: 2, err: `"state"`},
 		"unset variable": {
-			args: []string{"dead-letters", "retry", "orders", ""},
+			args: []string{"jobs", "retry", "--stream", ""},
 			code: 2,
-			err:  `the argument after "dead-letters retry orders" is empty`,
+			err:  `the argument after "jobs retry --stream" is empty`,
 		},
 		"verify an unknown index": {args: []string{"verify", "order_search"}, code: 2, err: "orders_search"},
 		"bad value": {
@@ -319,12 +319,19 @@ func TestTopology(t *testing.T) {
 
 	var plan topology.Plan
 	code, out, _ = runCLI(t, "", kafka, on("plan", "--json", "--prefix", "other")...)
-	// and the topics for schemas and consumers
+	// and the topics for schemas, consumers and operations
 	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil ||
-		len(plan.Changes) != 6*len(shop().Names())+2 {
+		len(plan.Changes) != 6*len(shop().Names())+3 {
 		t.Errorf("plan --json: %d, %v\n%s", code, err, out)
 	}
 
+	for _, args := range [][]string{{"recover"}, {"restore", t.TempDir()}} {
+		if code, _, errs := runCLI(t, "", kafka, args...); code != 2 || !strings.Contains(errs, "--by") {
+			t.Errorf("%s without an author: %d\n%s", args[0], code, errs)
+		}
+	}
+
+	kafka = append(kafka, "CQRSFLOW_BY=on-call")
 	code, out, _ = runCLI(t, "", kafka, "recover")
 	if code != 0 || !strings.Contains(out, "Kafka shows no loss") {
 		t.Errorf("recover: %d\n%s", code, out)

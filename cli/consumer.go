@@ -3,11 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,19 +24,19 @@ import (
 )
 
 type consumerCmd struct {
-	List   consumerListCmd   `cmd:"" help:"Show the state, the lag, the waiting events, the dead letters and the problem of each consumer."`
+	List   consumerListCmd   `cmd:"" help:"Show the state, the lag, the numbers of jobs and the problem of each consumer."`
 	Pause  consumerPauseCmd  `cmd:"" help:"Stop a consumer in all processes until it is resumed, and wait until it has stopped."`
 	Resume consumerResumeCmd `cmd:"" help:"Let a paused consumer continue. After a loss, show what it may repeat, and require --yes."`
-	Seek   consumerSeekCmd   `cmd:"" help:"Show what a subscriber, reactor, outbound topic or inbound topic would repeat or skip from another position. With --yes, move the paused consumer there."`
+	Seek   consumerSeekCmd   `cmd:"" help:"Plan another position for a consumer. With --yes, move the paused consumer."`
 	Forget consumerForgetCmd `cmd:"" help:"Delete the progress, the dead letters and the tables of a consumer that was removed from the program."`
 }
 
 func newConsumerCmd() consumerCmd {
-	named := func() consumerFlags { return consumerFlags{OpsFlags: newOpsFlags()} }
+	named := func() consumerFlags { return consumerFlags{OpsFlags: newOperatorFlags()} }
 	return consumerCmd{
-		List:   consumerListCmd{OpsFlags: newOpsFlags()},
+		List:   consumerListCmd{OpsFlags: newOperatorFlags()},
 		Pause:  consumerPauseCmd{consumerFlags: named()},
-		Resume: consumerResumeCmd{OpsFlags: newOpsFlags()},
+		Resume: consumerResumeCmd{OpsFlags: newOperatorFlags()},
 		Seek:   consumerSeekCmd{consumerFlags: named()},
 		Forget: consumerForgetCmd{consumerFlags: named()},
 	}
@@ -46,47 +48,86 @@ type consumerFlags struct {
 	Name string `arg:"" help:"Name of the consumer, as 'consumer list' shows it."`
 }
 
-// post sends a request for an action, such as "pause", to the operations port.
+// post sends a request for an action, such as "pause".
 func (f *consumerFlags) post(env *subcommand.Env, action string, request, result any) error {
-	ops, err := f.Ops(env, "consumer "+action)
+	api, err := f.Pipeline(env, "consumer "+action)
 	if err != nil {
 		return err
 	}
 
-	return ops.Post(env.Ctx, "/consumers/"+action, request, result)
+	return changeConsumer(env.Ctx, api, action, request, result)
+}
+
+// changeConsumer sends a request that has the field "consumer". The operations port takes it as the body. The HTTP API
+// takes that field in the path, and the others as query parameters.
+func changeConsumer(ctx context.Context, api subcommand.Pipeline, action string, request, result any) error {
+	if !api.IsUser {
+		return api.Post(ctx, "/consumers/"+action, request, result)
+	}
+
+	encoded, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+
+	var fields map[string]any
+	if err := json.Unmarshal(encoded, &fields); err != nil {
+		return err
+	}
+
+	query := url.Values{}
+	for name, value := range fields {
+		query.Set(name, fmt.Sprint(value))
+	}
+
+	path := "/" + url.PathEscape(query.Get("consumer")) + "/" + action
+	query.Del("consumer")
+	return api.Call(ctx, http.MethodPost, path, query, nil, result)
 }
 
 // fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(ctx context.Context, ops subcommand.Client, name string) (all []pipelineapi.Consumer, err error) {
-	err = ops.Call(ctx, http.MethodGet, "/consumers", url.Values{"consumer": {name}}, nil, &all)
-	return all, err
+func fetchConsumers(ctx context.Context, api subcommand.Pipeline, name string) (all []pipelineapi.Consumer, err error) {
+	if !api.IsUser {
+		err = api.Call(ctx, http.MethodGet, "/consumers", url.Values{"consumer": {name}}, nil, &all)
+		return all, err
+	}
+
+	all, err = subcommand.AllPages[pipelineapi.Consumer](ctx, api.Client, "/consumers", url.Values{})
+	if err != nil || name == "" {
+		return all, err
+	}
+
+	all = slices.DeleteFunc(all, func(status pipelineapi.Consumer) bool { return status.Name != name })
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%w: there is no consumer %q; `consumer list` shows the names", event.ErrNotFound, name)
+	}
+
+	return all, nil
 }
 
 type consumerListCmd struct {
 	subcommand.OpsFlags
-	Name string `arg:"" optional:"" help:"Show only this consumer, with its first dead letters and waiting events or records."`
+	Name string `arg:"" optional:"" help:"Show only this consumer, with its failing keys."`
 }
 
 func (c *consumerListCmd) Run(env *subcommand.Env) error {
-	ops, err := c.Ops(env, "consumer list")
+	api, err := c.Pipeline(env, "consumer list")
 	if err != nil {
 		return err
 	}
 
-	all, err := fetchConsumers(env.Ctx, ops, c.Name)
+	all, err := fetchConsumers(env.Ctx, api, c.Name)
 	if err != nil {
 		return err
 	}
 
 	return c.Print(env, all, func(w io.Writer) {
-		fmt.Fprintln(w, "CONSUMER\tKIND\tSTATE\tLAG\tWAITING\tDEAD LETTERS\tPROBLEM")
+		fmt.Fprintln(w, "CONSUMER\tKIND\tSTATE\tLAG\tWAITING\tBLOCKED\tDEAD LETTERS\tPROBLEM")
 		for _, status := range all {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%s\n", status.Name, status.Kind, status.State, status.Lag,
-				status.Waiting, status.DeadLettered, oneLine(remarkOn(status)))
+			printRow(w, status.Name, status.Kind, status.State, status.Lag,
+				status.Waiting, status.Blocked, status.DeadLettered, remarkOn(status))
 			if c.Name != "" {
 				printFailingKeys(w, status.FailingKeys)
-				printStreams(w, status.Streams)
-				printRecords(w, status.Inbound)
 			}
 		}
 	})
@@ -107,8 +148,8 @@ func remarkOn(status pipelineapi.Consumer) string {
 			key.Key, event.StreamKey(key.Stream).In(key.Aggregate), key.Reason)
 	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(contract.Deadline):
 		return "the waiting streams are due; the log has the rejections of their commands"
-	case status.Problem == "" && status.Waiting > 0:
-		return "`consumer list " + status.Name + "` shows why events wait, once their first attempt has ended"
+	case status.Problem == "" && status.Waiting+status.DeadLettered > 0 && status.Kind != string(contract.Schedule):
+		return "see `jobs list --consumer " + status.Name + "`"
 	case status.Problem == "" && status.Refused > 0:
 		return fmt.Sprintf("refused commands in the last 24 hours: %d; see `refusals --sender reactor:%s`",
 			status.Refused, status.Name)
@@ -132,8 +173,6 @@ func describePause(pause consumerstate.Pause) string {
 	return text
 }
 
-func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
-
 func printFailingKeys(w io.Writer, keys []pipelineapi.FailingKey) {
 	if len(keys) == 0 {
 		return
@@ -143,42 +182,6 @@ func printFailingKeys(w io.Writer, keys []pipelineapi.FailingKey) {
 	for _, key := range keys {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", oneLine(key.Key), key.Since.Format(time.RFC3339), key.Probes,
 			event.StreamKey(key.Stream).In(key.Aggregate), oneLine(key.Reason))
-	}
-}
-
-func printStreams(w io.Writer, streams []pipelineapi.BlockedStream) {
-	if len(streams) == 0 {
-		return
-	}
-
-	fmt.Fprintln(w, "\nSTREAM\tKEY\tSTATE\tEVENTS\tSINCE\tREASON")
-	for _, stream := range streams {
-		key, state := "-", "dead letter"
-		if wait := stream.Waiting; wait != nil {
-			key = wait.Key
-			state = "waiting after " + countOf(wait.Attempts, "attempt")
-		}
-
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%s\n",
-			event.StreamKey(stream.Stream).In(stream.Aggregate), oneLine(key), state,
-			stream.Events, stream.Since.Format(time.RFC3339), oneLine(stream.Reason))
-	}
-}
-
-func printRecords(w io.Writer, topic *pipelineapi.InboundTopic) {
-	if topic == nil || len(topic.Records) == 0 {
-		return
-	}
-
-	fmt.Fprintln(w, "\nRECORD\tKEY\tAT\tSTATE\tATTEMPTS\tSINCE\tREASON")
-	for _, record := range topic.Records {
-		state := "dead letter"
-		if record.Waiting {
-			state = "waiting"
-		}
-
-		fmt.Fprintf(w, "%d\t%s\t%d@%d\t%s\t%d\t%s\t%s\n", record.ID, cmp.Or(record.Key, "-"), record.Partition,
-			record.Offset, state, record.Attempts, record.Since.Format(time.RFC3339), record.Reason)
 	}
 }
 
@@ -196,37 +199,45 @@ type consumerPauseCmd struct {
 }
 
 func (c *consumerPauseCmd) Run(env *subcommand.Env) error {
-	var pause consumerstate.Pause
-	if err := c.post(env, "pause", consumeradmin.PauseRequest{Consumer: c.Name, Reason: c.Reason}, &pause); err != nil {
-		return err
-	}
-
-	if err := c.awaitStop(env); err != nil {
-		return fmt.Errorf("the pause of %s is recorded, but it is not confirmed that all processes have stopped it: %w",
-			c.Name, err)
-	}
-
-	return c.Print(env, pause, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", c.Name, describePause(pause)) })
-}
-
-func (c *consumerPauseCmd) awaitStop(env *subcommand.Env) error {
-	ops, err := c.Ops(env, "consumer pause")
+	api, err := c.Pipeline(env, "consumer pause")
 	if err != nil {
 		return err
 	}
 
+	request := consumeradmin.PauseRequest{Consumer: c.Name, Reason: c.Reason}
+	if err := changeConsumer(env.Ctx, api, "pause", request, nil); err != nil {
+		return err
+	}
+
+	pause, err := c.awaitStop(env.Ctx, api)
+	if err != nil {
+		return fmt.Errorf("the pause of %s is recorded, but it is not confirmed that all processes have stopped it: %w",
+			c.Name, explainInterruption(err))
+	}
+
+	return c.Print(env, pause, func(w io.Writer) { printRow(w, c.Name+" is "+describePause(*pause)) })
+}
+
+// awaitStop returns the consumer's pause when none of its calls is running any more.
+func (c *consumerPauseCmd) awaitStop(ctx context.Context, api subcommand.Pipeline) (*consumerstate.Pause, error) {
 	for began := time.Now(); time.Since(began) < stopTimeout; {
-		statuses, err := fetchConsumers(env.Ctx, ops, c.Name)
-		if err != nil || !statuses[0].Running {
-			return err
+		statuses, err := fetchConsumers(ctx, api, c.Name)
+		switch {
+		case err != nil:
+			return nil, err
+		case statuses[0].Pause == nil:
+			return nil, errors.New("it has been resumed since; `cqrsflow operations` shows by whom")
+		case !statuses[0].Running:
+			return statuses[0].Pause, nil
 		}
 
-		if err := backoff.Sleep(env.Ctx, stopPollInterval); err != nil {
-			return err
+		if err := backoff.Sleep(ctx, stopPollInterval); err != nil {
+			return nil, err
 		}
 	}
 
-	return errors.New("it is still running; if its code hangs, restart its process")
+	return nil, errors.New("it is still running; repeat the command to wait longer; if its code hangs, restart its " +
+		"process")
 }
 
 type consumerResumeCmd struct {
@@ -241,14 +252,14 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 		return subcommand.UsageErrorf("give either the name of a consumer, or --all")
 	}
 
-	ops, err := c.Ops(env, "consumer resume")
+	api, err := c.Pipeline(env, "consumer resume")
 	if err != nil {
 		return err
 	}
 
 	names := []string{c.Name}
 	if c.All {
-		if names, err = c.pausedByLoss(env, ops); err != nil {
+		if names, err = c.pausedByLoss(env, api); err != nil {
 			return err
 		}
 	}
@@ -256,7 +267,7 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 	for _, name := range names {
 		var resumed consumeradmin.ConsumerRequest
 		request := pipelineapi.ResumeRequest{Consumer: name, Yes: c.Yes}
-		if err := ops.Post(env.Ctx, "/consumers/resume", request, &resumed); err != nil {
+		if err := changeConsumer(env.Ctx, api, "resume", request, &resumed); err != nil {
 			return err
 		}
 
@@ -270,8 +281,8 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 }
 
 // pausedByLoss returns the consumers that --all selects, and prints what they may repeat.
-func (c *consumerResumeCmd) pausedByLoss(env *subcommand.Env, ops subcommand.Client) (names []string, _ error) {
-	all, err := fetchConsumers(env.Ctx, ops, "")
+func (c *consumerResumeCmd) pausedByLoss(env *subcommand.Env, api subcommand.Pipeline) (names []string, _ error) {
+	all, err := fetchConsumers(env.Ctx, api, "")
 	if err != nil {
 		return nil, err
 	}
@@ -317,7 +328,7 @@ type consumerSeekCmd struct {
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
-	RepeatRejected string `placeholder:"CONFIRMATION" help:"Let a reactor send the rejected commands that the plan lists. The plan also prints this value."`
+	RepeatRejected string `placeholder:"CONFIRMATION" help:"Confirm the plan's list of rejected commands."`
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 )
@@ -102,7 +104,8 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 
 		options.Restore = func(ctx context.Context) error {
 			defer restorer.Close() // Release its resources now, because dev keeps running.
-			restored, err := restorer.Run(ctx)
+			author := jobs.Author{Claimed: cmp.Or(settings.Operator.By, subcommand.LocalUser())}
+			restored, err := restorer.Run(jobs.WithAuthor(ctx, author))
 			steps.End()
 			if err != nil {
 				return explainInterruption(err)

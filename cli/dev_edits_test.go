@@ -177,7 +177,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	d.expect(t, 0, book("ada"), "accepted")
 	d.expect(t, 0, `publish booking/bad book {"guestId":"bad","priceCents":-1}`, "accepted")
 	d.awaitResponse(t, "/v1/guests", "Name-ada")
-	d.awaitOutput(t, "dead-letters list", "bad")
+	d.awaitOutput(t, "jobs list --state dead", "bad")
 	users := d.queryText(t, usersQuery)
 	d.shutDown()
 
@@ -235,7 +235,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 		d.awaitOutput(t, "stream show guest/ada", "Other")
 	})
 	d.expect(t, 0, book("eve"), "accepted")
-	d.awaitOutput(t, "dead-letters list", "hotel.v1.Register")
+	d.awaitOutput(t, "jobs list", "hotel.v1.Register")
 	d.expect(t, 0, "consumer pause greet", "greet")
 	d.expect(t, 0, "consumer pause register", "register")
 	d.shutDown()
@@ -248,7 +248,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 		assert.Equal(t, "0", d.queryText(t, "SELECT count(*)::text FROM cqrsflow_views.bookings"))
 	})
 	t.Run("the dead letters that its events have caused are dropped", func(t *testing.T) {
-		assert.NotContains(t, d.expect(t, 0, "dead-letters list", ""), "hotel.v1.Register")
+		assert.NotContains(t, d.expect(t, 0, "jobs list", ""), "hotel.v1.Register")
 	})
 	t.Run("paused consumers miss no new event", func(t *testing.T) {
 		d.expect(t, 0, book("bea"), "accepted")

@@ -24,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -194,6 +195,7 @@ func (r *running) send(method, path, body, token string, headers ...string) *htt
 	}
 
 	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set(jobs.AuthorHeader, "on-call")
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -314,17 +316,17 @@ func TestDev(t *testing.T) {
 		t.Errorf("projection list: %s", out)
 	}
 
-	if out := d.client(0, "dead-letters", "list"); !strings.Contains(out, "no dead letters") {
-		t.Errorf("dead-letters list: %s", out)
+	if out := d.client(0, "jobs", "list"); !strings.Contains(out, "no jobs") {
+		t.Errorf("jobs list: %s", out)
 	}
 
-	d.client(1, "dead-letters", "retry", "orders", "order/o-1")
-	d.client(1, "dead-letters", "drop", "history", "order/o-1")
+	d.client(1, "jobs", "retry", string(jobs.NewID("orders", "unknown")))
+	d.client(1, "jobs", "drop", string(jobs.NewID("history", "unknown")), "--reason", "a test")
 	d.client(0, "topology", "verify")
 	rebuildAndHeal(t, d)
 	for _, path := range []string{
 		"/metrics", "/livez", "/readyz", "/startupz", "/debug/pprof/", "/debug/vars",
-		"/users", "/dead-letters", "/versions",
+		"/users", "/jobs", "/versions",
 	} {
 		resp, err := http.Get(d.file().Server + path)
 		if err != nil {
@@ -353,9 +355,9 @@ func TestDev(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{
-		"/metrics":      `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
-		"/readyz":       `"ready":true`,
-		"/dead-letters": `"unauthenticated"`,
+		"/metrics": `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
+		"/readyz":  `"ready":true`,
+		"/jobs":    `"unauthenticated"`,
 	} {
 		resp, err := http.Get(d.file().Ops + path)
 		if err != nil {
@@ -549,7 +551,7 @@ func TestDevRecovers(t *testing.T) {
 	})
 	d.client(0, "consumer", "pause", "purchases")
 	d.client(0, "consumer", "seek", "purchases", "--to", "end", "--yes")
-	d.client(0, "consumer", "resume", "purchases")
+	d.client(0, "consumer", "resume", "purchases", "--yes")
 	if out := d.client(0, "publish", "order/o-1", "place", body); !strings.Contains(out, "version   1") {
 		t.Errorf("publish: %s", out)
 	}

@@ -19,7 +19,7 @@ type doctorCmd struct {
 }
 
 func newDoctorCmd(program *app.Program) doctorCmd {
-	return doctorCmd{Settings: allSettings(program, "embedded")}
+	return doctorCmd{Settings: allSettings(program, "embedded", "Operator")}
 }
 
 func (c *doctorCmd) Run(env *subcommand.Env) error {

@@ -28,7 +28,7 @@ func TestHelpGroupsCommands(t *testing.T) {
 		for group, command := range map[string]string{
 			"Run":        "serve",
 			"Streams":    "publish",
-			"Consumers":  "dead-letters",
+			"Consumers":  "jobs",
 			"Operations": "doctor",
 			"Backups":    "restore",
 			"Security":   "user", // A feature adds this command.

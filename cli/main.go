@@ -1,5 +1,5 @@
 // Package cli gives a program the whole command line of cqrsflow: dev, serve, publish, stream, projection,
-// dead-letters, topology, policy, and the subcommands of its features. The Helm chart runs this command line.
+// jobs, topology, policy, and the subcommands of its features. The Helm chart runs this command line.
 //
 //	func main() {
 //		cli.Main(cqrsflow.Aggregate(ticket.Aggregate, cqrsflow.List("customer")),

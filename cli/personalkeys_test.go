@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -32,6 +33,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -177,6 +179,17 @@ func (d *hotelDev) expect(t *testing.T, wantCode int, line, want string, environ
 	return out
 }
 
+// awaitDeadJob returns the ID of a consumer's dead job of a stream.
+func (d *hotelDev) awaitDeadJob(t *testing.T, consumer, stream string) string {
+	t.Helper()
+	var page jobs.Page
+	poll.Within(t, time.Minute, consumer+" has a dead job", func() bool {
+		_, out := d.run("jobs list --json --state dead --consumer " + consumer + " --stream " + stream)
+		return json.Unmarshal([]byte(out), &page) == nil && page.Total > 0
+	})
+	return string(page.Items[0].ID)
+}
+
 // sql runs statements in the schema of the keys.
 func (d *hotelDev) sql(t *testing.T, statements string) {
 	t.Helper()
@@ -269,9 +282,9 @@ func TestSubcommandsReadPersonalData(t *testing.T) {
 		require.Contains(t, awaited, "Name-ada")
 	})
 
-	t.Run("dead-letters show", func(t *testing.T) {
+	t.Run("jobs show", func(t *testing.T) {
 		d.expect(t, 0, `publish booking/bad book {"guestId":"bea","contact":{"name":"Name-bea"},"priceCents":-1}`, "")
-		d.awaitOutput(t, "dead-letters show greet booking/bad", "Name-bea")
+		d.expect(t, 0, "jobs show "+d.awaitDeadJob(t, "greet", "booking/bad"), "Name-bea")
 		d.awaitResponse(t, "/v1/guests", "Name-bea")
 	})
 
@@ -370,7 +383,7 @@ func TestPersonalDataWaitsForItsKeys(t *testing.T) {
 
 		d.sql(t, `UPDATE keys SET wrapping_key = 'dev' WHERE wrapping_key = 'other'`)
 		d.awaitConsumers(t, "cid")
-		_, letters := d.run("dead-letters list")
+		_, letters := d.run("jobs list --state dead,blocked")
 		require.NotContains(t, letters, "cid")
 	})
 
@@ -387,7 +400,7 @@ func TestAlteredCiphertextIsAnError(t *testing.T) {
 	t.Run("consumers dead-letter the stream", func(t *testing.T) {
 		d.requireNoConsumerHas(t, alteredStream)
 		for _, consumer := range []string{"bookings", "register", "greet", "arrivals"} {
-			d.awaitOutput(t, "dead-letters show "+consumer+" booking/eve", "has been altered")
+			d.expect(t, 0, "jobs show "+d.awaitDeadJob(t, consumer, "booking/eve"), "has been altered")
 		}
 	})
 

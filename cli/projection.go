@@ -22,11 +22,11 @@ type projectionCmd struct {
 
 func newProjectionCmd() projectionCmd {
 	return projectionCmd{
-		List:     projectionListCmd{OpsFlags: newOpsFlags()},
-		Rebuild:  rebuildCmd{OpsFlags: newOpsFlags()},
-		Rollback: rollbackCmd{OpsFlags: newOpsFlags()},
-		Cancel:   projectionCancelCmd{OpsFlags: newOpsFlags()},
-		Drop:     projectionDropCmd{OpsFlags: newOpsFlags()},
+		List:     projectionListCmd{OpsFlags: newOperatorFlags()},
+		Rebuild:  rebuildCmd{OpsFlags: newOperatorFlags()},
+		Rollback: rollbackCmd{OpsFlags: newOperatorFlags()},
+		Cancel:   projectionCancelCmd{OpsFlags: newOperatorFlags()},
+		Drop:     projectionDropCmd{OpsFlags: newOperatorFlags()},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -143,7 +144,7 @@ func reportRebuilds(
 					result.Projection, result.Version)
 			case result.DeadLetters > 0:
 				fmt.Fprintf(w, "%s: readers now see version %d; %d of its events are dead-lettered, "+
-					"see `cqrsflow dead-letters list %s`\n",
+					"see `cqrsflow jobs list --consumer %s`\n",
 					result.Projection, result.Version, result.DeadLetters, result.Projection)
 			default:
 				fmt.Fprintf(w, "%s: readers now see version %d\n", result.Projection, result.Version)
@@ -157,14 +158,14 @@ func reportRebuilds(
 // addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only
 // prints a warning.
 func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
-	letters, err := fetchDeadLetters(env, api, "", func(consumeradmin.DeadLetter) bool { return true })
-	if err != nil {
-		return err
-	}
-
 	for _, result := range results {
-		for _, letter := range letters {
-			if result.Projection == letter.Consumer && result.Version == letter.Version {
+		letters, err := fetchAllJobs(env, api, url.Values{"consumer": {result.Projection}, "state": {"dead,blocked"}})
+		if err != nil {
+			return err
+		}
+
+		for _, letter := range letters.Items {
+			if result.Version == letter.Version {
 				result.DeadLetters++
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // operations implements the parts of the operations port that a rebuild uses.
@@ -44,11 +45,11 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(consumeradmin.VersionResult{Projection: in.Projection, Version: 2, Began: true})
 	case "/projections/count":
 		_ = json.NewEncoder(w).Encode(o.counts)
-	case "/dead-letters":
-		_ = json.NewEncoder(w).Encode([]consumeradmin.DeadLetter{
+	case "/jobs":
+		_ = json.NewEncoder(w).Encode(jobs.Page{Items: []jobs.Job{
 			{Consumer: "orders", Version: 1},
 			{Consumer: "orders", Version: 2},
-		})
+		}})
 	default:
 		http.NotFound(w, r)
 	}
@@ -92,8 +93,8 @@ func TestRebuildWaitsForTheSwitch(t *testing.T) {
 	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "orders")
 	if code != 0 ||
-		out != "orders: readers now see version 2; 1 of its events are dead-lettered, see `cqrsflow dead-letters list "+
-			"orders`\n" ||
+		out != "orders: readers now see version 2; 1 of its events are dead-lettered, see `cqrsflow jobs list "+
+			"--consumer orders`\n" ||
 		errs != "" || o.lists != 3 {
 		t.Errorf("%d after %d lists: %s%s", code, o.lists, out, errs)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,7 +24,8 @@ type recoverCmd struct {
 
 func newRecoverCmd(program *app.Program) recoverCmd {
 	return recoverCmd{
-		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology"),
+		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
+			"Operator"),
 	}
 }
 
@@ -36,6 +38,10 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 	logger := newLogger(settings, env.Renaming(env.Stderr), progress.IsTerminal(env.Stderr))
 	if embedded := env.Program.Feature("embedded"); embedded != nil {
 		isDev := !settings.Has("kafka.brokers")
+		if isDev {
+			settings.Operator.By = cmp.Or(settings.Operator.By, subcommand.LocalUser())
+		}
+
 		stop, startErr := embedded.Offline(env.Ctx, settings, logger)
 		if startErr != nil {
 			return startErr
@@ -63,6 +69,11 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 			"Elasticsearch, and everything is rebuilt from the log; add --yes to confirm")
 	}
 
+	ctx, err := subcommand.WithAuthor(env.Ctx, "recover", settings.Operator.By)
+	if err != nil {
+		return err
+	}
+
 	client, err := subcommand.Kafka(settings)
 	if err != nil {
 		return err
@@ -70,9 +81,9 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 	defer client.Close()
 	var result *recovery.Result
 	if c.Copied {
-		result, err = recovery.RecoverCopy(env.Ctx, settings, env.Program, client, logger)
+		result, err = recovery.RecoverCopy(ctx, settings, env.Program, client, logger)
 	} else {
-		result, err = recovery.Recover(env.Ctx, settings, env.Program, client, c.Lost...)
+		result, err = recovery.Recover(ctx, settings, env.Program, client, c.Lost...)
 	}
 
 	if err != nil {
@@ -89,34 +100,36 @@ func (c *recoverCmd) Run(env *subcommand.Env) (err error) {
 		result.Lost = []topology.Loss{}
 	}
 
-	return c.Print(env, result, func(w io.Writer) {
-		if len(result.Lost) == 0 {
-			fmt.Fprintln(w, "Kafka shows no loss; if a stopped partition reports one, add the --lost that it names")
-			return
-		}
+	return c.Print(env, result, func(w io.Writer) { c.printResult(w, result) })
+}
 
-		for _, loss := range result.Lost {
-			if c.Copied {
-				fmt.Fprintf(w, "copied: %s\n", loss.Topic)
-			} else {
-				fmt.Fprintf(w, "recovered: %s\n", loss)
-			}
-		}
+func (c *recoverCmd) printResult(w io.Writer, result *recovery.Result) {
+	if len(result.Lost) == 0 {
+		fmt.Fprintln(w, "Kafka shows no loss; if a stopped partition reports one, add the --lost that it names")
+		return
+	}
 
-		for _, model := range result.Emptied {
-			fmt.Fprintf(w, "emptied: %s\n", model)
-		}
-
+	for _, loss := range result.Lost {
 		if c.Copied {
-			fmt.Fprint(w, nextStepsAfterCopy)
+			fmt.Fprintf(w, "copied: %s\n", loss.Topic)
 		} else {
-			fmt.Fprint(w, nextStepsAfterLoss)
+			fmt.Fprintf(w, "recovered: %s\n", loss)
 		}
+	}
 
-		for _, note := range result.Notes {
-			fmt.Fprintln(w, note)
-		}
-	})
+	for _, model := range result.Emptied {
+		fmt.Fprintf(w, "emptied: %s\n", model)
+	}
+
+	if c.Copied {
+		fmt.Fprint(w, nextStepsAfterCopy)
+	} else {
+		fmt.Fprint(w, nextStepsAfterLoss)
+	}
+
+	for _, note := range result.Notes {
+		fmt.Fprintln(w, note)
+	}
 }
 
 // These texts explain the operator's next steps after a recovery, without and with --copied.

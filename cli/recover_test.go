@@ -202,6 +202,7 @@ func TestRecover(t *testing.T) {
 			"CQRSFLOW_POSTGRES_URL=" + sql.URL(),
 			"CQRSFLOW_PARTITIONS=2",
 			"CQRSFLOW_REPLICATION=1",
+			"CQRSFLOW_BY=on-call",
 		}
 	}
 	must := func(environ []string, args ...string) string {

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -119,7 +118,7 @@ func printRefusals(w io.Writer, list queryapi.RefusalList) {
 
 	fmt.Fprintln(w, "COUNT\tSENDER\tCODE\tLAST")
 	for _, group := range list.Groups {
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", group.Count, printable(group.Sender), group.Code,
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", group.Count, oneLine(group.Sender), group.Code,
 			group.Last.Format(time.RFC3339))
 	}
 
@@ -132,7 +131,7 @@ func printRefusals(w io.Writer, list queryapi.RefusalList) {
 
 		fmt.Fprint(w, item.Time.Format(time.RFC3339))
 		for _, cell := range []string{item.Sender, stream, item.Command, item.CommandID, item.Code, item.Detail} {
-			fmt.Fprint(w, "\t", printable(cell))
+			fmt.Fprint(w, "\t", oneLine(cell))
 		}
 
 		fmt.Fprintln(w)
@@ -141,11 +140,6 @@ func printRefusals(w io.Writer, list queryapi.RefusalList) {
 	if list.Cursor != "" {
 		fmt.Fprintln(w, "There are more; --limit 0 lists all.")
 	}
-}
-
-// printable replaces control characters. Anybody who can write to a commands topic chooses the texts of a refusal.
-func printable(text string) string {
-	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
 // explainMissing returns a more helpful error than err if a stream does not exist, but has refused commands.
@@ -163,5 +157,5 @@ func (f *streamFlags) explainMissing(env *subcommand.Env, err error) error {
 
 	last := list.Items[0]
 	return fmt.Errorf("%s does not exist, but has refused commands; the last was %s, with %s: %s\n"+
-		"`cqrsflow refusals %[1]s` lists them", f.Stream, printable(last.Command), last.Code, printable(last.Detail))
+		"`cqrsflow refusals %[1]s` lists them", f.Stream, oneLine(last.Command), last.Code, oneLine(last.Detail))
 }

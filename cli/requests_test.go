@@ -158,6 +158,7 @@ func newTestSystem(t *testing.T, program *app.Program, options ...kfake.Opt) *te
 		"CQRSFLOW_POLICY_MODE=off",
 		"CQRSFLOW_PARTITIONS=1",
 		"CQRSFLOW_REPLICATION=1",
+		"CQRSFLOW_BY=on-call",
 	}
 	return &testSystem{t: t, program: program, cluster: cluster, environ: environ}
 }

@@ -13,7 +13,7 @@ type serveCmd struct {
 }
 
 func newServeCmd(program *app.Program) serveCmd {
-	return serveCmd{Settings: allSettings(program, "embedded")}
+	return serveCmd{Settings: allSettings(program, "embedded", "Operator")}
 }
 
 // allSettings returns the flags of a subcommand that runs roles: the flags of all sections except the named sections.

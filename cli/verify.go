@@ -330,7 +330,7 @@ func (v *verifier) conclude() error {
 		fmt.Fprintln(advice, "Before you rebuild anything, check the log itself with `cqrsflow verify`.")
 	case v.result.Logs.Counts[audit.InOldHistory] > 0:
 		fmt.Fprintf(advice, "The history still has events that the log has lost. Save what you need: "+
-			"`cqrsflow projection rebuild %s` removes them. See docs/runbook/log-lost.md.\n",
+			"`cqrsflow projection rebuild %s` removes them. See docs/runbook/losses.md.\n",
 			strings.Join(drifted, " "))
 	case !v.Heal:
 		fmt.Fprintf(advice, "The log is consistent. `cqrsflow projection rebuild %s` replaces the rows with those "+

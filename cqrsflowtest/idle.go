@@ -1,11 +1,13 @@
 package cqrsflowtest
 
 import (
+	"cmp"
 	"context"
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // AwaitIdle waits until all commands in Kafka have been decided, and all consumers have handled their events and
@@ -29,13 +31,25 @@ func AwaitIdle(t testing.TB) {
 	}
 
 	for _, status := range statuses {
-		if status.DeadLettered > 0 {
-			t.Logf("cqrsflowtest: %s has dead letters: %d", status.Name, status.DeadLettered)
+		if status.DeadLettered+status.Waiting > 0 {
+			logDeadLetters(t, process, status.Name)
 		}
+	}
+}
 
-		for _, blocked := range status.Streams {
-			t.Logf("cqrsflowtest: %s: %s/%s: %s", status.Name, blocked.Aggregate, blocked.Stream, blocked.Reason)
-		}
+// logDeadLetters logs the number of a consumer's dead jobs, and the errors of the first ones. It includes the
+// failed commands that a reactor will send again, which are the only waiting jobs of an idle system.
+func logDeadLetters(t testing.TB, process *app.Process, consumer string) {
+	t.Helper()
+	filter := jobs.Filter{Consumer: consumer, States: []jobs.State{jobs.Dead, jobs.Waiting}}
+	page, err := process.Consumers().Jobs(t.Context(), jobs.ListRequest{Filter: filter})
+	if err != nil {
+		t.Fatal("cqrsflowtest: list the dead letters: ", err)
+	}
+
+	t.Logf("cqrsflowtest: %s has dead letters: %d", consumer, page.Total)
+	for _, job := range page.Items {
+		t.Logf("cqrsflowtest: %s: %s: %s", consumer, cmp.Or(job.StreamName(), job.Key), job.Error)
 	}
 }
 

@@ -80,6 +80,18 @@ func (c Config) Part() cqrsflow.Part {
 					Help:    "Manage users: create, list, lock and erase them, and change their roles.",
 					Grammar: new(newUserCmd()),
 				},
+				{
+					Name:    "login",
+					Group:   "Security",
+					Help:    "Log in, so that jobs, operations, consumer and schedule act as your user.",
+					Grammar: &loginCmd{loginFlags: newLoginFlags()},
+				},
+				{
+					Name:    "logout",
+					Group:   "Security",
+					Help:    "End the session that login has begun.",
+					Grammar: &logoutCmd{newLoginFlags()},
+				},
 			}
 		},
 		Keys:   createKeys,

@@ -3,18 +3,18 @@ package schedule
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/schedule/internal/scheduler"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // schedulesPath is below /v1/pipeline, so that an application can still have an aggregate type called "schedule".
@@ -26,7 +26,7 @@ type scheduleList struct {
 }
 
 // operations returns the HTTP operations for operators, which the subcommand and the console use.
-func operations(schedules *scheduler.Scheduler, log *slog.Logger) []pipelineapi.Operation {
+func operations(schedules *scheduler.Scheduler, admin *consumeradmin.Admin) []pipelineapi.Operation {
 	list := pipelineapi.Operation{
 		Operation: apidoc.Operation{
 			Method:   http.MethodGet,
@@ -44,25 +44,21 @@ func operations(schedules *scheduler.Scheduler, log *slog.Logger) []pipelineapi.
 		},
 	}
 
-	run := action(log, "run", "Run a schedule now",
+	run := action(admin, "run", "Run a schedule now",
 		func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error) {
 			return schedules.RunNow(ctx, args["name"])
 		})
 	run.About = "Repeats a failing occurrence at once. If no occurrence is due, it adds one at the current time."
 
-	skip := action(log, "skip", "Skip the next occurrence of a schedule",
+	skip := action(admin, "skip", "Skip the next occurrence of a schedule",
 		func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error) {
-			at, err := time.Parse(time.RFC3339, args["at"])
-			if err != nil && args["at"] != "" {
-				return scheduler.ScheduleStatus{}, apicore.Malformed("at", "must be a time like 2026-03-01T02:00:00Z")
-			}
-
+			at, _ := time.Parse(time.RFC3339, args["at"]) // action has checked it. It is zero if it is absent.
 			return schedules.Skip(ctx, args["name"], at)
 		})
 	skip.About = "If the occurrence is running, its run is canceled."
 	skip.Query = map[string]string{"at": "The time of the occurrence (RFC 3339). It is required unless that is due."}
 
-	reset := action(log, "reset", "Forget the progress of a schedule",
+	reset := action(admin, "reset", "Forget the progress of a schedule",
 		func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error) {
 			return schedules.Reset(ctx, args["name"])
 		})
@@ -80,9 +76,9 @@ var exampleStatus = scheduler.ScheduleStatus{
 	Next:     time.Date(2026, time.March, 1, 2, 0, 0, 0, time.UTC),
 }
 
-// action returns an operation that changes a schedule, and responds with its new status.
+// action returns an operation that records and makes a change of a schedule, and responds with its new status.
 func action(
-	log *slog.Logger,
+	admin *consumeradmin.Admin,
 	verb, summary string,
 	change func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error),
 ) pipelineapi.Operation {
@@ -103,14 +99,17 @@ func action(
 				return nil, problemOf(event.ErrNotFound)
 			}
 
-			status, err := change(ctx, args)
-			if err != nil {
-				return nil, problemOf(err)
+			if _, err := time.Parse(time.RFC3339, args["at"]); err != nil && args["at"] != "" {
+				return nil, apicore.Malformed("at", "must be a time like 2026-03-01T02:00:00Z")
 			}
 
-			log.Info("an operator has changed a schedule", "schedule", status.Name, "action", verb,
-				"principal", principal.FromContext(ctx).String(), "next", status.Next)
-			return status, nil
+			var status scheduler.ScheduleStatus
+			recorded := jobs.Action{Verb: jobs.Verb("schedule " + verb), Consumer: args["name"], Details: args["at"]}
+			err := admin.Perform(ctx, recorded, func() (err error) {
+				status, err = change(ctx, args)
+				return err
+			})
+			return status, problemOf(err)
 		},
 	}
 }
@@ -126,5 +125,5 @@ func problemOf(err error) error {
 			"The application has no schedule with this name; `schedule list` shows the names.")
 	}
 
-	return err
+	return pipelineapi.ChangeProblem(err)
 }

@@ -22,7 +22,9 @@ type scheduleCmd struct {
 }
 
 func newScheduleCmd() scheduleCmd {
-	flags := func() clientFlags { return clientFlags{Settings: subcommand.NewSettings("General", "Client")} }
+	flags := func() clientFlags {
+		return clientFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
+	}
 	return scheduleCmd{
 		List:  listCmd{clientFlags: flags()},
 		Run:   runCmd{actionFlags{clientFlags: flags()}},
@@ -44,7 +46,12 @@ func (f *clientFlags) call(env *subcommand.Env, method, path string, query url.V
 		return err
 	}
 
-	return subcommand.API(settings).Call(env.Ctx, method, schedulesPath+path, query, nil, result)
+	api, isUser := subcommand.UserAPI(env, settings)
+	if !isUser {
+		api = subcommand.API(settings)
+	}
+
+	return api.Call(env.Ctx, method, schedulesPath+path, query, nil, result)
 }
 
 type listCmd struct{ clientFlags }

@@ -210,7 +210,7 @@ func start(ctx context.Context, p *app.Process) error {
 	}
 
 	p.RecreateWhenLost(scheduler.Table(database.Names), migrate)
-	p.API.Operations = append(p.API.Operations, operations(schedules, p.Log)...)
+	p.API.Operations = append(p.API.Operations, operations(schedules, p.Consumers())...)
 	p.AwaitSchedule = schedules.Await
 	return p.Register(schedules.Collectors()...)
 }

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -40,9 +41,15 @@ var (
 	registry = prometheus.NewRegistry()
 	// printerWorks decides whether the runs of the schedule "letters" succeed.
 	printerWorks atomic.Bool
+	// printer keeps the runs from ending while it is locked. runs counts those that have begun.
+	printer sync.Mutex
+	runs    atomic.Int64
 )
 
 func printLetters(ctx context.Context, app *cqrsflow.App, _ time.Time) error {
+	runs.Add(1)
+	printer.Lock()
+	defer printer.Unlock()
 	if !printerWorks.Load() {
 		return errors.New("the printer <b>jams</b>")
 	}
@@ -173,5 +180,31 @@ func TestOperations(t *testing.T) {
 		})
 		expectText(t, subcommand(t, "list", "--json"), `"lastSuccess"`)
 		expectText(t, subcommand(t, "reset", "letters"), "idle")
+	})
+
+	t.Run("the actions are recorded", func(t *testing.T) {
+		expectText(t, request(app, "auditor", "GET /v1/pipeline/operations?consumer=letters"),
+			"user:admin", "schedule skip", "schedule run", "schedule reset")
+	})
+}
+
+func TestPausedOnlyWhenTheRunHasEnded(t *testing.T) {
+	testmode.RequireServers(t)
+	app := cqrsflowtest.Start(t).App
+	printerWorks.Store(true)
+	printer.Lock()
+	endRun := sync.OnceFunc(printer.Unlock)
+	defer endRun()
+
+	before := runs.Load()
+	cqrsflowtest.Advance(t, 366*24*time.Hour)
+	poll.Until(t, "a run has begun", func() bool { return runs.Load() > before })
+	expectText(t, request(app, "admin", "POST /v1/pipeline/letters/pause"), "200 ")
+	defer request(app, "admin", "POST /v1/pipeline/letters/resume")
+	expectText(t, request(app, "admin", "GET /v1/pipeline/consumers"), `"state":"pausing"`)
+
+	endRun()
+	poll.Until(t, "the schedule is paused", func() bool {
+		return strings.Contains(request(app, "admin", "GET /v1/pipeline/consumers"), `"state":"paused"`)
 	})
 }

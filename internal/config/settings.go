@@ -27,6 +27,7 @@ type Settings struct {
 	General    General    `title:"General" about:"Names, local data and logging."`
 	Roles      Roles      `title:"Roles" about:"The roles and listeners of a 'cqrsflow serve' process. 'cqrsflow dev' runs all roles."`
 	Client     Client     `title:"Client commands" about:"The addresses that commands such as 'publish' and 'stream' connect to. These commands find a running 'cqrsflow dev' through its data directory. Explicit settings take precedence."`
+	Operator   Operator   `title:"Operator" about:"The author of the changes that 'cqrsflow operations' lists."`
 	Kafka      Kafka      `title:"Kafka" about:"Kafka 3.9 or newer. TLS is on if any of its settings is given."`
 	Postgres   Postgres   `title:"PostgreSQL" about:"PostgreSQL 15 or newer, for the read models and the history."`
 	Topology   Topology   `title:"Topics" about:"Used when 'cqrsflow topology apply' creates the topics. The number of partitions is recorded then and cannot change."`
@@ -71,6 +72,13 @@ type Roles struct {
 	Hosts                   []string      `key:"http.hosts" dev:"localhost" help:"Host names, such as shop.example, under which the HTTP API and the operations port may be requested. Requests for other names get 421, which protects against DNS rebinding. IP addresses and localhost are always accepted. If unset, all names are accepted."`
 	StartWait               time.Duration `key:"start_wait" default:"0s" min:"0s" max:"24h" help:"How long 'serve' waits at startup for unavailable servers and missing topics. /readyz shows the reason for the wait. With 0s, startup fails immediately."`
 	Ops                     string        `key:"ops.addr" flag:"ops" default:"127.0.0.1:9080" format:"listen" help:"Address of the operations port, with metrics, health and profiles. Never make it public. If the default port is in use, the next free port is used and logged."`
+}
+
+// Operator identifies the person who runs a subcommand.
+type Operator struct {
+	By string `key:"by" help:"Your name. A change needs it, unless you are logged in or use a local dev."`
+
+	UserToken string `key:"user_token" secret:"true" help:"A user's token for jobs, operations, consumer and schedule."`
 }
 
 // Client contains the addresses and the token that client commands use.

@@ -10,13 +10,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// maxRequestBytes limits the size of a request body.
-const maxRequestBytes = 8 << 20
-
-// AddRoutes adds the endpoints for consumers, for dead letters and for versions of projections to the operations port.
+// AddRoutes adds the endpoints for consumers, for jobs and for versions of projections to the operations port.
 func (a *Admin) AddRoutes(server *ops.Server) {
 	server.Handle("GET /consumers", consumerHandler(a.List))
 	server.Handle("POST /consumers/pause", ActionHandler(a.Pause))
@@ -24,10 +24,13 @@ func (a *Admin) AddRoutes(server *ops.Server) {
 	server.Handle("POST /consumers/seek", ActionHandler(a.Seek))
 	server.Handle("POST /consumers/forget", ActionHandler(a.Forget))
 
-	server.Handle("GET /dead-letters", consumerHandler(a.DeadLetters))
-	server.Handle("POST /dead-letters/record", ActionHandler(a.showRecord))
-	server.Handle("POST /dead-letters/retry", ActionHandler(a.RetryDeadLetters))
-	server.Handle("POST /dead-letters/drop", ActionHandler(a.dropDeadLetters))
+	server.Handle("GET /jobs", queryHandler(pipelineapi.JobsParams, pipelineapi.ListRequestOf, a.Jobs))
+	server.Handle("GET /jobs/show", queryHandler(pipelineapi.JobParams, pipelineapi.JobIDOf, a.Job))
+	server.Handle("POST /jobs/retry", ActionHandler(a.RetryJobs))
+	server.Handle("POST /jobs/drop", ActionHandler(a.DropJobs))
+	server.Handle("POST /jobs/plan-redo", ActionHandler(a.PlanRedo))
+	server.Handle("POST /jobs/redo", ActionHandler(a.Redo))
+	server.Handle("GET /operations", queryHandler(pipelineapi.ActionsParams, pipelineapi.ActionsRequestOf, a.Actions))
 
 	// These endpoints record a request in the store, where the processes that write the projection find it. This
 	// process does not have to be one of them.
@@ -43,6 +46,29 @@ func (a *Admin) AddRoutes(server *ops.Server) {
 func consumerHandler[Out any](list func(ctx context.Context, consumer string) (Out, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out, err := list(r.Context(), r.URL.Query().Get("consumer"))
+		respond(w, out, err)
+	})
+}
+
+// queryHandler returns a handler that reads the query parameters as the HTTP API does, and responds with the result of
+// get. So a misspelled filter is an error, and does not select everything.
+func queryHandler[In, Out any](
+	known []apicore.QueryParam, read func(*apicore.Params) (In, error), get func(context.Context, In) (Out, error),
+) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		params, err := apicore.ParseParams(r.URL.RawQuery, known)
+		if err != nil {
+			respond(w, nil, err)
+			return
+		}
+
+		in, err := read(params)
+		if err != nil {
+			respond(w, nil, err)
+			return
+		}
+
+		out, err := get(r.Context(), in)
 		respond(w, out, err)
 	})
 }
@@ -64,14 +90,15 @@ func ActionHandler[In, Out any](action func(context.Context, In) (Out, error)) h
 			return
 		}
 
-		out, err := action(r.Context(), in)
+		author := jobs.Author{Claimed: r.Header.Get(jobs.AuthorHeader)}
+		out, err := action(jobs.WithAuthor(r.Context(), author), in)
 		respond(w, out, err)
 	})
 }
 
 // decodeBody decodes the JSON body of a request strictly, and stores the result in target.
 func decodeBody(w http.ResponseWriter, r *http.Request, target any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRequestBytes))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, pipelineapi.MaxRequestBytes))
 	if err != nil {
 		return err
 	}
@@ -81,10 +108,13 @@ func decodeBody(w http.ResponseWriter, r *http.Request, target any) error {
 
 // respond writes body as JSON, or a problem document if err is not nil.
 func respond(w http.ResponseWriter, body any, err error) {
+	problem, isProblem := errors.AsType[*apicore.Problem](err)
 	switch {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(body)
+	case isProblem:
+		ops.Problem(w, problem.Status, problem.Code, problem.Detail)
 	case errors.Is(err, event.ErrMalformed), errors.Is(err, event.ErrInvalid), errors.Is(err, event.ErrConfig):
 		ops.Problem(w, http.StatusBadRequest, "malformed_request", err.Error())
 	case errors.Is(err, event.ErrNotFound):

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // ProjectionVersion is a version of a projection in the API of the operations port.
@@ -133,40 +134,65 @@ func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion
 	return nil
 }
 
-// Rebuild requests a new version of a projection, unless a version is already being built.
+// Rebuild requests a new version of a projection for the author of ctx, unless a version is already being built.
 func (a *Admin) Rebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
+	return a.changeVersion(ctx, "projection rebuild", request, (*Stored).beginRebuild)
+}
+
+// RebuildUnrecorded is like Rebuild, for a rebuild that no operator has asked for.
+func (a *Admin) RebuildUnrecorded(ctx context.Context, request VersionRequest) (VersionResult, error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return VersionResult{}, err
 	}
 
-	version, began, err := projection.Store.Begin(ctx)
-	projection.wakeDriver()
-	return VersionResult{Projection: request.Projection, Version: version.Number, Began: began}, err
+	defer projection.wakeDriver()
+	return projection.beginRebuild(ctx)
 }
 
 // rollBack requests that queries return to the previous version of a projection.
 func (a *Admin) rollBack(ctx context.Context, request VersionRequest) (VersionResult, error) {
-	projection, err := a.ReadModel(request.Projection)
-	if err != nil {
-		return VersionResult{}, err
-	}
-
-	version, err := projection.Store.Rollback(ctx)
-	projection.wakeDriver()
-	return VersionResult{Projection: request.Projection, Version: version, Began: true}, err
+	return a.changeVersion(ctx, "projection rollback", request, (*Stored).rollBack)
 }
 
 // cancelRebuild cancels the version of a projection that is being built.
 func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
+	return a.changeVersion(ctx, "projection cancel", request, (*Stored).cancelRebuild)
+}
+
+// changeVersion records a verb, and applies it to the projection of a request.
+func (a *Admin) changeVersion(
+	ctx context.Context,
+	verb jobs.Verb,
+	request VersionRequest,
+	change func(*Stored, context.Context) (VersionResult, error),
+) (result VersionResult, _ error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
-		return VersionResult{}, err
+		return result, err
 	}
 
-	version, err := projection.Store.Cancel(ctx)
-	projection.wakeDriver()
-	return VersionResult{Projection: request.Projection, Version: version}, err
+	defer projection.wakeDriver()
+	err = a.Perform(ctx, jobs.Action{Verb: verb, Consumer: request.Projection}, func() (err error) {
+		result, err = change(projection, ctx)
+		return err
+	})
+	return result, err
+}
+
+func (s *Stored) beginRebuild(ctx context.Context) (VersionResult, error) {
+	version, began, err := s.Store.Begin(ctx)
+	return VersionResult{Projection: s.Name(), Version: version.Number, Began: began}, err
+}
+
+func (s *Stored) rollBack(ctx context.Context) (VersionResult, error) {
+	version, err := s.Store.Rollback(ctx)
+	return VersionResult{Projection: s.Name(), Version: version, Began: true}, err
+}
+
+func (s *Stored) cancelRebuild(ctx context.Context) (VersionResult, error) {
+	version, err := s.Store.Cancel(ctx)
+	return VersionResult{Projection: s.Name(), Version: version}, err
 }
 
 // countRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
@@ -198,7 +224,12 @@ func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (Versio
 			event.ErrInvalid, request.Projection)
 	}
 
-	if err := projection.Store.Drop(ctx, request.Version); err != nil {
+	action := jobs.Action{
+		Verb:     "projection drop",
+		Consumer: request.Projection,
+		Details:  fmt.Sprintf("version %d", request.Version),
+	}
+	if err := a.Perform(ctx, action, func() error { return projection.Store.Drop(ctx, request.Version) }); err != nil {
 		return VersionResult{}, err
 	}
 

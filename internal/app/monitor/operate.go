@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
@@ -13,39 +12,25 @@ import (
 
 // Consumers implements pipelineapi.Pipeline.
 func (m *Monitor) Consumers(ctx context.Context, log string, stream event.StreamKey) ([]pipelineapi.Consumer, error) {
-	if stream == "" {
+	if log == "" {
 		return m.consumers.List(ctx, "")
 	}
 
-	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Aggregate: log, Stream: stream}
-	measurement, err := m.consumers.Measure(ctx, scope)
+	measurement, err := m.consumers.Measure(ctx, consumeradmin.Scope{Consumers: m.consumers.Consumers})
 	if err != nil {
 		return nil, err
 	}
 
 	statuses, err := measurement.Statuses(ctx)
-	return slices.DeleteFunc(statuses, func(status pipelineapi.Consumer) bool {
-		readsLog := slices.ContainsFunc(status.Reads, func(input pipelineapi.ConsumerOf) bool {
-			return input.Aggregate == log
-		})
-		return !readsLog && len(status.Streams) == 0
-	}), err
-}
+	if err != nil {
+		return nil, err
+	}
 
-// Retry implements pipelineapi.Pipeline.
-func (m *Monitor) Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
-	defer m.clearCache()
-	request := consumeradmin.DeadLetterRequest{Consumer: consumer, Aggregate: aggregate, Stream: stream}
-	result, err := m.consumers.RetryDeadLetters(ctx, request)
-	return result.Events, err
-}
-
-// RetryRecord implements pipelineapi.Pipeline.
-func (m *Monitor) RetryRecord(ctx context.Context, consumer string, record int64) (int, error) {
-	defer m.clearCache()
-	request := consumeradmin.DeadLetterRequest{Consumer: consumer, Record: record}
-	result, err := m.consumers.RetryDeadLetters(ctx, request)
-	return result.Events, err
+	isLog := func(input pipelineapi.ConsumerOf) bool { return input.Aggregate == log }
+	statuses = slices.DeleteFunc(statuses, func(status pipelineapi.Consumer) bool {
+		return !slices.ContainsFunc(status.Reads, isLog)
+	})
+	return statuses, measurement.SetFirstUnread(ctx, statuses, log, stream)
 }
 
 // Rebuild implements pipelineapi.Pipeline.
@@ -58,7 +43,7 @@ func (m *Monitor) Rebuild(ctx context.Context, consumer string) (int, error) {
 // Pause implements pipelineapi.Pipeline.
 func (m *Monitor) Pause(ctx context.Context, consumer, reason string) error {
 	defer m.clearCache()
-	request := consumeradmin.PauseRequest{Consumer: consumer, Reason: reason, By: principal.FromContext(ctx).String()}
+	request := consumeradmin.PauseRequest{Consumer: consumer, Reason: reason}
 	_, err := m.consumers.Pause(ctx, request)
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
@@ -27,7 +28,11 @@ type Client struct {
 	Base string
 	// setting is the key of the setting that contains Base. Error messages name it.
 	setting string
-	token   string
+	// token is the value of the setting tokenSetting. If there is a login, its token is used instead.
+	token, tokenSetting string
+	login               *Login
+	// by is the claimed author of changes, or "".
+	by string
 }
 
 // Problem is an error response in the format of RFC 9457.
@@ -108,8 +113,8 @@ func (c Client) Send(
 	if tenant := principal.Tenant(ctx); tenant != "" {
 		req.Header.Set(apicore.TenantHeader, tenant)
 	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	if err := c.identify(ctx, req.Header); err != nil {
+		return err
 	}
 
 	resp, err := http.DefaultClient.Do(req)
@@ -139,7 +144,7 @@ func (c Client) Send(
 		}
 
 		if resp.StatusCode == http.StatusUnauthorized {
-			return fmt.Errorf("%w; check the setting %s", problem, config.Name("token"))
+			return c.explainUnauthorized(problem)
 		}
 
 		return problem
@@ -159,6 +164,36 @@ func (c Client) Send(
 	}
 
 	return nil
+}
+
+// identify adds the token and the claimed author to a request.
+func (c Client) identify(ctx context.Context, header http.Header) (err error) {
+	token := c.token
+	if c.login != nil {
+		if token, err = c.login.accessToken(ctx); err != nil {
+			return err
+		}
+	}
+
+	if token != "" {
+		header.Set("Authorization", "Bearer "+token)
+	}
+	if c.by != "" {
+		header.Set(jobs.AuthorHeader, c.by)
+	}
+
+	return nil
+}
+
+func (c Client) explainUnauthorized(problem *Problem) error {
+	switch {
+	case c.login != nil:
+		return fmt.Errorf("%w; %s", problem, loginHint)
+	case c.tokenSetting != "":
+		return fmt.Errorf("%w; check the setting %s", problem, config.Name(c.tokenSetting))
+	default:
+		return problem
+	}
 }
 
 // OpsFlags are the flags of subcommands that call a process's operations port.
@@ -181,12 +216,16 @@ func (f *OpsFlags) Ops(env *Env, subcommandName string) (Client, error) {
 
 // API returns a client for the HTTP API.
 func API(s *config.Settings) Client {
-	return Client{Base: s.Client.Server, setting: "server", token: s.Client.Token}
+	return operatorClient(s, s.Client.Server, "server")
 }
 
 // Ops returns a client for the operations port.
 func Ops(s *config.Settings) Client {
-	return Client{Base: s.Client.OpsURL, setting: "ops.url", token: s.Client.Token}
+	return operatorClient(s, s.Client.OpsURL, "ops.url")
+}
+
+func operatorClient(s *config.Settings, base, setting string) Client {
+	return Client{Base: base, setting: setting, token: s.Client.Token, tokenSetting: "token", by: s.Operator.By}
 }
 
 // AllPages returns the items of all pages of a list. The result is never nil on success. The query argument contains

@@ -29,9 +29,12 @@ func NewSettings(sections ...string) Settings { return SettingsOf(config.Core, s
 // SettingsOf is like NewSettings for a program's schema, which also contains the sections of features.
 func SettingsOf(schema *config.Schema, sections ...string) Settings {
 	var except []string
-	// Omit the flags that only affect subcommands that run roles.
+	// Omit the flags that only affect other subcommands.
 	if !slices.Contains(sections, "Processor") {
 		except = append(except, "policy.mode")
+	}
+	if !slices.Contains(sections, "Client") {
+		except = append(except, "user_token")
 	}
 	if !slices.Contains(sections, "Roles") {
 		except = append(except, "log.level", "log.format") // only subcommands that serve write logs
@@ -116,7 +119,12 @@ func (s *Settings) Find(env *Env, subcommandName string, keys ...string) (*confi
 			strings.Join(given, ", "), settings.General.Data)
 	}
 
-	settings, err = s.load(env, true /* useDevDefaults */, runningDev.Settings())
+	fallback := runningDev.Settings()
+	if !settings.Has("token") { // Another token may belong to another system.
+		fallback["by"] = LocalUser()
+	}
+
+	settings, err = s.load(env, true /* useDevDefaults */, fallback)
 	if err != nil {
 		return nil, UsageError{Err: err}
 	}

@@ -152,7 +152,7 @@ func (t Tool) Run(ctx context.Context, env *subcommand.Env) (code int) {
 	}
 
 	if i := slices.Index(args, ""); i >= 0 {
-		// Reject empty arguments. For example, `dead-letters retry orders "$STREAM"` would retry all streams if the
+		// Reject empty arguments. For example, `jobs retry --stream "$STREAM"` would select all streams if the
 		// variable is not set.
 		fmt.Fprintf(env.Stderr, "%s: the argument after %q is empty; is a variable of the shell not set? "+
 			"To give a flag an empty value, write --flag=. If - stands for the standard input, write - </dev/null\n",

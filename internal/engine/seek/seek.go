@@ -90,7 +90,7 @@ type Plan struct {
 	Repeats     int64    `json:"repeats" doc:"Number of events or records that are handled again."`
 	Skips       int64    `json:"skips" doc:"Number of events or records that are never handled."`
 	UpperBound  bool     `json:"upperBound,omitempty" doc:"True if the real numbers can be lower than repeats and skips."`
-	DeadLetters int      `json:"deadLetters" doc:"Number of dead letters after the new position. They stay dead letters, and are not handled again."`
+	DeadLetters int      `json:"deadLetters" doc:"Number of dead jobs after the new position. They stay dead."`
 	Notes       []string `json:"notes,omitempty" doc:"Further consequences, as sentences for the operator."`
 	Executed    bool     `json:"executed" doc:"False if nothing has been changed."`
 
@@ -104,7 +104,7 @@ type Plan struct {
 type Rejected struct {
 	Count        int               `json:"count"`
 	Commands     []RejectedCommand `json:"commands,omitempty" doc:"The first 1,000 commands. Only the operations port shows them."`
-	Confirmation string            `json:"confirmation" doc:"Identifies the whole list. The seek is executed only with this value in repeatRejected."`
+	Confirmation string            `json:"confirmation" doc:"The value for repeatRejected."`
 }
 
 // RejectedCommand is an element of Rejected.

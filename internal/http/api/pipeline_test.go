@@ -28,22 +28,12 @@ func (*fakePipeline) Status(context.Context) (*pipelineapi.PipelineStatus, error
 		},
 		Consumers: []pipelineapi.Consumer{{
 			Name:    "payments",
-			Inbound: &pipelineapi.InboundTopic{Records: []pipelineapi.InboundRecord{{Key: "iban"}}},
+			Problem: "iban",
 		}, {
 			Name:        "mails",
 			FailingKeys: []pipelineapi.FailingKey{{Key: "smtp", Aggregate: "user"}, {Key: "dhl", Aggregate: "order"}},
 		}},
 	}, nil
-}
-
-func (f *fakePipeline) Retry(_ context.Context, consumer, aggregate string, stream event.StreamKey) (int, error) {
-	f.requested = fmt.Sprintf("%s %s/%s", consumer, aggregate, stream)
-	return 3, nil
-}
-
-func (f *fakePipeline) RetryRecord(_ context.Context, consumer string, record int64) (int, error) {
-	f.requested = fmt.Sprintf("%s %d", consumer, record)
-	return 1, nil
 }
 
 func (f *fakePipeline) Rebuild(_ context.Context, consumer string) (int, error) {
@@ -73,15 +63,11 @@ func TestPipeline(t *testing.T) {
 		{"a/auditor", http.MethodPost, "/v1/pipeline/orders/rebuild", 403, ""},
 		{"a/admin", http.MethodPost, "/v1/pipeline/orders/rebuild", 200, `"version":2`},
 		{"a/admin", http.MethodPost, "/v1/pipeline/nothing/rebuild", 404, ""},
-		{"a/admin", http.MethodPost, "/v1/pipeline/payments/retry?record=7", 200, `"events":1`},
-		{"a/admin", http.MethodPost, "/v1/pipeline/payments/retry?record=0", 400, "ID of a record"},
-		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"key":"iban"`},
-		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"records":[]`},
+		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"problem":"iban"`},
+		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"problem":"the subcommand`},
 		{"a/admin", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"smtp"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"failingKeys":[{"key":"dhl"`},
 		{"a/auditor", http.MethodGet, "/v1/pipeline", 200, `"hiddenKeys":1`},
-		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?aggregate=order&stream=o1", 200, `"events":3`},
-		{"a/admin", http.MethodPost, "/v1/pipeline/orders/retry?stream=o1", 400, "together"},
 	} {
 		if r := f.do(c.method, c.path, "", "Authorization", "Bearer "+c.who).want(c.status); !strings.Contains(r.body,
 			c.want) {
@@ -101,10 +87,6 @@ func TestPipeline(t *testing.T) {
 		if got := strings.Join(seen, " "); got != want {
 			t.Errorf("%s sees unsuccessful commands of %s, not %s", who, got, want)
 		}
-	}
-
-	if p.requested != "orders order/o1" {
-		t.Errorf("retried %s", p.requested)
 	}
 
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)

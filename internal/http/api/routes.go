@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // addRoutes adds the operations of everything that is configured. The order matters: if two routes match a request, the
@@ -86,15 +87,6 @@ func (a *API) addPipelineRoutes() {
 		Handle: pipeline.Status,
 	})
 
-	describeRetry := documents.DescribeConsumerOperation[pipelineapi.Repair]("retryDeadLetters", "Retry dead letters",
-		"Retries the events that a consumer could not apply, and the later events of their streams.")
-	a.add(describeRetry, apicore.Route{
-		Method: http.MethodPost,
-		Path:   "/v1/pipeline/{consumer}/retry",
-		Query:  pipelineapi.RetryParams,
-		Handle: pipeline.Retry,
-	})
-
 	describeRebuild := documents.DescribeConsumerOperation[pipelineapi.Repair]("rebuildReadModel",
 		"Rebuild a read model",
 		"Rebuilds a read model from the log. Queries use the old version until the new version has caught up.")
@@ -105,6 +97,7 @@ func (a *API) addPipelineRoutes() {
 	})
 
 	a.addConsumerRoutes(pipeline)
+	a.addJobRoutes(pipeline)
 	for _, operation := range a.cfg.Operations {
 		a.cfg.Described = append(slices.Clip(a.cfg.Described), operation.Operation)
 		a.add(nil, apicore.Route{
@@ -148,6 +141,38 @@ func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
 	a.add(documents.DescribeConsumerOperation[seek.Plan]("seekConsumer", "Move a consumer",
 		"Returns what a consumer would repeat or skip from another position, and moves it there on request."),
 		post("seek", pipeline.Seek, pipelineapi.SeekParams...))
+}
+
+// addJobRoutes adds the operations of the subcommands `jobs` and `operations`.
+func (a *API) addJobRoutes(pipeline *pipelineapi.Handler) {
+	get := func(path string, handle func(*apicore.Call) error, query []apicore.QueryParam) apicore.Route {
+		return apicore.Route{Method: http.MethodGet, Path: "/v1/pipeline" + path, Query: query, Handle: handle}
+	}
+	a.add(documents.DescribeConsumerOperation[jobs.Page]("listJobs", "List jobs",
+		"The unfinished and the dropped work of all consumers, for the streams whose history the caller may read."),
+		get("/jobs", pipeline.Jobs, pipelineapi.JobsParams))
+	a.add(documents.DescribeConsumerOperation[jobs.Details]("getJob", "Get a job",
+		"A job, and what operators have done with it."),
+		get("/jobs/show", pipeline.Job, pipelineapi.JobParams))
+	a.add(documents.DescribeConsumerOperation[jobs.ActionPage]("listOperations", "List the actions of operators",
+		"The latest come first. Reasons and numbers are omitted if they can concern jobs that the caller may not see."),
+		get("/operations", pipeline.Actions, pipelineapi.ActionsParams))
+
+	post := func(verb string, handle func(*apicore.Call) error) apicore.Route {
+		return apicore.Route{Method: http.MethodPost, Path: "/v1/pipeline/jobs/" + verb, Handle: handle}
+	}
+	describeChange := documents.DescribeJobOperation[jobs.ChangeRequest, jobs.ChangeResult]
+	a.add(describeChange("retryJobs", "Retry jobs", "Lets the consumers attempt these jobs again."),
+		post("retry", pipeline.RetryJobs))
+	a.add(describeChange("dropJobs", "Drop jobs",
+		"Stops all further attempts. That does not prove that the earlier attempts had no effect."),
+		post("drop", pipeline.DropJobs))
+	a.add(documents.DescribeJobOperation[jobs.RedoSelection, jobs.RedoPlan]("planRedo", "Plan a redo",
+		"Lists the past events that a subscriber or a reactor would handle again. It changes nothing."),
+		post("plan-redo", pipeline.PlanRedo))
+	a.add(documents.DescribeJobOperation[jobs.RedoRequest, jobs.ChangeResult]("redoEvents", "Redo past events",
+		"Lets a subscriber or a reactor handle the events of a plan again."),
+		post("redo", pipeline.Redo))
 }
 
 // addConfiguredQueries adds the endpoints of features, the lists, the custom queries and the composite routes.

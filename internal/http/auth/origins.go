@@ -42,7 +42,7 @@ func NewOrigins(origins []string) (*Origins, error) {
 				http.MethodDelete, http.MethodHead,
 			},
 			AllowedHeaders: []string{
-				"Authorization", "Content-Type", "Cqrs-After", "Cqrs-Await", "Cqrs-Metadata", "Cqrs-Tenant",
+				"Authorization", "Content-Type", "Cqrs-After", "Cqrs-Await", "Cqrs-By", "Cqrs-Metadata", "Cqrs-Tenant",
 				"Cqrs-Unit", "Cqrs-Wait-For", "Idempotency-Key", "If-Match", "If-None-Match", "Prefer", "Traceparent",
 				"Tracestate", "X-Request-Id",
 			},

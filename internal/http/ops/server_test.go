@@ -213,11 +213,11 @@ func TestHandleAsksForTheToken(t *testing.T) {
 	} {
 		s := New(Config{Token: c.token})
 		called := false
-		s.Handle("POST /dead-letters/retry", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		s.Handle("POST /jobs/retry", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			called = true
 			w.WriteHeader(204)
 		}))
-		r := httptest.NewRequest(http.MethodPost, "/dead-letters/retry", nil)
+		r := httptest.NewRequest(http.MethodPost, "/jobs/retry", nil)
 		if c.header != "" {
 			r.Header.Set("Authorization", c.header)
 		}

@@ -25,7 +25,7 @@ type Pause struct {
 	Since     time.Time `json:"since"`
 	By        string    `json:"by,omitempty" doc:"The operator who has paused the consumer."`
 	Reason    string    `json:"reason,omitempty"`
-	Loss      string    `json:"loss,omitempty" doc:"The loss after which the consumer may repeat effects. To end such a pause, an operator must confirm that."`
+	Loss      string    `json:"loss,omitempty" doc:"The loss after which a resume needs a confirmation."`
 	Automatic bool      `json:"automatic,omitempty" doc:"True if only the loss has paused the consumer, and no operator."`
 }
 

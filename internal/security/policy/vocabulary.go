@@ -136,7 +136,7 @@ func NewVocabulary(types []*aggregates.Type, readModels ...ReadModel) (*Vocabula
 	}
 
 	fmt.Fprint(&text, "\n// The pipeline between commands and read models. To repair is to retry or to rebuild.\n")
-	fmt.Fprint(&text, "// To control is to pause, resume, move or forget a consumer.\n")
+	fmt.Fprint(&text, "// To control is to pause, resume, move or forget a consumer, and to drop or redo jobs.\n")
 	vocabulary.declareGroup(&text, groupRepair)
 	vocabulary.declareGroup(&text, groupControl)
 	vocabulary.declareQuery(&text, ReadModel{Name: pipeline}, groupRead)

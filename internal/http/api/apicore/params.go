@@ -31,11 +31,11 @@ type Params struct {
 	err    error
 }
 
-// parseParams parses a query string. It rejects unknown parameters, empty parameters, and repeated parameters that are
+// ParseParams parses a query string. It rejects unknown parameters, empty parameters, and repeated parameters that are
 // not arrays. A filter that is empty by mistake, for example because of an unset shell variable, would select
 // everything. Only "q" (the search text) and "cursor" may be empty: a search form sends an empty "q", and the first
 // page has no cursor.
-func parseParams(rawQuery string, known []QueryParam) (*Params, error) {
+func ParseParams(rawQuery string, known []QueryParam) (*Params, error) {
 	// This check comes first, because url.ParseQuery has a limit too, and its error would be reported as a syntax
 	// error.
 	if count := strings.Count(rawQuery, "&") + 1; count > maxParams {

@@ -201,7 +201,7 @@ func (s *Server) Bind(call *Call, route *Route, segments []string) error {
 	}
 
 	var err error
-	call.Params, err = parseParams(call.Request.URL.RawQuery, route.Query)
+	call.Params, err = ParseParams(call.Request.URL.RawQuery, route.Query)
 	if err != nil {
 		return err
 	}

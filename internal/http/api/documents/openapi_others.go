@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/http"
 	"reflect"
 	"regexp"
 	"slices"
@@ -49,6 +50,10 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 			Description: external.Query[name],
 			Schema:      &huma.Schema{Type: huma.TypeString},
 		})
+	}
+
+	if external.Tag == "pipeline" && external.Method == http.MethodPost {
+		op.Parameters = append(op.Parameters, authorParam)
 	}
 
 	if !external.Private {

@@ -235,7 +235,9 @@ func schemaNamer() func(t reflect.Type, hint string) string {
 		}
 
 		name := huma.DefaultSchemaNamer(t, hint)
-		if pkg := t.PkgPath(); pkg != "" && !strings.HasPrefix(pkg, module+"/") {
+		pkg := t.PkgPath()
+		hasGeneralNames := pkg == module+"/internal/jobs" // such as Page and Record
+		if hasGeneralNames || (pkg != "" && !strings.HasPrefix(pkg, module+"/")) {
 			name = path.Base(pkg) + "." + name
 		}
 

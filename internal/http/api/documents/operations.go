@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
@@ -173,9 +174,29 @@ func DescribeConsumerOperation[T any](id, summary, about string) func(*Builder, 
 			vars = append(vars, pathParam("consumer", "The name of the consumer."))
 		}
 
+		if route.Method == http.MethodPost {
+			vars = append(vars, authorParam)
+		}
+
 		op := newOperation(route, id, "pipeline", summary, about, vars)
 		builder.addJSONOperation(op, dtoOf[T](builder), apicore.CodeNotFound)
 	}
+}
+
+// DescribeJobOperation describes an operation on jobs that has a request body.
+func DescribeJobOperation[Request, Response any](id, summary, about string) func(*Builder, *apicore.Route) {
+	return func(builder *Builder, route *apicore.Route) {
+		op := newOperation(route, id, "pipeline", summary, about, []*huma.Param{authorParam})
+		op.RequestBody = &huma.RequestBody{Required: true, Content: jsonBody(dtoOf[Request](builder))}
+		builder.addJSONOperation(op, dtoOf[Response](builder), apicore.CodeNotFound, apicore.CodeTooLarge)
+	}
+}
+
+var authorParam = &huma.Param{
+	Name:        jobs.AuthorHeader,
+	In:          "header",
+	Description: "The name under which a change is recorded. It is required with the operator's token.",
+	Schema:      &huma.Schema{Type: huma.TypeString},
 }
 
 // DescribeEndpoint describes an endpoint of a feature.

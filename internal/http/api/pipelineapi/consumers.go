@@ -49,7 +49,7 @@ var (
 	ConsumersParams = []apicore.QueryParam{
 		apicore.TextParam("aggregate", "The aggregate type or boundary of the stream."),
 		apicore.TextParam("stream", "Only the consumers of this stream: ID, TENANT/ID, or its name in the status of "+
-			"the pipeline. Their field streams then contains only this stream. This requires the parameter aggregate."),
+			"the pipeline. This requires the parameter aggregate."),
 	}
 	PauseParams = []apicore.QueryParam{
 		apicore.TextParam("reason", "Why the consumer is paused, for other operators."),
@@ -84,7 +84,7 @@ func (h *Handler) Consumers(call *apicore.Call) error {
 	visible := h.visibleAggregates(principal.FromContext(call.Request.Context()), &PipelineStatus{})
 	if isVisible, isServed := visible[aggregate]; isServed && !isVisible {
 		return apicore.NewProblem(apicore.CodeDenied, "You may not read the history of all streams of "+aggregate+
-			". The subcommand `consumer list NAME` shows the waiting streams of a consumer.")
+			". The subcommand `jobs list` shows the unfinished work.")
 	}
 
 	consumers, err := h.pipeline.Consumers(call.Request.Context(), aggregate, stream)
@@ -191,9 +191,9 @@ func (h *Handler) change(call *apicore.Call, permission string, do func(context.
 		return err
 	}
 
-	result, err := do(call.Request.Context(), call.Vars["consumer"])
+	result, err := do(withAuthor(call), call.Vars["consumer"])
 	if err != nil {
-		return operatorProblem(err)
+		return ChangeProblem(err)
 	}
 
 	return call.WriteJSON(http.StatusOK, result)
@@ -210,4 +210,16 @@ func operatorProblem(err error) error {
 	}
 
 	return err
+}
+
+// ChangeProblem converts the error of an operator's change. Unlike apicore.ProblemOf, it does not claim that nothing
+// was changed, because a change is recorded before it is applied.
+func ChangeProblem(err error) error {
+	if !apicore.IsUnavailable(err) {
+		return operatorProblem(err)
+	}
+
+	problem := apicore.NewProblem(apicore.CodeUnavailable, "A required server is unavailable. The request may have "+
+		"been recorded, and may take effect. Repeat it unchanged; the subcommand `operations` shows what is recorded.")
+	return &apicore.CausedProblem{Problem: problem.WithHeader("Retry-After", "1"), Cause: err}
 }

@@ -14,7 +14,8 @@ type Operation struct {
 	apidoc.Operation
 	// ChecksPermission means that Handle checks the caller's permission itself.
 	ChecksPermission bool
-	// Handle returns the body of the response. args contains the variables of the path and the query parameters.
+	// Handle returns the body of the response. args contains the variables of the path and the query parameters. ctx
+	// has the author (jobs.AuthorOf).
 	Handle func(ctx context.Context, args map[string]string) (any, error)
 }
 
@@ -33,7 +34,7 @@ func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error 
 		return err
 	}
 
-	body, err := operation.Handle(call.Request.Context(), args)
+	body, err := operation.Handle(withAuthor(call), args)
 	if err != nil {
 		return err
 	}

@@ -14,22 +14,19 @@ import (
 )
 
 // Pipeline reports the status of the processors and consumers in all processes, and repairs consumers. It is safe for
-// concurrent use.
+// concurrent use. Each change needs jobs.WithAuthor.
 type Pipeline interface {
+	Jobs
+
 	// Status returns the latest measurements. It is cheap enough to call often.
 	Status(ctx context.Context) (*PipelineStatus, error)
-	// Retry retries a consumer's dead letters of one stream, or all its dead letters if aggregate and stream are empty.
-	// It returns the number of events that are retried.
-	Retry(ctx context.Context, consumer, aggregate string, stream event.StreamKey) (int, error)
-	// RetryRecord retries one record of an inbound topic.
-	RetryRecord(ctx context.Context, consumer string, record int64) (int, error)
 	// Rebuild starts to build a new version of a read model from the log, and returns the number of that version.
 	// Queries use the old version until the new version has caught up.
 	Rebuild(ctx context.Context, consumer string) (int, error)
-	// Consumers measures all consumers, including the removed ones. If a stream of a log is given, it measures the
-	// consumers of that log, and lists only that stream.
+	// Consumers measures all consumers, including the removed ones. If a stream of a log is given, it measures only the
+	// consumers of that log.
 	Consumers(ctx context.Context, log string, stream event.StreamKey) ([]Consumer, error)
-	// Pause stops a consumer in all processes, in the name of the principal in ctx. Resume lets it continue.
+	// Pause stops a consumer in all processes. Resume lets it continue.
 	Pause(ctx context.Context, consumer, reason string) error
 	Resume(ctx context.Context, request ResumeRequest) error
 	// Seek moves a paused consumer, or only plans that.
@@ -93,7 +90,8 @@ type Consumer struct {
 	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline,schedule"`
 	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
 	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
-	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What the consumer may repeat when it is resumed. Present only after a loss."`
+	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss."`
+	FirstUnread  string               `json:"firstUnread,omitempty" doc:"The position of the first event that a paused consumer has yet to read in the partition of the requested stream."`
 	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
 	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
 	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`
@@ -102,11 +100,11 @@ type Consumer struct {
 	Rate         float64              `json:"rate" doc:"Records processed per second."`
 	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
 	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
-	Waiting      int                  `json:"waiting" doc:"Number of events, foreign records, due streams or occurrences that wait for a call or a retry."`
-	DeadLettered int                  `json:"deadLetters" doc:"Number of streams that are dead-lettered, because one of their events could not be applied. For an inbound topic, the number of dead letters."`
+	Waiting      int                  `json:"waiting" doc:"Number of waiting jobs, due streams or occurrences."`
+	Blocked      int                  `json:"blocked" doc:"Number of jobs behind a dead job of their stream."`
+	DeadLettered int                  `json:"deadLetters" doc:"Number of dead jobs."`
 	Refused      int                  `json:"refused,omitempty" doc:"Number of a reactor's commands that were refused in the last 24 hours, without dead letters."`
-	Streams      []BlockedStream      `json:"streams" doc:"The first streams that are dead-lettered, and the first that wait for a retry." nullable:"false"`
-	FailingKeys  []FailingKey         `json:"failingKeys,omitempty" doc:"The first retry keys of a subscriber that get only probes, once for each partition in which they fail."`
+	FailingKeys  []FailingKey         `json:"failingKeys,omitempty" doc:"The first failing retry keys of a subscriber."`
 	HiddenKeys   int                  `json:"hiddenKeys,omitempty" doc:"Number of further failing keys, whose streams the caller may not see."`
 	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
 	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
@@ -120,25 +118,13 @@ type ConsumerOf struct {
 	Partitions []FlowPartition `json:"partitions" nullable:"false"`
 }
 
-// BlockedStream is a stream that does not advance, because a consumer could not handle one of its events.
-type BlockedStream struct {
-	Aggregate string    `json:"aggregate"`
-	Stream    string    `json:"stream"`
-	Events    int       `json:"events" doc:"Number of events: the one that could not be handled, and the later events of the stream."`
-	Reason    string    `json:"reason"`
-	Since     time.Time `json:"since"`
-	Retry     bool      `json:"retry" doc:"Whether a retry has been requested."`
-	Waiting   *Wait     `json:"waiting,omitempty" doc:"Present if the events are retried automatically. Otherwise they are dead letters."`
+// InboundTopic is the progress of a consumer in a foreign topic, whose records become commands.
+type InboundTopic struct {
+	Partitions []FlowPartition `json:"partitions" nullable:"false"`
+	Read       int64           `json:"read" doc:"Sum of the offsets at which the consumer continues."`
 }
 
-// Wait describes the automatic retries of a subscriber for a stream.
-type Wait struct {
-	Key      string     `json:"key" doc:"The retry key of the event."`
-	Attempts int        `json:"attempts" doc:"Number of failed calls for the stream's first waiting event, without probes."`
-	RetryAt  *time.Time `json:"retryAt,omitempty" doc:"When the next call is made. Absent if that call is due, or if the key is failing."`
-}
-
-// FailingKey is a retry key of a subscriber whose events in one partition wait until a probe succeeds.
+// FailingKey is a retry key of a subscriber whose calls are slowed down until one succeeds.
 type FailingKey struct {
 	Key       string    `json:"key"`
 	Aggregate string    `json:"aggregate"`
@@ -155,18 +141,9 @@ type Rebuild struct {
 	Total   int64 `json:"total" doc:"Records in the log."`
 }
 
-// Repair describes the work that a retry or a rebuild has started.
+// Repair describes the work that a rebuild has started.
 type Repair struct {
-	Events  int `json:"events,omitempty" doc:"Number of dead letters that are retried."`
 	Version int `json:"version,omitempty" doc:"The version that is being built."`
-}
-
-// RetryParams are the query parameters of Handler.Retry.
-var RetryParams = []apicore.QueryParam{
-	apicore.TextParam("aggregate", "Only events of this aggregate type."),
-	apicore.TextParam("stream",
-		"Only events of this stream, as the status of the pipeline names it. This requires the parameter aggregate."),
-	apicore.NumberParam("record", "Only the record of an inbound topic that has this ID.", 1, 0, 0),
 }
 
 // Status is GET /v1/pipeline.
@@ -197,17 +174,15 @@ func (h *Handler) disclosedStatus(call *apicore.Call, status *PipelineStatus) *P
 		}
 	}
 
-	// A foreign record or a problem can concern any aggregate type and any tenant.
+	// A problem can quote a foreign record, or name a stream of any aggregate type and any tenant.
 	seesAll := !slices.Contains(slices.Collect(maps.Values(visible)), false)
-	isHidden := func(stream BlockedStream) bool { return !visible[stream.Aggregate] }
 	isKeyHidden := func(key FailingKey) bool { return !visible[key.Aggregate] }
 	for i := range out.Consumers {
 		consumer := &out.Consumers[i]
-		consumer.Streams = slices.DeleteFunc(slices.Clone(consumer.Streams), isHidden)
 		consumer.FailingKeys = slices.DeleteFunc(slices.Clone(consumer.FailingKeys), isKeyHidden)
 		consumer.HiddenKeys = len(status.Consumers[i].FailingKeys) - len(consumer.FailingKeys)
-		if !seesAll {
-			consumer.hideDetails()
+		if !seesAll && consumer.Problem != "" {
+			consumer.Problem = "the subcommand `consumer list` shows the reason"
 		}
 	}
 
@@ -231,10 +206,6 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 		for _, input := range consumer.Reads {
 			visible[input.Aggregate] = mayRepair
 		}
-
-		for _, stream := range consumer.Streams {
-			visible[stream.Aggregate] = mayRepair
-		}
 	}
 
 	// For the types that this API serves, the caller needs the permission for the history. The types of a boundary
@@ -249,29 +220,6 @@ func (h *Handler) visibleAggregates(caller principal.Principal, status *Pipeline
 	}
 
 	return visible
-}
-
-// Retry is POST /v1/pipeline/{consumer}/retry.
-func (h *Handler) Retry(call *apicore.Call) error {
-	aggregate, stream := h.streamParams(call)
-	record, isNumber := apicore.ParseNatural(call.Params.Text("record"))
-	if call.Params.Has("record") && (!isNumber || record == 0 || stream != "") {
-		call.Params.Fail("record", "must be the ID of a record, and cannot be given together with stream")
-	}
-
-	if err := call.Params.Err(); err != nil {
-		return err
-	}
-
-	return h.change(call, "pipeline.repair", func(ctx context.Context, consumer string) (any, error) {
-		if call.Params.Has("record") {
-			events, err := h.pipeline.RetryRecord(ctx, consumer, record)
-			return Repair{Events: events}, err
-		}
-
-		events, err := h.pipeline.Retry(ctx, consumer, aggregate, stream)
-		return Repair{Events: events}, err
-	})
 }
 
 // Rebuild is POST /v1/pipeline/{consumer}/rebuild.

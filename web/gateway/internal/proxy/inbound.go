@@ -10,6 +10,7 @@ import (
 var publicRequestHeaders = map[string]bool{
 	"Cqrs-After":    true,
 	"Cqrs-Await":    true,
+	"Cqrs-By":       true,
 	"Cqrs-Metadata": true,
 	"Cqrs-Wait-For": true,
 	"Cqrs-Unit":     true,

@@ -42,5 +42,11 @@ routes:
   - {post: "/v1/pipeline/{consumer}/resume", backend: api, limits: [requests], audit: true}
   - {post: "/v1/pipeline/{consumer}/seek", backend: api, limits: [requests], audit: true}
   - {post: "/v1/pipeline/{consumer}/forget", backend: api, limits: [requests], audit: true}
-  - {post: "/v1/pipeline/{consumer}/retry", backend: api, limits: [requests], audit: true}
   - {post: "/v1/pipeline/{consumer}/rebuild", backend: api, limits: [requests], audit: true}
+  - {get: /v1/pipeline/operations, backend: api, limits: [requests]}
+  - {get: /v1/pipeline/jobs, backend: api, limits: [requests], timeout: 80s}
+  - {get: /v1/pipeline/jobs/show, backend: api, limits: [requests]}
+  - {post: /v1/pipeline/jobs/retry, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}
+  - {post: /v1/pipeline/jobs/drop, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}
+  - {post: /v1/pipeline/jobs/plan-redo, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}
+  - {post: /v1/pipeline/jobs/redo, backend: api, limits: [requests], timeout: 80s, max_body: 8MiB, audit: true}

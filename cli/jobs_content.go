@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,10 +15,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -24,10 +24,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// shownDeadLetter is a dead letter together with the content of its event or command.
-type shownDeadLetter struct {
-	consumeradmin.DeadLetter
-	recordContent
+// jobContent is what the log has about a job.
+type jobContent struct {
+	// Content is the job's event or command.
+	Content *recordContent `json:"content,omitempty"`
 	// Event is the event that has caused a command.
 	Event *recordContent `json:"event,omitempty"`
 }
@@ -46,7 +46,11 @@ type recordContent struct {
 	label string
 	// isIntact is true for an event that has been read, and has no erased or encrypted fields.
 	isIntact bool
+	// subject identifies an event. It is nil unless the headers of an event have been read.
+	subject *jobs.Subject
 }
+
+func (c *recordContent) heading() string { return cmp.Or(c.label, c.ID) + " " + c.Type + " " + c.Time }
 
 func (c *recordContent) bodyText() string {
 	switch {
@@ -59,59 +63,67 @@ func (c *recordContent) bodyText() string {
 	}
 }
 
-// deadLetterReader reads the events and commands of dead letters from Kafka. A missing or corrupt record is not an
+// jobReader reads the events and commands of jobs from Kafka. A missing or corrupt record is not an
 // error. It is reported in the field Problem.
-type deadLetterReader struct {
+type jobReader struct {
 	program *app.Program
 	kafka   []kgo.Opt
 	prefix  string
 	cipher  personal.Cipher
 }
 
-// readAll returns the content of dead letters. logName is the aggregate type or boundary of their stream.
-func (r deadLetterReader) readAll(
-	ctx context.Context, logName string, letters []consumeradmin.DeadLetter,
-) ([]shownDeadLetter, error) {
-	var all []shownDeadLetter
-	for _, letter := range letters {
-		var err error
-		shown := shownDeadLetter{DeadLetter: letter}
-		at := event.Position{Aggregate: logName, Partition: letter.Partition, Offset: letter.Offset}
-		switch letter.Source {
-		case reactors.Commands:
-			err = r.addCommand(ctx, &shown, at)
-		case runner.Outcomes:
-			shown.Problem = "the dead letter is the outcome of a command, not an event"
-		default:
-			shown.recordContent, err = r.readEvent(ctx, at)
-		}
-
-		if err != nil {
-			return nil, err
-		}
-
-		all = append(all, shown)
+// read returns the content of a job whose source is not a foreign topic.
+func (r jobReader) read(ctx context.Context, job jobs.Job) (jobContent, error) {
+	at := event.Position{Aggregate: job.Log, Partition: job.Partition, Offset: job.Offset}
+	switch job.Source {
+	case jobs.SourceCommands:
+		return r.readCommandAndCause(ctx, job, at)
+	case jobs.SourceOutcomes:
+		return jobContent{Content: &recordContent{Problem: "the job is the outcome of a command, not an event"}}, nil
 	}
 
-	return all, nil
+	content, err := r.readEvent(ctx, at)
+	if content.subject != nil && !isEventOf(job, *content.subject) {
+		content = recordContent{Problem: "the log has another event at " + at.String() + ", as after a restore"}
+	}
+
+	return jobContent{Content: &content}, err
 }
 
-// addCommand adds the command at a position, and its event, to a dead letter.
-func (r deadLetterReader) addCommand(ctx context.Context, shown *shownDeadLetter, at event.Position) error {
-	shown.ID = shown.CommandID
-	shown.Type = shown.Command
-	cause, err := r.readEvent(ctx, shown.Cause)
+// isEventOf reports whether the event at the position of a job is the job's event.
+func isEventOf(job jobs.Job, found jobs.Subject) bool {
+	// A read model knows only the stream and the position of its event.
+	namesEvent := strings.HasPrefix(job.Input, job.StreamName()+"/")
+	return found.Stream == job.Stream && (!namesEvent || found.Input == job.Input)
+}
+
+func (r jobReader) readCommandAndCause(ctx context.Context, job jobs.Job, at event.Position) (jobContent, error) {
+	command := &recordContent{
+		ID:      job.CommandID,
+		Type:    job.Type,
+		Problem: "not shown, because its event has erased fields or cannot be read",
+	}
+	if job.Cause.Aggregate == "" {
+		return jobContent{Content: command}, nil
+	}
+
+	cause, err := r.readEvent(ctx, job.Cause)
 	if err != nil {
-		return err
+		return jobContent{}, err
 	}
 
 	// A command is not encrypted, and can contain the personal data of its event in any field.
-	shown.Event = &cause
-	if !cause.isIntact {
-		shown.Problem = "not shown, because its event has erased fields or cannot be read"
-		return nil
+	if cause.isIntact {
+		err = r.addCommand(ctx, command, job.Address(), at)
 	}
 
+	return jobContent{Content: command, Event: &cause}, err
+}
+
+// addCommand completes a command of a stream with the record at a position.
+func (r jobReader) addCommand(
+	ctx context.Context, shown *recordContent, address event.Address, at event.Position,
+) error {
 	shown.Problem = "the commands topic no longer has the command"
 	rec, err := r.readRecord(ctx, topology.TopicsOf(r.prefix, at.Aggregate).Commands, at)
 	if rec == nil {
@@ -119,9 +131,8 @@ func (r deadLetterReader) addCommand(ctx context.Context, shown *shownDeadLetter
 	}
 
 	// After a restore, another command has the offset. A malformed header does not hide the rest of the command.
-	address := shown.Stream.In(at.Aggregate)
 	command, contentType, _ := record.ParseCommand(rec, at.Aggregate, address.Boundary != "", nil)
-	if command.ID != shown.CommandID || command.Address() != address {
+	if command.ID != shown.ID || command.Address() != address {
 		return nil
 	}
 
@@ -129,8 +140,12 @@ func (r deadLetterReader) addCommand(ctx context.Context, shown *shownDeadLetter
 		shown.Time = command.Time.Format(time.RFC3339Nano)
 	}
 
-	// The lookup cannot fail: the aggregate type was checked when the stream argument was parsed.
-	aggregate, _ := r.program.Lookup(address.Aggregate)
+	aggregate, isKnown := r.program.Lookup(address.Aggregate)
+	if !isKnown {
+		shown.Problem = "the program has no aggregate type " + address.Aggregate
+		return nil
+	}
+
 	body, err := aggregate.Codec.DecodeCommand(command.Type, contentType, rec.Value)
 	if err == nil {
 		shown.Data, err = aggregate.Codec.JSON(body)
@@ -146,7 +161,7 @@ func (r deadLetterReader) addCommand(ctx context.Context, shown *shownDeadLetter
 }
 
 // readEvent returns the event at a position.
-func (r deadLetterReader) readEvent(ctx context.Context, at event.Position) (recordContent, error) {
+func (r jobReader) readEvent(ctx context.Context, at event.Position) (recordContent, error) {
 	rec, err := r.readRecord(ctx, topology.TopicsOf(r.prefix, at.Aggregate).Events, at)
 	if rec == nil {
 		return recordContent{Problem: "the log has no event at " + at.String()}, err
@@ -156,17 +171,18 @@ func (r deadLetterReader) readEvent(ctx context.Context, at event.Position) (rec
 }
 
 // decodeEvent returns the content of an event's record, and converts its body to JSON if possible.
-func (r deadLetterReader) decodeEvent(ctx context.Context, rec *kgo.Record, logName string) recordContent {
+func (r jobReader) decodeEvent(ctx context.Context, rec *kgo.Record, logName string) recordContent {
 	var envelope event.Envelope
 	if err := record.ParseEvent(rec, logName, nil, &envelope); err != nil {
 		return recordContent{Problem: err.Error()}
 	}
 
 	content := recordContent{
-		ID:    envelope.ID(),
-		Type:  envelope.Type,
-		Time:  envelope.Time.Format(time.RFC3339Nano),
-		label: envelope.ID(),
+		ID:      envelope.ID(),
+		Type:    envelope.Type,
+		Time:    envelope.Time.Format(time.RFC3339Nano),
+		label:   envelope.ID(),
+		subject: new(jobs.SubjectOf(&envelope)),
 	}
 	if envelope.Tenant != "" { // The ID of an event is unique only within its tenant.
 		content.label = envelope.Tenant + "/" + envelope.Aggregate + "/" + envelope.ID()
@@ -186,7 +202,7 @@ func (r deadLetterReader) decodeEvent(ctx context.Context, rec *kgo.Record, logN
 	return content
 }
 
-func (r deadLetterReader) eventJSON(envelope *event.Envelope) ([]byte, error) {
+func (r jobReader) eventJSON(envelope *event.Envelope) ([]byte, error) {
 	aggregate, isKnown := r.program.Lookup(envelope.Aggregate)
 	if !isKnown {
 		return nil, fmt.Errorf("%w: the program has no aggregate type %s", event.ErrUnknownType, envelope.Aggregate)
@@ -202,7 +218,7 @@ func (r deadLetterReader) eventJSON(envelope *event.Envelope) ([]byte, error) {
 
 // readRecord returns the record with the partition and the offset of a position, or nil if there is none. The topic
 // need not exist, because the cause of a command may be forged.
-func (r deadLetterReader) readRecord(ctx context.Context, topic string, at event.Position) (*kgo.Record, error) {
+func (r jobReader) readRecord(ctx context.Context, topic string, at event.Position) (*kgo.Record, error) {
 	client, err := kafkaclient.New(r.kafka...)
 	if err != nil {
 		return nil, err

@@ -8,8 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -29,36 +28,37 @@ func TestShowADeadLetteredCommand(t *testing.T) {
 	defer client.Close()
 	require.NoError(t, client.ProduceSync(t.Context(), rec).FirstErr())
 
-	show := func(t *testing.T, isErased bool, commandID string, cause event.Position) shownDeadLetter {
+	show := func(t *testing.T, isErased bool, commandID string, cause event.Position) jobContent {
 		t.Helper()
 		cipher := &ciphertest.Cipher{}
 		cipher.Erased.Store(isErased)
-		reader := deadLetterReader{program: documentedProgram(), kafka: log.Client(), cipher: cipher}
-		letter := consumeradmin.DeadLetter{
-			Source: reactors.Commands, Stream: "ada", CommandID: commandID, Command: command.Type, Cause: cause,
+		reader := jobReader{program: documentedProgram(), kafka: log.Client(), cipher: cipher}
+		subject := jobs.Subject{
+			Source: jobs.SourceCommands, Log: "customer", Stream: "ada", CommandID: commandID, Type: command.Type,
 		}
-		shown, err := reader.readAll(t.Context(), "customer", []consumeradmin.DeadLetter{letter})
+		shown, err := reader.read(t.Context(), jobs.Job{Subject: subject, Cause: cause})
 		require.NoError(t, err)
-		require.Equal(t, command.Type, shown[0].Type)
-		return shown[0]
+		require.Equal(t, command.Type, shown.Content.Type)
+		return shown
 	}
 	paid := event.Position{Aggregate: "order"}
 
 	t.Run("with its event", func(t *testing.T) {
 		shown := show(t, false, command.ID, paid)
-		require.Contains(t, string(shown.Data), "o-1", shown.Problem)
+		require.Contains(t, string(shown.Content.Data), "o-1", shown.Content.Problem)
 		require.Equal(t, "order.v1.OrderPaid", shown.Event.Type)
 		require.Contains(t, string(shown.Event.Data), "ada")
 	})
 
 	t.Run("an erasure hides the body", func(t *testing.T) {
 		shown := show(t, true, command.ID, paid)
-		require.Empty(t, shown.Data)
-		require.Empty(t, shown.Bytes)
+		require.Empty(t, shown.Content.Data)
+		require.Empty(t, shown.Content.Bytes)
 	})
 
 	t.Run("another command has its offset", func(t *testing.T) {
-		require.Equal(t, "the commands topic no longer has the command", show(t, false, "restored", paid).Problem)
+		shown := show(t, false, "restored", paid)
+		require.Equal(t, "the commands topic no longer has the command", shown.Content.Problem)
 	})
 
 	t.Run("a forged cause", func(t *testing.T) {
@@ -66,4 +66,23 @@ func TestShowADeadLetteredCommand(t *testing.T) {
 			require.Contains(t, show(t, false, command.ID, cause).Event.Problem, "the log has no event")
 		}
 	})
+}
+
+func TestShowOnlyTheEventOfTheJob(t *testing.T) {
+	t.Parallel()
+	log := logtest.New(t, 1, "order")
+	for _, stream := range []string{"o-1", "o-1", "o-2"} {
+		log.Append(t, "order", ciphertest.Encrypted(t, stream, &orderv1.OrderPaid{Customer: "c-1"}))
+	}
+
+	reader := jobReader{program: documentedProgram(), kafka: log.Client(), cipher: &ciphertest.Cipher{}}
+	first, err := reader.readEvent(t.Context(), event.Position{Aggregate: "order"})
+	require.NoError(t, err)
+
+	job := jobs.Job{Subject: *first.subject}
+	for job.Offset = range int64(5) {
+		shown, err := reader.read(t.Context(), job)
+		require.NoError(t, err)
+		require.Equal(t, job.Offset == 0, shown.Content.Data != nil, "offset %d: %+v", job.Offset, shown.Content)
+	}
 }

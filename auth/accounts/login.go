@@ -1,0 +1,135 @@
+package accounts
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"golang.org/x/term"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/security/secret"
+)
+
+// loginFlags select the server of a login.
+type loginFlags struct {
+	Settings subcommand.Settings `embed:""`
+}
+
+func newLoginFlags() loginFlags {
+	return loginFlags{Settings: subcommand.NewSettings("General", "Client")}
+}
+
+func (f *loginFlags) find(env *subcommand.Env, subcommandName string) (*subcommand.Login, error) {
+	settings, err := f.Settings.Find(env, subcommandName, "server")
+	if err != nil {
+		return nil, err
+	}
+
+	return subcommand.LoginFor(env, settings.Client.Server)
+}
+
+type loginCmd struct {
+	loginFlags
+	Email string `arg:"" help:"Your e-mail address. The password and the code are read from standard input."`
+}
+
+func (c *loginCmd) Run(env *subcommand.Env) error {
+	login, err := c.find(env, "login")
+	if err != nil {
+		return err
+	}
+
+	api := login.Anonymous()
+	tokens, err := c.authenticate(env, api)
+	if err != nil {
+		return err
+	}
+
+	if err := login.Save(tokens); err != nil {
+		return fmt.Errorf("save the login: %w", err)
+	}
+
+	fmt.Fprintf(env.Stdout, "Logged in as %s. The subcommands jobs, operations, consumer and schedule act as this "+
+		"user\nwhenever their server is %s (--server, CQRSFLOW_SERVER or a running dev).\n",
+		c.Email, secret.RedactURL(api.Base))
+	return nil
+}
+
+// authenticate asks for the password and, if the user has a second factor, for its code.
+func (c *loginCmd) authenticate(env *subcommand.Env, api subcommand.Client) (subcommand.Tokens, error) {
+	lines := bufio.NewScanner(env.Stdin)
+	password, err := readSecret(env, lines, "password")
+	if err != nil {
+		return subcommand.Tokens{}, err
+	}
+
+	var issued struct {
+		subcommand.Tokens
+		Challenge string `json:"challenge"`
+	}
+	err = api.Post(env.Ctx, "/v1/auth/login", map[string]string{"email": c.Email, "password": password}, &issued)
+	if err != nil || issued.Challenge == "" {
+		return issued.Tokens, err
+	}
+
+	code, err := readSecret(env, lines, "code of the second factor")
+	if err != nil {
+		return subcommand.Tokens{}, err
+	}
+
+	err = api.Post(env.Ctx, "/v1/auth/mfa", map[string]string{"challenge": issued.Challenge, "code": code}, &issued)
+	return issued.Tokens, err
+}
+
+// readSecret prompts on a terminal, without an echo. Otherwise, it returns the next of the lines.
+func readSecret(env *subcommand.Env, lines *bufio.Scanner, name string) (string, error) {
+	file, isFile := env.Stdin.(*os.File)
+	if !isFile || !term.IsTerminal(int(file.Fd())) {
+		if !lines.Scan() {
+			return "", subcommand.UsageErrorf("standard input has no line with the %s", name)
+		}
+
+		return lines.Text(), nil
+	}
+
+	// In raw mode, Ctrl-C ends the read. As a signal, it would leave the terminal without its echo.
+	previous, err := term.MakeRaw(int(file.Fd()))
+	if err != nil {
+		return "", err
+	}
+
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{file, env.Stderr}, "")
+	text, err := terminal.ReadPassword("Enter the " + name + ": ")
+	if err := errors.Join(err, term.Restore(int(file.Fd()), previous)); err != nil {
+		return "", fmt.Errorf("read the %s: %w", name, err)
+	}
+
+	return text, nil
+}
+
+type logoutCmd struct{ loginFlags }
+
+func (c *logoutCmd) Run(env *subcommand.Env) error {
+	login, err := c.find(env, "logout")
+	if err != nil {
+		return err
+	}
+
+	if !login.Exists() {
+		fmt.Fprintln(env.Stdout, "You are not logged in to this server.")
+		return nil
+	}
+
+	if err := login.End(env.Ctx); err != nil {
+		return err
+	}
+
+	fmt.Fprintln(env.Stdout, "Logged out.")
+	return nil
+}

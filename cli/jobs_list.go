@@ -1,0 +1,149 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+type jobsListCmd struct {
+	subcommand.OpsFlags
+	jobFilters
+	Group  bool   `help:"Count the jobs by consumer, state and error."`
+	Limit  int    `default:"50" help:"Number of jobs on a page, at most 10000."`
+	Cursor string `help:"Continue after the page that has printed this value."`
+	All    bool   `help:"List all pages."`
+}
+
+func (c *jobsListCmd) Run(env *subcommand.Env) error {
+	if c.Cursor != "" && (c.All || c.Group) {
+		return subcommand.UsageErrorf("--cursor cannot be combined with --all or --group")
+	}
+
+	query, err := c.query(env)
+	if err != nil {
+		return err
+	}
+
+	api, err := c.Pipeline(env, "jobs list")
+	if err != nil {
+		return err
+	}
+
+	page, err := c.fetch(env, api.Client, query)
+	if err != nil {
+		return err
+	}
+
+	var dropped jobs.Page
+	if !query.Has("state") && !c.JSON {
+		query.Set("state", string(jobs.Dropped))
+		if dropped, err = fetchJobs(env.Ctx, api.Client, query, 1); err != nil {
+			return err
+		}
+	}
+
+	return c.Print(env, page, func(w io.Writer) {
+		c.printPage(w, page)
+		if dropped.Total > 0 {
+			fmt.Fprintf(w, "Not included: %s; see --state dropped.\n", countOf(dropped.Total, "dropped job"))
+		}
+		if api.IsUser {
+			fmt.Fprintln(w, "This includes only the jobs that your user may see.")
+		}
+	})
+}
+
+func (c *jobsListCmd) fetch(env *subcommand.Env, api subcommand.Client, query url.Values) (jobs.Page, error) {
+	query = maps.Clone(query)
+	if !query.Has("state") {
+		query.Set("state", "waiting,blocked,dead")
+	}
+	if c.All {
+		return fetchAllJobs(env, api, query)
+	}
+
+	query.Set("cursor", c.Cursor)
+	return fetchJobs(env.Ctx, api, query, c.Limit)
+}
+
+func (c *jobsListCmd) printPage(w io.Writer, page jobs.Page) {
+	switch {
+	case page.Total == 0:
+		fmt.Fprintln(w, "no jobs")
+	case c.Group:
+		printJobGroups(w, page)
+		fmt.Fprintf(w, "\n%s in total.\n", countOf(page.Total, "job"))
+	default:
+		printJobs(w, page.Items)
+		fmt.Fprintf(w, "\n%d of %s.\n", len(page.Items), countOf(page.Total, "job"))
+		if page.Cursor != "" {
+			fmt.Fprintf(w, "For the others, use --group, --all or --cursor=%s\n", page.Cursor)
+		}
+	}
+}
+
+func printJobs(w io.Writer, listed []jobs.Job) {
+	fmt.Fprintln(w, "ID\tSTATE\tSTREAM OR RECORD\tTYPE\tATTEMPTS\tSINCE\tERROR")
+	for _, job := range listed {
+		remark := job.Error
+		if job.Drop != nil {
+			remark = describeAction(*job.Drop)
+		}
+
+		printRow(w, job.ID, describeJobState(job), describeSubject(job), job.Type, job.Attempts, job.Since, remark)
+	}
+}
+
+func printJobGroups(w io.Writer, page jobs.Page) {
+	fmt.Fprintln(w, "JOBS\tCONSUMER\tSTATE\tOLDEST\tERROR")
+	others := page.Total
+	for _, group := range page.Groups {
+		printRow(w, group.Count, group.Consumer, group.State, group.Oldest, group.Error)
+		others -= group.Count
+	}
+
+	if others > 0 {
+		fmt.Fprintf(w, "and %s in smaller groups\n", countOf(others, "job"))
+	}
+}
+
+func describeJobState(job jobs.Job) string {
+	switch {
+	case job.State == jobs.Waiting && job.Paused:
+		return "waiting (paused)"
+	case job.State == jobs.Dead && job.NeedsReview:
+		return "dead (needs review)"
+	default:
+		return string(job.State)
+	}
+}
+
+// describeSubject returns the stream of a job, and the position and the key of a foreign record.
+func describeSubject(job jobs.Job) string {
+	if job.Source != jobs.SourceRecords {
+		return job.StreamName()
+	}
+
+	text := fmt.Sprintf("record %d@%d", job.Partition, job.Offset)
+	if job.Key != "" {
+		text += `, key "` + job.Key + `"`
+	}
+	if job.Stream != "" {
+		text += ", for " + job.StreamName()
+	}
+
+	return text
+}
+
+func describeAction(action jobs.Action) string {
+	if action.Reason == "" {
+		return action.String()
+	}
+
+	return action.String() + ": " + action.Reason
+}

@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+type jobsRedoCmd struct {
+	planFlags
+	redoFilters
+}
+
+// redoFilters are the flags that select past events.
+type redoFilters struct {
+	Consumer    string    `arg:"" optional:"" help:"Name of the subscriber or the reactor."`
+	Stream      []string  `group:"Filters" sep:"none" help:"[TENANT/]AGGREGATE/ID. It can be repeated."`
+	StreamsFile string    `group:"Filters" placeholder:"FILE" help:"One stream on each line; - is standard input."`
+	Tenant      string    `group:"Filters" help:"Tenant of the streams."`
+	Type        []string  `group:"Filters" help:"Types of events, such as order.v1.OrderPaid."`
+	From        time.Time `group:"Filters" help:"Only events that were recorded at or after this time."`
+	Before      time.Time `group:"Filters" help:"Only events that were recorded before this time."`
+	Rejected    bool      `group:"Filters" help:"Also select the events whose commands were rejected."`
+}
+
+func (c *jobsRedoCmd) Run(env *subcommand.Env) error {
+	switch {
+	case c.Plan == "" && c.Consumer != "":
+		return c.makePlan(env)
+	case c.Plan != "" && reflect.ValueOf(c.redoFilters).IsZero():
+		return c.confirm(env, jobs.Redo)
+	default:
+		return subcommand.UsageErrorf("give either a consumer with filters such as --stream, or --plan")
+	}
+}
+
+func (c *jobsRedoCmd) makePlan(env *subcommand.Env) error {
+	selection, err := c.selection(env)
+	if err != nil {
+		return err
+	}
+
+	api, err := c.Pipeline(env, "jobs redo")
+	if err != nil {
+		return err
+	}
+
+	var redo jobs.RedoPlan
+	if err := api.Post(env.Ctx, "/jobs/plan-redo", selection, &redo); err != nil {
+		return err
+	}
+
+	plan := jobPlan{Verb: jobs.Redo, Reason: c.Reason, Consumer: c.Consumer, Rejected: c.Rejected, Jobs: redo.Events}
+	path, err := c.save(plan)
+	if err != nil {
+		return err
+	}
+
+	output := struct {
+		File string `json:"file,omitempty"`
+		jobs.RedoPlan
+	}{path, redo}
+	return c.Print(env, output, func(w io.Writer) {
+		printRedoPlan(w, redo)
+		plan.printNextStep(w, path)
+	})
+}
+
+func (f *redoFilters) selection(env *subcommand.Env) (jobs.RedoSelection, error) {
+	listed, err := f.readStreamsFile(env)
+	if err != nil {
+		return jobs.RedoSelection{}, err
+	}
+
+	streams := slices.Concat(f.Stream, listed)
+	for i, stream := range streams {
+		if streams[i], err = streamName(env, stream); err != nil {
+			return jobs.RedoSelection{}, err
+		}
+	}
+
+	return jobs.RedoSelection{
+		Consumer: f.Consumer,
+		Streams:  streams,
+		Tenant:   f.Tenant,
+		Types:    f.Type,
+		From:     f.From,
+		Before:   f.Before,
+		Rejected: f.Rejected,
+	}, nil
+}
+
+// readStreamsFile fails for an empty file, because the other filters would then select all streams.
+func (f *redoFilters) readStreamsFile(env *subcommand.Env) (streams []string, err error) {
+	var content []byte
+	switch f.StreamsFile {
+	case "":
+		return nil, nil
+	case "-":
+		content, err = io.ReadAll(env.Stdin)
+	default:
+		content, err = os.ReadFile(f.StreamsFile)
+	}
+
+	if err != nil {
+		return nil, fmt.Errorf("read --streams-file: %w", err)
+	}
+
+	streams = strings.Fields(string(content))
+	if len(streams) == 0 {
+		return nil, subcommand.UsageErrorf("--streams-file has no streams")
+	}
+
+	return streams, nil
+}
+
+func printRedoPlan(w io.Writer, plan jobs.RedoPlan) {
+	if len(plan.Events) > 0 {
+		fmt.Fprintln(w, "EVENT\tTYPE")
+		for _, target := range firstRows(plan.Events) {
+			printRow(w, target.Input, target.Type)
+		}
+
+		printOmitted(w, len(plan.Events), "the plan's file")
+		fmt.Fprintln(w)
+	}
+
+	if len(plan.Skipped) > 0 {
+		fmt.Fprintln(w, "SKIPPED EVENT\tTYPE\tREASON")
+		for _, skipped := range firstRows(plan.Skipped) {
+			printRow(w, skipped.Input, skipped.Type, skipped.Reason)
+		}
+
+		printOmitted(w, len(plan.Skipped), "--json")
+		fmt.Fprintln(w)
+	}
+
+	for _, note := range plan.Notes {
+		printRow(w, note)
+	}
+}

@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net/url"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// repairFlags select the jobs of a retry or a drop in one of three ways: by IDs, by filters, or by a saved plan.
+type repairFlags struct {
+	planFlags
+	jobFilters
+	IDs []jobs.ID `arg:"" optional:"" name:"id" help:"Act on these jobs at once, without a plan."`
+}
+
+type jobsRetryCmd struct {
+	repairFlags
+	Reviewed bool `help:"Confirm that you have checked a single job that needs a review."`
+}
+
+func (c *jobsRetryCmd) Run(env *subcommand.Env) error {
+	if c.Reviewed && len(c.IDs) != 1 {
+		return subcommand.UsageErrorf("--reviewed needs the ID of a single job")
+	}
+
+	return c.repair(env, jobPlan{Verb: jobs.Retry, Reason: c.Reason, isReviewed: c.Reviewed})
+}
+
+type jobsDropCmd struct{ repairFlags }
+
+func (c *jobsDropCmd) Run(env *subcommand.Env) error {
+	return c.repair(env, jobPlan{Verb: jobs.Drop, Reason: c.Reason})
+}
+
+// repair fills an empty plan with the selected jobs, and applies or saves it.
+func (f *repairFlags) repair(env *subcommand.Env, plan jobPlan) error {
+	query, err := f.query(env)
+	if err != nil {
+		return err
+	}
+
+	hasIDs := len(f.IDs) > 0
+	hasFilters := len(query) > 0
+	hasPlan := f.Plan != ""
+	switch {
+	case hasIDs && !hasFilters && !hasPlan:
+		return f.applyToIDs(env, plan)
+	case hasFilters && !hasIDs && !hasPlan:
+		return f.makePlan(env, plan, query)
+	case hasPlan && !hasIDs && !hasFilters:
+		return f.confirm(env, plan.Verb)
+	default:
+		return subcommand.UsageErrorf("give either the IDs of jobs, or filters such as --consumer, or --plan")
+	}
+}
+
+func (f *repairFlags) applyToIDs(env *subcommand.Env, plan jobPlan) error {
+	for _, id := range f.IDs {
+		if _, err := jobs.ParseID(string(id)); err != nil {
+			return subcommand.UsageError{Err: err}
+		}
+
+		plan.Jobs = append(plan.Jobs, jobs.Target{Ref: jobs.Ref{ID: id}})
+	}
+
+	return f.apply(env, plan)
+}
+
+func (f *repairFlags) makePlan(env *subcommand.Env, plan jobPlan, query url.Values) error {
+	api, err := f.Pipeline(env, string(plan.Verb))
+	if err != nil {
+		return err
+	}
+
+	if !query.Has("state") {
+		query.Set("state", string(jobs.Dead))
+	}
+
+	page, err := fetchAllJobs(env, api.Client, query)
+	if err != nil {
+		return err
+	}
+
+	for _, job := range page.Items {
+		plan.Jobs = append(plan.Jobs, jobs.Target{Ref: job.Ref, Subject: job.Subject})
+	}
+
+	path, err := f.save(plan)
+	if err != nil {
+		return err
+	}
+
+	output := struct {
+		File string `json:"file,omitempty"`
+		jobs.Page
+	}{path, page}
+	return f.Print(env, output, func(w io.Writer) {
+		f.printSelection(w, plan.Verb, page)
+		plan.printNextStep(w, path)
+	})
+}
+
+func (f *repairFlags) printSelection(w io.Writer, verb jobs.Verb, page jobs.Page) {
+	if page.Total == 0 {
+		if len(f.State) == 0 {
+			fmt.Fprintln(w, "Without --state, only dead jobs are selected.")
+		}
+
+		return
+	}
+
+	printJobs(w, firstRows(page.Items))
+	printOmitted(w, page.Total, "the plan's file")
+	fmt.Fprintln(w)
+	printJobGroups(w, page)
+	if verb == jobs.Drop {
+		fmt.Fprintln(w, "\n"+dropWarning)
+	}
+}

@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+type jobsShowCmd struct {
+	subcommand.OpsFlags
+	ID jobs.ID `arg:"" help:"The ID of the job, as 'jobs list' shows it."`
+}
+
+// shownJob is the output of `jobs show`.
+type shownJob struct {
+	jobs.Details
+	jobContent
+}
+
+func (c *jobsShowCmd) Run(env *subcommand.Env) error {
+	if _, err := jobs.ParseID(string(c.ID)); err != nil {
+		return subcommand.UsageError{Err: err}
+	}
+
+	api, err := c.Pipeline(env, "jobs show")
+	if err != nil {
+		return err
+	}
+
+	var shown shownJob
+	query := url.Values{"id": {string(c.ID)}}
+	if err := api.Call(env.Ctx, http.MethodGet, "/jobs/show", query, nil, &shown.Details); err != nil {
+		return err
+	}
+
+	if shown.Job != nil && shown.Job.Source != jobs.SourceRecords {
+		// The job and its error are also useful without the content.
+		if shown.jobContent, err = readJobContent(env, api, *shown.Job); err != nil {
+			shown.Content = &recordContent{Problem: "not shown: " + err.Error()}
+		}
+	}
+
+	return c.PrintData(env, shown, func(w io.Writer) {
+		printRow(w, "job", c.ID)
+		shown.print(w)
+	})
+}
+
+func readJobContent(env *subcommand.Env, api subcommand.Pipeline, job jobs.Job) (jobContent, error) {
+	settings := api.Settings
+	if err := settings.RequireKeys("it", "kafka.brokers"); err != nil {
+		return jobContent{}, fmt.Errorf("%w; `stream show %s` shows the events", err, job.StreamName())
+	}
+
+	opts, err := settings.Kafka.Options()
+	if err != nil {
+		return jobContent{}, err
+	}
+
+	cipher, release := env.Program.OpenCipherIfConfigured(settings)
+	defer release()
+
+	reader := jobReader{program: env.Program, kafka: opts, prefix: settings.General.Prefix, cipher: cipher}
+	return reader.read(env.Ctx, job)
+}
+
+func (s shownJob) print(w io.Writer) {
+	if s.Job == nil {
+		printRow(w, "state", "done")
+	} else {
+		printJobFields(w, *s.Job)
+	}
+
+	for _, action := range s.Operations {
+		printRow(w, "operation", describeAction(action))
+	}
+
+	if s.Content != nil {
+		printRow(w, "content", s.Content.heading())
+		fmt.Fprintf(w, "body\t%s\n", printable(s.Content.bodyText()))
+	}
+	if s.Event != nil {
+		printRow(w, "caused by", s.Job.Cause.String()+" "+s.Event.heading())
+		fmt.Fprintf(w, "its body\t%s\n", printable(s.Event.bodyText()))
+	}
+	if s.Record != nil {
+		printRecordCopy(w, *s.Record)
+	}
+}
+
+func printJobFields(w io.Writer, job jobs.Job) {
+	printRow(w, "state", describeJobState(job))
+	printRow(w, "since", job.Since)
+	printRow(w, "subject", describeSubject(job)+" "+job.Type)
+	printRow(w, "input", job.Input)
+	if job.Key != "" && job.Source != jobs.SourceRecords {
+		printRow(w, "retry key", job.Key)
+	}
+
+	printRow(w, "attempts", job.Attempts)
+	if job.DueAt != nil {
+		printRow(w, "next attempt", *job.DueAt)
+	}
+
+	printRow(w, "error", job.Error)
+}
+
+func printRecordCopy(w io.Writer, copied jobs.Record) {
+	printRow(w, "topic", copied.Topic)
+	printRow(w, "timestamp", time.UnixMilli(copied.Timestamp).UTC().Format(time.RFC3339Nano))
+	fmt.Fprintf(w, "key\t%s\n", quoteBytes(copied.Key))
+	for _, header := range copied.Headers {
+		fmt.Fprintf(w, "header\t%q: %s\n", header.Key, quoteBytes(header.Value))
+	}
+
+	fmt.Fprintf(w, "value\t%s\n", quoteBytes(copied.Value))
+}

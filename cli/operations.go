@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// operationsCmd lists the recorded actions of operators.
+type operationsCmd struct {
+	subcommand.OpsFlags
+	Consumer string `help:"Only the actions for this consumer."`
+	Limit    int    `default:"50" help:"Number of actions on a page, at most 10000."`
+	Cursor   string `help:"Continue after the page that has printed this value."`
+}
+
+func (c *operationsCmd) Run(env *subcommand.Env) error {
+	api, err := c.Pipeline(env, "operations")
+	if err != nil {
+		return err
+	}
+
+	var page jobs.ActionPage
+	query := queryOf(map[string]string{"consumer": c.Consumer, "limit": strconv.Itoa(c.Limit), "cursor": c.Cursor})
+	if err := api.Call(env.Ctx, http.MethodGet, "/operations", query, nil, &page); err != nil {
+		return err
+	}
+
+	return c.PrintData(env, page, func(w io.Writer) {
+		if len(page.Items) == 0 {
+			fmt.Fprintln(w, "no operations")
+			return
+		}
+
+		fmt.Fprintln(w, "TIME\tBY\tACTION\tCONSUMER\tDETAILS\tREASON")
+		for _, action := range page.Items {
+			printRow(w, action.Time, action.Author, action.Verb, action.Consumer, detailsOf(action), action.Reason)
+		}
+
+		if page.Cursor != "" {
+			fmt.Fprintf(w, "\nFor earlier operations, use --cursor=%s\n", page.Cursor)
+		}
+	})
+}
+
+func detailsOf(action jobs.Action) string {
+	var parts []string
+	if action.Applied > 0 {
+		parts = append(parts, countOf(action.Applied, "job"))
+	}
+	if action.Lost > 0 {
+		parts = append(parts, "too late for "+countOf(action.Lost, "job"))
+	}
+	if action.Details != "" {
+		parts = append(parts, action.Details)
+	}
+
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,50 @@
+package subcommand
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/user"
+
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// LocalUser returns the name of the operating system's user. It is the default author in a local `cqrsflow dev`.
+func LocalUser() string {
+	if current, err := user.Current(); err == nil && current.Username != "" {
+		return current.Username
+	}
+
+	return fmt.Sprintf("uid %d", os.Getuid())
+}
+
+// WithAuthor returns the context for a subcommand that changes a system directly, without one of its processes.
+func WithAuthor(ctx context.Context, verb jobs.Verb, by string) (context.Context, error) {
+	if by == "" {
+		return nil, UsageErrorf("%s is recorded with its author; give your name with %s", verb, config.Name("by"))
+	}
+
+	action := jobs.Action{Verb: verb, Author: jobs.Author{Claimed: by}}
+	if err := action.Check(); err != nil {
+		return nil, UsageError{Err: err}
+	}
+
+	return jobs.WithAuthor(ctx, action.Author), nil
+}
+
+// UserAPI returns a client for the HTTP API that acts as a user: with the setting user_token, or else with the login
+// for the configured server. It reports false if there is neither.
+func UserAPI(env *Env, s *config.Settings) (_ Client, isUser bool) {
+	client := Client{Base: s.Client.Server, setting: "server", token: s.Operator.UserToken, tokenSetting: "user_token"}
+	if s.Source("by") != config.FromDev {
+		client.by = s.Operator.By
+	}
+	if client.token != "" {
+		return client, true
+	}
+
+	login, err := LoginFor(env, s.Client.Server)
+	client.login = login
+	return client, err == nil && login.Exists()
+}

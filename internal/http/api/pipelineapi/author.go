@@ -1,0 +1,25 @@
+package pipelineapi
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// sharedToken is the principal of the operator's token. It does not tell who has used that token.
+const sharedToken = "service:cli"
+
+// withAuthor returns the context of a request, with the author under whom its changes are recorded. A caller without a
+// principal of its own has only the claimed name, so the change fails without that name.
+func withAuthor(call *apicore.Call) context.Context {
+	ctx := call.Request.Context()
+	author := jobs.Author{Claimed: call.Request.Header.Get(jobs.AuthorHeader)}
+	caller := principal.FromContext(ctx).OutsideTenant()
+	if caller.Kind != principal.Anonymous && caller.String() != sharedToken {
+		author.Principal = caller.String()
+	}
+
+	return jobs.WithAuthor(ctx, author)
+}

@@ -1,0 +1,89 @@
+package pipelineapi
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// MaxRequestBytes limits the body of a request about jobs. The routes of the gateway have the same limit.
+const MaxRequestBytes = 8 << 20
+
+// The query parameters of the operations for jobs. The operations port has the same ones.
+var (
+	JobsParams = []apicore.QueryParam{
+		apicore.TextParam("id", "The IDs of jobs, separated by commas."),
+		consumerParam,
+		apicore.TextParam("state", "Any of waiting, blocked, dead and dropped, separated by commas."),
+		apicore.TextParam("tenant", "The tenant of the stream."),
+		apicore.TextParam("stream", "The stream, as [TENANT/]AGGREGATE/ID."),
+		apicore.TextParam("error", "A part of the error, or the whole error of a group."),
+		apicore.FormattedParam("from", "Only jobs that entered their state at or after this time.", "date-time"),
+		apicore.FormattedParam("before", "Only jobs that entered their state before this time.", "date-time"),
+		limitParam,
+		apicore.CursorParam,
+	}
+	JobParams     = []apicore.QueryParam{apicore.TextParam("id", "The ID of the job.").AsRequired()}
+	ActionsParams = []apicore.QueryParam{consumerParam, limitParam, apicore.CursorParam}
+
+	consumerParam = apicore.TextParam("consumer", "The name of a consumer.")
+	limitParam    = apicore.NumberParam("limit", "Maximum number of items.", 1, jobs.MaxLimit, jobs.DefaultLimit)
+)
+
+// ListRequestOf reads JobsParams.
+func ListRequestOf(params *apicore.Params) (jobs.ListRequest, error) {
+	filter := jobs.Filter{
+		IDs:      listOf[jobs.ID](params, "id"),
+		Consumer: params.Text("consumer"),
+		States:   listOf[jobs.State](params, "state"),
+		Tenant:   params.Text("tenant"),
+		Stream:   params.Text("stream"),
+		Error:    params.Values.Get("error"), // The error of a group can be longer than Text permits.
+		From:     params.Time("from"),
+		Before:   params.Time("before"),
+	}
+	request := jobs.ListRequest{Filter: filter, Limit: limitOf(params), Cursor: params.Values.Get("cursor")}
+	return request, params.Err()
+}
+
+// ActionsRequestOf reads ActionsParams.
+func ActionsRequestOf(params *apicore.Params) (jobs.ActionsRequest, error) {
+	request := jobs.ActionsRequest{
+		Consumer: params.Text("consumer"),
+		Limit:    limitOf(params),
+		Cursor:   params.Text("cursor"),
+	}
+	return request, params.Err()
+}
+
+// JobIDOf reads JobParams.
+func JobIDOf(params *apicore.Params) (jobs.ID, error) { return jobs.ParseID(params.Values.Get("id")) }
+
+// listOf keeps empty elements, so that jobs.Filter.Check rejects them. An empty list would select all jobs.
+func listOf[T ~string](params *apicore.Params, name string) (list []T) {
+	if !params.Has(name) {
+		return nil
+	}
+
+	for element := range strings.SplitSeq(params.Values.Get(name), ",") {
+		list = append(list, T(element))
+	}
+
+	return list
+}
+
+func limitOf(params *apicore.Params) int {
+	if !params.Has("limit") {
+		return jobs.DefaultLimit
+	}
+
+	limit, err := strconv.Atoi(params.Text("limit"))
+	if err != nil || limit < 1 || limit > jobs.MaxLimit {
+		params.Fail("limit", fmt.Sprintf("must be a number from 1 to %d", jobs.MaxLimit))
+	}
+
+	return limit
+}
