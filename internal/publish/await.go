@@ -17,9 +17,9 @@ import (
 type Until struct {
 	// Events are the full protobuf names of the awaited event types, such as "ticket.v1.Closed". Required.
 	//
-	// The wait ends at the first such event that results from the command, in any stream. It also ends if a resulting
-	// command is rejected by its aggregate. A dead-lettered command does not end the wait, because it will be sent
-	// again.
+	// The wait ends at the first such event that results from the command, in any stream. It also ends if a reactor's
+	// resulting command is rejected by its aggregate. A dead-lettered command and a subscriber's rejected command do
+	// not end the wait, because they can be sent again.
 	Events []string
 	// Types are the aggregate types that the caller knows. If the command changes a stream whose type has
 	// AwaitAnyCause, all later events of that stream count as results of the command.
@@ -281,6 +281,11 @@ func (ws *waiters) follow(f *follower, streams ...string) {
 // notifyFollowers passes an outcome to its followers, possibly more than once. The caller must hold ws.mu.
 func (ws *waiters) notifyFollowers(outcome *wire.Outcome) {
 	if len(ws.mu.followers) == 0 {
+		return
+	}
+
+	// Only the rejection of a reactor's command is final. The job of a subscriber can be retried.
+	if outcome.Kind != event.Accepted && outcome.Reactor == "" {
 		return
 	}
 

@@ -76,3 +76,28 @@ func TestAwaitAsksAgainIfTheHistoryWasBehind(t *testing.T) {
 	assert.NoError(t, err)
 	assert.Equal(t, expiry.Events, last.Events)
 }
+
+func TestOnlyAFinalRejectionEndsTheWait(t *testing.T) {
+	own := wire.Outcome{Kind: event.Accepted, Aggregate: "booking", Stream: "b", Events: []event.Ref{{Version: 1}}}
+	for name, test := range map[string]struct {
+		rejection wire.Outcome
+		ends      bool
+	}{
+		"a reactor's command":     {wire.Outcome{Reactor: "seats"}, true},
+		"a dead-lettered command": {wire.Outcome{Reactor: "seats", DeadLettered: true}, false},
+		"a subscriber's command":  {wire.Outcome{}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var ws waiters
+			ws.mu.followers = map[string][]*follower{}
+			f := &follower{notify: make(chan struct{}, 1)}
+			ws.follow(f, anyStream)
+			test.rejection.Kind = event.Rejected
+			test.rejection.Origin = "booking/b/1"
+			ws.deliver(test.rejection)
+
+			_, ended := new(Until).findEnd(t.Context(), own, ws.take(f))
+			assert.Equal(t, test.ends, ended)
+		})
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -43,7 +44,7 @@ func (a *Admin) AwaitIdle(ctx context.Context) ([]pipelineapi.Consumer, error) {
 
 // checkIdle makes one measurement, and returns an error if it finds work.
 func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []pipelineapi.Consumer, error) {
-	// The stored consumers come first, because their events move from the log to the waiting events.
+	// The stored consumers come first, because their events move from the log to their jobs.
 	for _, stored := range a.Stored() {
 		if err := stored.checkCaughtUp(ctx); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", stored.Name(), err)
@@ -71,15 +72,47 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []pipelineapi.Cons
 	}
 
 	statuses, err := m.Statuses(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	for i, status := range statuses {
 		_, isStored := a.Consumers[i].(*Stored) // Its lag includes the records that it skips.
-		if status.Waiting > 0 || status.Rebuild != nil || (status.Lag > 0 && !isStored) {
+		if status.Rebuild != nil || (status.Lag > 0 && !isStored) {
 			details, _ := json.Marshal(status) // the API encodes the same value
 			return nil, nil, fmt.Errorf("%s is busy: %s", status.Name, details)
 		}
+
+		if err := a.checkNoneWaiting(ctx, status); err != nil {
+			return nil, nil, err
+		}
 	}
 
-	return m, statuses, err
+	return m, statuses, nil
+}
+
+// checkNoneWaiting returns an error if the status of a consumer has waiting jobs. The failed commands of a reactor do
+// not count, because they wait for another release for more than an hour.
+func (a *Admin) checkNoneWaiting(ctx context.Context, status pipelineapi.Consumer) error {
+	if status.Waiting == 0 {
+		return nil
+	}
+
+	var commands int
+	var example string
+	filter := jobs.Filter{Consumer: status.Name, States: []jobs.State{jobs.Waiting}}
+	err := a.EachJob(ctx, filter, func(job jobs.Job) {
+		if job.Source == jobs.SourceCommands {
+			commands++
+		} else if job.Error != "" {
+			example = fmt.Sprintf(", such as %s for %s: %s", job.ID, job.StreamName(), job.Error)
+		}
+	})
+	if err != nil || commands == status.Waiting {
+		return err
+	}
+
+	return fmt.Errorf("%s is busy with %d waiting jobs%s", status.Name, status.Waiting, example)
 }
 
 // checkNoneDue returns an error if a deadline has yet to send a command.

@@ -14,22 +14,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// maxListedStreams is how many dead-lettered streams, and how many waiting streams, are listed for each consumer.
-const maxListedStreams = 20
+// maxListedKeys is how many failing keys are listed for each subscriber.
+const maxListedKeys = 20
 
 // Scope says what to measure.
 type Scope struct {
 	Consumers []Consumer
 	// Groups are further consumer groups, for Measurement.Lag.
 	Groups []string
-	// Aggregate and Stream, if they are set, restrict the listed streams to one.
-	Aggregate string
-	Stream    event.StreamKey
 	// IsFresh forbids results that are a few seconds old.
 	IsFresh bool
 }
@@ -44,10 +42,8 @@ type Measurement struct {
 	admin *Admin
 	state *consumerstate.State
 	// These fields describe the stored consumers.
-	progress       []pgstore.Progress
-	deadLetters    []pgstore.DeadLetteredStream
-	waitingStreams []pgstore.WaitingStream
-	waitingEvents  map[string]int
+	progress      []pgstore.Progress
+	readModelJobs map[string]jobs.Counts
 	// groups are the consumer groups that have members while their consumers run, by ID.
 	groups  map[string]group
 	offsets kadm.FetchOffsetsResponses
@@ -74,7 +70,7 @@ func (a *Admin) Measure(ctx context.Context, scope Scope) (*Measurement, error) 
 	return m, m.readGroups(ctx)
 }
 
-// readStore reads the progress before the dead letters and the waiting events, because events move in that direction.
+// readStore reads the progress before the jobs, because events move in that direction.
 func (m *Measurement) readStore(ctx context.Context) (err error) {
 	isStored := func(c Consumer) bool {
 		_, ok := c.(*Stored)
@@ -89,18 +85,7 @@ func (m *Measurement) readStore(ctx context.Context) (err error) {
 		return err
 	}
 
-	if m.waitingEvents, err = store.CountWaiting(ctx); err != nil {
-		return err
-	}
-
-	selection := pgstore.Selection{Aggregate: m.Aggregate, Stream: m.Stream}
-	if len(m.waitingEvents) > 0 {
-		if m.waitingStreams, err = store.WaitingStreams(ctx, selection, maxListedStreams); err != nil {
-			return err
-		}
-	}
-
-	m.deadLetters, err = store.DeadLetteredStreams(ctx, selection, maxListedStreams)
+	m.readModelJobs, err = store.CountJobs(ctx)
 	return err
 }
 
@@ -199,7 +184,7 @@ func (m *Measurement) Statuses(ctx context.Context) ([]pipelineapi.Consumer, err
 // status is also shown without that number.
 func (m *Measurement) countRefused(ctx context.Context, consumer Consumer) int {
 	const period, timeout = 24 * time.Hour, 2 * time.Second
-	if consumer.Kind() != contract.Reactor || m.admin.Store == nil || m.Stream != "" {
+	if consumer.Kind() != contract.Reactor || m.admin.Store == nil {
 		return 0
 	}
 
@@ -218,7 +203,6 @@ func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) 
 	status.Name = consumer.Name()
 	status.Kind = string(consumer.Kind())
 	status.Reads = append([]pipelineapi.ConsumerOf{}, status.Reads...)
-	status.Streams = append([]pipelineapi.BlockedStream{}, status.Streams...)
 	for _, input := range status.Reads {
 		status.Lag += input.Lag
 	}
@@ -244,6 +228,12 @@ func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) 
 	default:
 		status.State = pipelineapi.StateRunning
 	}
+}
+
+func setCounts(status *pipelineapi.Consumer, counts jobs.Counts) {
+	status.Waiting = counts.Waiting
+	status.Blocked = counts.Blocked
+	status.DeadLettered = counts.Dead
 }
 
 // newInput returns the progress of a consumer in one of the logs that it reads.

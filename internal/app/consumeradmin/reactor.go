@@ -2,8 +2,6 @@ package consumeradmin
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
 const (
@@ -25,17 +23,18 @@ const (
 
 // Transactional is a Consumer whose progress and dead letters are in Kafka: a reactor or an outbound topic.
 type Transactional struct {
+	admin   *Admin
 	reactor *reactors.Reactor
 
 	// mu is held while the dead letters are read for a status.
-	mu      sync.Mutex
-	streams []pipelineapi.BlockedStream
-	readAt  time.Time
+	mu     sync.Mutex
+	counts jobs.Counts
+	readAt time.Time
 }
 
 // NewTransactional returns the Consumer for a reactor.
-func NewTransactional(reactor *reactors.Reactor) *Transactional {
-	return &Transactional{reactor: reactor}
+func (a *Admin) NewTransactional(reactor *reactors.Reactor) *Transactional {
+	return &Transactional{admin: a, reactor: reactor}
 }
 
 // Name implements Consumer.
@@ -66,7 +65,7 @@ func (t *Transactional) Status(ctx context.Context, m *Measurement) (pipelineapi
 		}
 	}
 
-	streams, err := t.blockedStreams(ctx, m.IsFresh)
+	counts, err := t.countJobs(ctx, m.IsFresh)
 	if err != nil && m.IsFresh {
 		return status, err
 	}
@@ -74,23 +73,16 @@ func (t *Transactional) Status(ctx context.Context, m *Measurement) (pipelineapi
 		m.admin.Log.Warn("cannot read the dead letters of a reactor", "consumer", t.Name(), "error", err)
 	}
 
-	status.DeadLettered = len(streams)
-	for _, stream := range streams {
-		isSelected := m.Stream == "" || (stream.Aggregate == m.Aggregate && stream.Stream == string(m.Stream))
-		if isSelected && len(status.Streams) < maxListedStreams {
-			status.Streams = append(status.Streams, stream)
-		}
-	}
-
+	setCounts(&status, counts)
 	return status, nil
 }
 
-// blockedStreams returns the dead-lettered streams. If they cannot be read, it also returns the previous ones.
-func (t *Transactional) blockedStreams(ctx context.Context, isFresh bool) ([]pipelineapi.BlockedStream, error) {
+// countJobs returns the numbers of the jobs. If they cannot be read, it also returns the previous ones.
+func (t *Transactional) countJobs(ctx context.Context, isFresh bool) (jobs.Counts, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !isFresh && time.Since(t.readAt) < reactorRefreshInterval {
-		return t.streams, nil
+		return t.counts, nil
 	}
 
 	if !isFresh { // The earlier steps of the measurement may have used up its timeout.
@@ -100,12 +92,13 @@ func (t *Transactional) blockedStreams(ctx context.Context, isFresh bool) ([]pip
 	}
 
 	t.readAt = time.Now()
-	letters, err := t.DeadLetters(ctx)
+	var counts jobs.Counts
+	err := t.EachJob(ctx, jobs.Filter{}, func(job jobs.Job) { counts.Include(job.State) })
 	if err == nil {
-		t.streams = groupByStream(letters)
+		t.counts = counts
 	}
 
-	return t.streams, err
+	return t.counts, err
 }
 
 // expire makes the next status read the dead letters again.
@@ -115,35 +108,12 @@ func (t *Transactional) expire() {
 	t.readAt = time.Time{}
 }
 
-// groupByStream returns the streams of dead letters, sorted by aggregate and stream.
-func groupByStream(letters []DeadLetter) (streams []pipelineapi.BlockedStream) {
-	byStream := map[string]*pipelineapi.BlockedStream{}
-	for _, letter := range letters {
-		key := letter.Aggregate + "/" + string(letter.Stream)
-		if byStream[key] == nil {
-			byStream[key] = &pipelineapi.BlockedStream{
-				Aggregate: letter.Aggregate,
-				Stream:    string(letter.Stream),
-				Reason:    letter.Reason,
-				Since:     letter.DeadLetteredAt,
-				Retry:     letter.Retry,
-			}
-		}
-
-		byStream[key].Events++
-	}
-
-	for _, key := range slices.Sorted(maps.Keys(byStream)) {
-		streams = append(streams, *byStream[key])
-	}
-
-	return streams
-}
-
 // Report returns the state of the consumer in this process.
 func (t *Transactional) Report() Report {
 	status := t.reactor.Status()
-	report := Report{Problem: status.Reason, DeadLetters: status.DeadLettered, Foreign: status.Foreign}
+	report := Report{
+		Problem: status.Reason, DeadLetters: status.Jobs.Dead, Waiting: status.Jobs.Waiting, Foreign: status.Foreign,
+	}
 	for _, partition := range status.Partitions {
 		report.Partitions = append(report.Partitions, PartitionReport{
 			Aggregate: partition.Aggregate,
@@ -155,50 +125,6 @@ func (t *Transactional) Report() Report {
 	}
 
 	return report
-}
-
-// DeadLetters implements Consumer.
-func (t *Transactional) DeadLetters(ctx context.Context) (letters []DeadLetter, err error) {
-	rows, err := t.reactor.DeadLetters(ctx)
-	for _, row := range rows {
-		if !row.Dropped {
-			letter := newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
-			letter.Version = contract.EffectVersion
-			letter.CommandID = row.CommandID
-			letter.Command = row.Command
-			letter.Cause = row.Cause
-			letter.Unverified = row.Unverified
-			letters = append(letters, letter)
-		}
-	}
-
-	return letters, err
-}
-
-// Retry implements Consumer.
-func (t *Transactional) Retry(ctx context.Context, request DeadLetterRequest) (int, error) {
-	defer t.expire()
-	if request.Unverified {
-		return t.reactor.RetryUnverified(ctx, request.Aggregate, request.Stream)
-	}
-
-	return t.reactor.Retry(ctx, request.Aggregate, request.Stream)
-}
-
-// Drop implements Consumer.
-func (t *Transactional) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
-	defer t.expire()
-	switch {
-	case request.Unverified:
-		return t.reactor.DropCommands(ctx, func(c record.DeadLetter) bool {
-			isNamed := c.Aggregate == request.Aggregate && c.Stream == request.Stream
-			return c.Unverified && (request.All || isNamed)
-		})
-	case !request.All:
-		return t.reactor.Drop(ctx, request.Aggregate, request.Stream)
-	default:
-		return t.reactor.DropAll(ctx)
-	}
 }
 
 // Seek implements Consumer.

@@ -22,8 +22,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// The rejection of a reactor's command is final, so somebody may have acted on it. A seek would have the command
-// decided again, because it has appended no events.
+// The rejection of a reactor's command is final, so somebody may have acted on it. A seek after a lost position
+// would have the command decided again, because it has appended no events.
 
 const (
 	// historyTimeout limits the wait for the latest rejections.
@@ -47,7 +47,7 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan seek.Plan
 		return nil, err
 	}
 
-	if err := a.awaitHistory(ctx); err != nil {
+	if err := a.awaitHistory(ctx, runner.Outcomes); err != nil {
 		return nil, err
 	}
 
@@ -94,10 +94,6 @@ func (a *Admin) repeatedSpans(
 		}
 
 		span.From = move.To
-		if move.From != nil {
-			span.To = *move.From
-		}
-
 		first, found, err := seek.FirstEvent(ctx, a.Client, span)
 		if err != nil {
 			return nil, since, err
@@ -114,18 +110,18 @@ func (a *Admin) repeatedSpans(
 	return spans, since, nil
 }
 
-// awaitHistory waits until the history has all outcomes that the log has now.
-func (a *Admin) awaitHistory(ctx context.Context) error {
+// awaitHistory waits until the history has all records of a source that the log has now.
+func (a *Admin) awaitHistory(ctx context.Context, source runner.Source) error {
 	model, err := a.ReadModel(history.Model{}.Name())
 	if err != nil {
-		return fmt.Errorf("%w: this process cannot read the history, which has the rejected commands of a reactor; "+
+		return fmt.Errorf("%w: this process cannot read the history, which has the rejected commands; "+
 			"use a process with the role api", event.ErrInvalid)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	if err := a.awaitSource(ctx, model, runner.Outcomes); err != nil {
-		return fmt.Errorf("%w: nothing was changed, because the history may lack rejected commands: %s",
+	if err := a.awaitSource(ctx, model, source); err != nil {
+		return fmt.Errorf("%w: nothing was changed, because the history may lack rejected commands or erasures: %s",
 			event.ErrInvalid, err.Error())
 	}
 

@@ -3,12 +3,14 @@ package consumeradmin
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 // Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
@@ -28,9 +30,13 @@ func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek
 	}
 
 	// The plan comes first, so that a consumer that cannot be moved is not paused in vain.
-	plan, err := consumer.Seek(ctx, planned)
+	plan, err := planSeek(ctx, consumer, planned)
 	if err == nil && request.Yes {
-		err = a.requireStopped(ctx, request.Consumer)
+		if err := a.requireStopped(ctx, request.Consumer); err != nil {
+			return seek.Plan{}, err
+		}
+
+		plan, err = planSeek(ctx, consumer, planned) // The consumer may have advanced until it stopped.
 	}
 	if err == nil && consumer.Kind() == contract.Reactor {
 		plan.Rejected, err = a.findRejected(ctx, request.Consumer, plan)
@@ -46,17 +52,57 @@ func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek
 			"repeatRejected) exactly the value that is printed with it", event.ErrInvalid, plan.Rejected.Count)
 	}
 
+	if err := a.Record(ctx, seekAction(request, plan)); err != nil {
+		return seek.Plan{}, err
+	}
+
 	planned.Execute = true
 	plan, err = consumer.Seek(ctx, planned)
 	a.explain(&plan, planned, consumer.Kind())
-	if plan.Executed {
-		a.Log.Warn("an operator has moved a consumer", "consumer", request.Consumer, "to", request.To,
-			"partitions", len(plan.Moves), "repeats", plan.Repeats, "skips", plan.Skips, "repeatRejected",
-			request.RepeatRejected)
-	}
-
 	return plan, err
 }
+
+// planSeek returns the plan of a seek. A subscriber or a reactor goes back only where its position was lost, because a
+// redo repeats events without repeating all later ones.
+func planSeek(ctx context.Context, consumer Consumer, request seek.Request) (seek.Plan, error) {
+	plan, err := consumer.Seek(ctx, request)
+	if err != nil || !canRedo(consumer.Kind()) {
+		return plan, err
+	}
+
+	if slices.ContainsFunc(plan.Moves, func(move seek.Move) bool { return move.From != nil && move.Repeats > 0 }) {
+		return seek.Plan{}, fmt.Errorf("%w: %[2]s would repeat events, and a seek does that only where a position was "+
+			"lost; to repeat selected events, run `cqrsflow jobs redo %[2]s`", event.ErrInvalid, consumer.Name())
+	}
+
+	return plan, nil
+}
+
+func seekAction(request pipelineapi.SeekRequest, plan seek.Plan) jobs.Action {
+	details := "--to " + request.To
+	if request.All {
+		details += " --all"
+	}
+	if plan.Rejected != nil {
+		details += " --repeat-rejected " + plan.Rejected.Confirmation
+	}
+
+	details += fmt.Sprintf(" (repeats %d, skips %d)", plan.Repeats, plan.Skips)
+	return jobs.Action{Verb: "consumer seek", Consumer: request.Consumer, Details: details}
+}
+
+// The limits of permanent IDs, for the plans of a seek and of a redo.
+const (
+	noteRepeatedCalls = "The handlers are called again, and repeat their calls to other systems. A system that " +
+		"recognizes their idempotency keys ignores these calls, even if the data has been corrected."
+	noteRepeatedCommands = "A command that has appended events has no second effect, even if its content has " +
+		"changed. A command that was rejected, had no events or was never sent is decided now."
+	noteNewCommands = "Warning: a command is new, and takes effect in addition to the former one, if a release has " +
+		"changed its stream or its key, or for a reactor its type or its number. The same applies to the inputs from " +
+		"before signatures were enabled, and from before an import or a restore with --tenant or --rename-aggregate."
+	noteUnknownRejections = "The rejected commands from before a restore, and those older than " +
+		"history.rejection_retention, are no longer known. They are decided again without being listed."
+)
 
 // explain adds the notes that all kinds of consumers share.
 func (a *Admin) explain(plan *seek.Plan, request seek.Request, kind contract.Kind) {
@@ -77,14 +123,10 @@ func (a *Admin) explain(plan *seek.Plan, request seek.Request, kind contract.Kin
 		return
 	}
 
-	plan.Note("A command that has appended events has no second effect, even if its content has changed. A command " +
-		"that was rejected, had no events or was never sent is decided now.")
-	plan.Note("Warning: a command is new, and takes effect in addition to the former one, if a release has changed " +
-		"its stream or its key, or for a reactor its type or its number. The same applies to the inputs from before " +
-		"signatures were enabled, and from before an import or a restore with --tenant or --rename-aggregate.")
+	plan.Note(noteRepeatedCommands)
+	plan.Note(noteNewCommands)
 	if kind == contract.Reactor {
-		plan.Note("The rejected commands from before a restore, and those older than history.rejection_retention, " +
-			"are no longer known. They are decided again without being listed.")
+		plan.Note(noteUnknownRejections)
 	}
 	if plan.Rejected != nil {
 		plan.Note("Warning: %d rejected commands are decided again, and may now be accepted. Confirm that with "+

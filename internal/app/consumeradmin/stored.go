@@ -20,8 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Stored is a Consumer whose progress and dead letters are stored with package pgstore: a projection, a search index or
-// a subscriber.
+// Stored is a Consumer whose progress is stored with package pgstore: a projection, a search index or a subscriber.
 type Stored struct {
 	// Store contains the consumer's versions. It is nil if the consumer was removed from the program.
 	Store rebuild.Store
@@ -74,46 +73,25 @@ func (s *Stored) groupID(version int) string {
 
 // Status implements Consumer.
 func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
-	status := pipelineapi.Consumer{
-		Rebuildable: s.kind.IsReadModel() && s.Store != nil, Waiting: m.waitingEvents[s.Name()],
-	}
+	status := pipelineapi.Consumer{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
 	s.addProgress(ctx, m, &status)
-	for _, stream := range m.deadLetters {
-		if stream.Consumer != s.Name() {
-			continue
-		}
-
-		status.DeadLettered = stream.All
-		status.Streams = append(status.Streams, pipelineapi.BlockedStream{
-			Aggregate: stream.Aggregate,
-			Stream:    string(stream.Stream),
-			Events:    stream.Events,
-			Reason:    stream.Reason,
-			Since:     stream.Since.UTC(),
-			Retry:     stream.Retry,
-		})
-	}
-
-	for _, stream := range m.waitingStreams {
-		if stream.Consumer != s.Name() {
-			continue
-		}
-
-		status.Streams = append(status.Streams, pipelineapi.BlockedStream{
-			Aggregate: stream.Aggregate,
-			Stream:    string(stream.Stream),
-			Events:    stream.Events,
-			Reason:    stream.Reason,
-			Since:     stream.Since.UTC(),
-			Waiting:   &pipelineapi.Wait{Key: stream.Key, Attempts: stream.Attempts, RetryAt: stream.RetryAt},
-		})
-	}
-
-	if status.Waiting == 0 || m.Stream != "" {
+	if s.kind.IsReadModel() {
+		setCounts(&status, m.readModelJobs[s.Name()])
 		return status, nil
 	}
 
-	keys, err := s.admin.Store.FailingKeys(ctx, s.Name(), maxListedStreams)
+	summary, err := s.admin.Queue.Summary(ctx, s.Name())
+	if err != nil {
+		return status, err
+	}
+
+	setCounts(&status, summary.Counts)
+	status.Running = status.Running || summary.HasCalls
+	if status.Waiting == 0 {
+		return status, nil
+	}
+
+	keys, err := s.admin.Queue.FailingKeys(ctx, s.Name(), maxListedKeys)
 	for _, key := range keys {
 		status.FailingKeys = append(status.FailingKeys, pipelineapi.FailingKey{
 			Key:       key.Key,
@@ -215,8 +193,8 @@ func (s *Stored) Report() Report {
 	report := Report{Problem: s.Driver.Problem(), Ordered: s.Runner.Ordered}
 	for version, running := range s.Driver.Runners() {
 		for _, status := range running.Status().Partitions {
-			report.DeadLetters += status.DeadLetteredStreams
-			report.Waiting += status.Backlog.Events
+			report.DeadLetters += status.DeadLetteredStreams + status.Backlog.Dead
+			report.Waiting += status.Backlog.Waiting
 			report.FailingKeys = append(report.FailingKeys, status.Backlog.FailingKeys...)
 			report.Foreign += status.Foreign
 			if status.Lag < 0 {
@@ -236,40 +214,6 @@ func (s *Stored) Report() Report {
 	}
 
 	return report
-}
-
-// DeadLetters implements Consumer.
-func (s *Stored) DeadLetters(ctx context.Context) ([]DeadLetter, error) {
-	rows, err := s.admin.Store.DeadLetters(ctx, pgstore.Selection{Consumer: s.Name()})
-	letters := make([]DeadLetter, len(rows))
-	for i, row := range rows {
-		letters[i] = newDeadLetter(row.DeadLetter, row.Aggregate, row.Source, row.Partition)
-		letters[i].Version = row.Version
-	}
-
-	return letters, err
-}
-
-// Retry implements Consumer.
-func (s *Stored) Retry(ctx context.Context, request DeadLetterRequest) (int, error) {
-	return s.admin.Store.Retry(ctx, s.selectionOf(request))
-}
-
-// Drop implements Consumer.
-func (s *Stored) Drop(ctx context.Context, request DeadLetterRequest) (int, error) {
-	switch {
-	case !request.All:
-		return s.admin.Store.Drop(ctx, s.selectionOf(request))
-	case s.kind.IsReadModel():
-		return 0, fmt.Errorf("%w: %[2]s is a read model, whose rows would lack the dropped events; drop them one at a "+
-			"time, or fix the cause and run `cqrsflow dead-letters retry %[2]s`", event.ErrInvalid, s.Name())
-	default:
-		return s.admin.Store.DropAll(ctx, s.Name(), request.Waiting)
-	}
-}
-
-func (s *Stored) selectionOf(request DeadLetterRequest) pgstore.Selection {
-	return pgstore.Selection{Consumer: s.Name(), Aggregate: request.Aggregate, Stream: request.Stream}
 }
 
 // Seek implements Consumer.
@@ -292,8 +236,7 @@ func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 
 	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)
 	if plan.Repeats > 0 {
-		plan.Note("The handlers are called again, and repeat their calls to other systems. A system that recognizes " +
-			"their idempotency keys ignores these calls, even if the data has been corrected.")
+		plan.Note(noteRepeatedCalls)
 	}
 
 	return plan, err

@@ -111,7 +111,12 @@ func (c *Cause) Claim(command *wire.Command, body []byte) (id string, err error)
 	}
 
 	c.claims[address] = content
-	return wire.PermanentID("subscriber", c.Subscriber, c.Event.IdempotencyKey(), address.String()), nil
+	return UnkeyedID(c.Subscriber, c.Event, address), nil
+}
+
+// UnkeyedID returns the ID of the command without an idempotency key that a subscriber sends to a stream for an event.
+func UnkeyedID(subscriber string, e *event.Envelope, stream event.Address) string {
+	return wire.PermanentID("subscriber", subscriber, e.IdempotencyKey(), stream.String())
 }
 
 // Accepted records that the claimed command for a stream has been accepted. Until then, the call may repeat it.

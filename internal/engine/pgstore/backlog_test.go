@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -18,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -173,9 +175,9 @@ func TestRetryOfDeadLettersHasLinearCost(t *testing.T) {
 	poll.Until(t, "every event is dead-lettered", func() bool { return b.deadLetters(t, 1) == events })
 	b.calls.Store(0)
 
-	if _, err := b.store.Retry(t.Context(), pgstore.Selection{}); err != nil {
-		t.Fatal(err)
-	}
+	var dead []jobs.Job
+	require.NoError(t, b.store.EachJob(t.Context(), "backlog", func(job jobs.Job) { dead = append(dead, job) }))
+	require.NoError(t, b.store.ChangeJobs(t.Context(), jobs.Retry, dead))
 
 	poll.Until(t, "every event is dead-lettered again", func() bool { return b.deadLetters(t, 2) == events })
 	b.expectLinear(t, events)

@@ -3,152 +3,123 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
-// Selection selects dead letters. Fields with the zero value match everything.
-type Selection struct {
-	Consumer  string
-	Version   int
-	Aggregate string
-	Stream    event.StreamKey
-}
-
-// DeadLetter is an event that a projection has dead-lettered.
-type DeadLetter struct {
-	Consumer  string
-	Version   int
-	Aggregate string
-	Source    runner.Source
-	Partition int32
-	runner.DeadLetter
-}
+// The dead letters of read models are shown to operators as jobs. Each belongs to one version of its read model.
 
 // eventColumns identify an event in the tables dead_letters and dropped.
 const eventColumns = `consumer, version, aggregate, source, partition, "offset"`
 
-// whereSelected is the WHERE clause for a Selection.
-const whereSelected = ` WHERE ($1 = '' OR consumer = $1) AND ($2 = 0 OR version = $2)
-	AND ($3 = '' OR aggregate = $3) AND ($4 = '' OR stream = $4)`
+const (
+	// inLiveVersion leaves out retired versions, whose dead letters nothing would retry.
+	inLiveVersion = ` (consumer, version) IN (SELECT consumer, version FROM {meta}.versions WHERE state <> 'retired') `
 
-// markSelected marks the selected dead letters for a retry.
-const markSelected = `UPDATE {meta}.dead_letters SET retry = true` + whereSelected
+	// lettersWithStates selects the dead letters with the states of their jobs. The runner retries all events of a
+	// stream with a mark, and otherwise those before the first failed one. Outcomes do not block each other.
+	lettersWithStates = `SELECT *, CASE
+			WHEN "offset" >= min("offset") FILTER (WHERE retry) OVER stream THEN 'waiting'
+			WHEN source = 'outcomes' THEN 'dead'
+			WHEN bool_or(retry) OVER stream THEN 'waiting'
+			WHEN "offset" = min("offset") FILTER (WHERE attempts > 0) OVER stream THEN 'dead'
+			WHEN "offset" > min("offset") FILTER (WHERE attempts > 0) OVER stream THEN 'blocked'
+			ELSE 'waiting' END AS state
+		FROM {meta}.dead_letters WHERE` + inLiveVersion + `
+		WINDOW stream AS (PARTITION BY stream COLLATE "C", consumer, version, aggregate, source, partition)`
 
-// args returns the parameters of whereSelected.
-func (s Selection) args() []any {
-	return []any{s.Consumer, s.Version, s.Aggregate, string(s.Stream)}
-}
+	// letterRevision changes with each failure, which also sets the time, and with a mark.
+	letterRevision = `to_hex((extract(epoch FROM dead_lettered_at) * 1000000)::bigint) || '.' || attempts ||
+		CASE WHEN retry THEN '.due' ELSE '' END`
 
-// DeadLetters returns the selected dead letters, ordered by stream and offset. They include the events that wait behind
-// a rejected event.
-func (s *Store) DeadLetters(ctx context.Context, selection Selection) ([]DeadLetter, error) {
-	rows, _ := s.pool.Query(ctx,
-		`SELECT consumer, version, aggregate, source, partition, stream, "offset", reason, attempts, retry, dead_lettered_at
-		FROM {meta}.dead_letters`+whereSelected+
-			` ORDER BY consumer, version, aggregate, source, partition, stream, "offset"`,
-		selection.args()...)
-	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (DeadLetter, error) {
-		var letter DeadLetter
-		err := row.Scan(&letter.Consumer, &letter.Version, &letter.Aggregate, &letter.Source, &letter.Partition,
-			&letter.Stream, &letter.Offset,
-			&letter.Reason, &letter.Attempts, &letter.Retry, &letter.DeadLetteredAt)
-		return letter, err
+	// letterInput identifies the record of the row l. An offset alone is used again after a loss or a restore, but the
+	// checkpoint then has another topic_id.
+	letterInput = `concat('v', version, '/', (SELECT topic_id FROM {meta}.checkpoints c
+			WHERE (c.consumer, c.version, c.aggregate, c.source, c.partition) =
+				(l.consumer, l.version, l.aggregate, l.source, l.partition)),
+		'/', aggregate, '/', source, '/', partition, '@', "offset", '/', stream)`
+)
+
+// EachJob calls visit for the dead letters and the dropped events of a read model, in any order.
+func (s *Store) EachJob(ctx context.Context, consumer string, visit func(jobs.Job)) error {
+	const shared = letterInput + `, version, aggregate, source, partition, "offset", stream, reason, attempts`
+	rows, _ := s.pool.Query(ctx, `
+		SELECT `+shared+`, state, dead_lettered_at, `+letterRevision+`
+		FROM (`+lettersWithStates+`) l WHERE consumer = $1
+		UNION ALL
+		SELECT `+shared+`, 'dropped', dropped_at, '' FROM {meta}.dropped l WHERE consumer = $1 AND`+inLiveVersion,
+		consumer)
+
+	job := jobs.Job{Consumer: consumer}
+	columns := []any{
+		&job.Input, &job.Version, &job.Log, &job.Source, &job.Partition, &job.Offset, &job.Stream, &job.Error,
+		&job.Attempts, &job.State, &job.Since, &job.Revision,
+	}
+	_, err := pgx.ForEachRow(rows, columns, func() error {
+		job.ID = jobs.NewID(consumer, job.Input)
+		job.Since = job.Since.UTC()
+		visit(job)
+		return nil
 	})
-	if err != nil {
-		return nil, s.wrapError("list dead letters", err)
-	}
-
-	return letters, nil
+	return s.wrapError("list dead letters", err)
 }
 
-// Retry marks dead letters, so that the workers of their partitions retry them in order. It also makes the waiting
-// events that have failed due, and the event of a selected stream whose key is failing. It returns the number of
-// these events.
-func (s *Store) Retry(ctx context.Context, selection Selection) (int, error) {
-	marked, err := s.pool.Exec(ctx, markSelected, selection.args()...)
-	if err != nil {
-		return 0, s.wrapError("mark dead letters", err)
-	}
+// CountJobs returns the numbers of the unfinished jobs of all read models, by name.
+func (s *Store) CountJobs(ctx context.Context) (map[string]jobs.Counts, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT consumer, count(*) FILTER (WHERE state = 'waiting'),
+			count(*) FILTER (WHERE state = 'blocked'), count(*) FILTER (WHERE state = 'dead')
+		FROM (`+lettersWithStates+`) l GROUP BY consumer`)
 
-	due, err := s.pool.Exec(ctx, `UPDATE {meta}.waiting SET due_at = '-infinity'`+whereSelected+`
-		AND (reason <> '' OR (due_at = 'infinity' AND $4 <> ''))`,
-		selection.args()...)
-	if err != nil {
-		return 0, s.wrapError("mark waiting events", err)
-	}
-
-	return int(marked.RowsAffected() + due.RowsAffected()), nil
+	all := map[string]jobs.Counts{}
+	var consumer string
+	var counts jobs.Counts
+	_, err := pgx.ForEachRow(rows, []any{&consumer, &counts.Waiting, &counts.Blocked, &counts.Dead}, func() error {
+		all[consumer] = counts
+		return nil
+	})
+	return all, s.wrapError("count dead letters", err)
 }
 
-// Drop drops the first dead letter of each selected stream, which is the rejected event, and marks the events behind it
-// to be retried. A waiting event that has failed counts as a dead letter. The selection must have a consumer and a
-// stream. Drop returns the number of dropped events.
-func (s *Store) Drop(ctx context.Context, selection Selection) (int, error) {
-	if selection.Consumer == "" || selection.Stream == "" {
-		return 0, fmt.Errorf("%w: dropping dead letters needs a consumer and a stream", event.ErrInvalid)
-	}
+const (
+	isLetter = `(` + eventColumns + `, stream) = ($1, $2, $3, $4, $5, $6, $7) AND ` + letterInput + ` = $8`
 
-	const firstLetters = `SELECT DISTINCT ON (consumer, version, aggregate, source, partition, stream) ` + eventColumns +
-		` FROM {meta}.dead_letters` + whereSelected +
-		` ORDER BY consumer, version, aggregate, source, partition, stream, "offset"`
+	markLetter = `UPDATE {meta}.dead_letters l SET retry = true WHERE ` + isLetter + ` AND ` + letterRevision + ` = $9`
 
-	return s.dropInTransaction(ctx, func(tx pgx.Tx) (int, error) {
-		if err := s.dropWaiting(ctx, tx, selection); err != nil {
-			return 0, err
+	// dropLetter moves a dead letter to the table "dropped", where it permits a gap in the versions of its stream.
+	dropLetter = `WITH gone AS (DELETE FROM {meta}.dead_letters l WHERE ` + isLetter + ` RETURNING *)
+		INSERT INTO {meta}.dropped (` + eventColumns + `, stream, reason, attempts)
+		SELECT ` + eventColumns + `, stream, reason, attempts FROM gone
+		ON CONFLICT (` + eventColumns + `)
+		DO UPDATE SET stream = excluded.stream, reason = excluded.reason, passed = false`
+)
+
+// ChangeJobs marks the jobs that still have their revisions for a retry, or drops the jobs. A drop also applies to a
+// job that has failed again meanwhile, because the drop has been recorded as final. It uses one transaction, because
+// the events behind a dropped one are retried at once.
+func (s *Store) ChangeJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) error {
+	const isDurable = true
+	var statements pgx.Batch
+	statements.Queue(setTransactionOptions, s.synchronousCommit(isDurable))
+
+	// Concurrent requests lock their rows in the same order.
+	byInput := func(a, b jobs.Job) int { return strings.Compare(a.Input, b.Input) }
+	for _, job := range slices.SortedFunc(slices.Values(selected), byInput) {
+		key := []any{job.Consumer, job.Version, job.Log, job.Source, job.Partition, job.Offset, job.Stream, job.Input}
+		if verb == jobs.Drop {
+			statements.Queue(s.SQL(dropLetter), key...)
+		} else {
+			statements.Queue(s.SQL(markLetter), append(key, job.Revision)...)
 		}
-
-		if _, err := tx.Exec(ctx, s.SQL(markSelected), selection.args()...); err != nil {
-			return 0, err
-		}
-
-		return s.dropLetters(ctx, tx, firstLetters, selection.args())
-	})
-}
-
-// DropAll drops all dead letters of a subscriber, including the events behind the rejected ones. If withWaiting is set,
-// it also drops all waiting events. It returns the number of dropped events.
-func (s *Store) DropAll(ctx context.Context, consumer string, withWaiting bool) (int, error) {
-	selection := Selection{Consumer: consumer}
-	return s.dropInTransaction(ctx, func(tx pgx.Tx) (int, error) {
-		if withWaiting {
-			if err := s.dropWaiting(ctx, tx, selection); err != nil {
-				return 0, err
-			}
-		}
-
-		return s.dropLetters(ctx, tx, `SELECT `+eventColumns+` FROM {meta}.dead_letters`+whereSelected, selection.args())
-	})
-}
-
-func (s *Store) dropInTransaction(ctx context.Context, drop func(pgx.Tx) (int, error)) (dropped int, err error) {
-	err = pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) (err error) {
-		dropped, err = drop(tx)
-		return err
-	})
-	if err != nil {
-		return 0, s.wrapError("drop dead letters", err)
 	}
 
-	return dropped, nil
-}
-
-// dropLetters moves the dead letters whose eventColumns a query selects to the table "dropped", where they permit a gap
-// in the versions of their streams.
-func (s *Store) dropLetters(ctx context.Context, tx pgx.Tx, query string, args []any) (dropped int, err error) {
-	err = tx.QueryRow(ctx, s.SQL(`WITH gone AS (
-			DELETE FROM {meta}.dead_letters WHERE (`+eventColumns+`) IN (`+query+`) RETURNING *
-		), recorded AS (
-			INSERT INTO {meta}.dropped (`+eventColumns+`, stream, reason, attempts)
-			SELECT `+eventColumns+`, stream, reason, attempts FROM gone
-			ON CONFLICT (`+eventColumns+`) DO UPDATE SET stream = excluded.stream, reason = excluded.reason, passed = false
-		)
-		SELECT count(*) FROM gone`), args...).Scan(&dropped)
-	return dropped, err
+	err := pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return tx.SendBatch(ctx, &statements).Close() })
+	return s.wrapError("change dead letters", err)
 }
 
 // wrapError adds the operation to an error. Temporary failures wrap event.ErrUnavailable. A missing

@@ -1,19 +1,46 @@
 package pgstore_test
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-func TestOperatorListsRetriesAndDrops(t *testing.T) {
-	t.Parallel()
+// listJobs returns the jobs of the read model "words", in offset order.
+func listJobs(t *testing.T, store *pgstore.Store) (all []jobs.Job) {
+	t.Helper()
+	require.NoError(t, store.EachJob(t.Context(), "words", func(job jobs.Job) { all = append(all, job) }))
+	slices.SortFunc(all, func(a, b jobs.Job) int { return cmp.Compare(a.Offset, b.Offset) })
+	return all
+}
+
+// requireStates checks the states of all jobs, and that the counts agree with them.
+func requireStates(t *testing.T, store *pgstore.Store, want ...jobs.State) {
+	t.Helper()
+	var states []jobs.State
+	var listed jobs.Counts
+	for _, job := range listJobs(t, store) {
+		states = append(states, job.State)
+		listed.Include(job.State)
+	}
+
+	require.Equal(t, want, states)
+	counts, err := store.CountJobs(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, listed, counts["words"])
+}
+
+// withDeadLetters returns a store in which one stream has two dead letters, and another stream has one.
+func withDeadLetters(t *testing.T) (*pgstore.Store, runner.Session) {
+	t.Helper()
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	now := time.Now()
@@ -23,101 +50,76 @@ func TestOperatorListsRetriesAndDrops(t *testing.T) {
 		{Stream: "a", Offset: 7, Reason: "behind", DeadLetteredAt: now},
 		{Stream: "b", Offset: 9, Reason: "no", Attempts: 1, DeadLetteredAt: now},
 	}
-	if err := s.Apply(t.Context(), b); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Apply(t.Context(), b))
+	return store, s
+}
 
-	list := func(sel pgstore.Selection) (out []int64) {
-		t.Helper()
-		letters, err := store.DeadLetters(t.Context(), sel)
-		if err != nil {
-			t.Fatal(err)
-		}
+func TestDeadLettersAreListedAsJobs(t *testing.T) {
+	t.Parallel()
+	store, _ := withDeadLetters(t)
 
-		for _, p := range letters {
-			assert.Equal(t, "words", p.Consumer)
-			assert.Equal(t, "order", p.Aggregate)
-			assert.EqualValues(t, 3, p.Partition)
-			assert.Equal(t, runner.Events, p.Source)
+	requireStates(t, store, jobs.Dead, jobs.Blocked, jobs.Dead)
+	first := listJobs(t, store)[0]
+	assert.Equal(t, "no", first.Error)
+	assert.Equal(t,
+		jobs.Subject{Input: first.Input, Source: jobs.SourceEvents, Log: "order", Stream: "a", Partition: 3, Offset: 3},
+		first.Subject)
 
-			out = append(out, p.Offset)
-		}
-
-		return out
-	}
-	if diff := cmp.Diff([]int64{3, 7, 9}, list(pgstore.Selection{})); diff != "" {
-		t.Errorf("mismatch (-want +got):\n%s", diff)
-	}
-
-	if diff := cmp.Diff([]int64{9}, list(pgstore.Selection{Consumer: "words", Stream: "b"})); diff != "" {
-		t.Errorf("mismatch (-want +got):\n%s", diff)
-	}
-
-	streams, err := store.DeadLetteredStreams(t.Context(), pgstore.Selection{}, 1)
+	progress, err := store.Progress(t.Context())
 	require.NoError(t, err)
-	require.Len(t, streams, 1)
-	assert.EqualValues(t, "a", streams[0].Stream)
-	assert.EqualValues(t, 2, streams[0].Events)
-	assert.Equal(t, "no", streams[0].Reason)
-	assert.EqualValues(t, 2, streams[0].All)
-	assert.False(t, streams[0].Retry)
+	assert.Equal(t, []pgstore.Progress{{
+		Consumer: "words", Version: 1, SchemaVersion: 1, State: "active",
+		Aggregate: "order", Source: runner.Events, Partition: 3, Next: 50,
+	}}, progress)
+}
 
-	if progress, err := store.Progress(t.Context()); err != nil || len(progress) != 1 ||
-		progress[0] != (pgstore.Progress{
-			Consumer:      "words",
-			Version:       1,
-			SchemaVersion: 1,
-			State:         "active",
-			Aggregate:     "order",
-			Source:        runner.Events,
-			Partition:     3,
-			Next:          50,
-		}) {
-		t.Errorf("got the progress %+v, %v, want offset 50 in partition 3 of the active version", progress, err)
-	}
+func TestARetryAppliesToOneRevision(t *testing.T) {
+	t.Parallel()
+	store, s := withDeadLetters(t)
+	dead := listJobs(t, store)[:1]
 
-	if n, err := store.Retry(t.Context(), pgstore.Selection{Consumer: "words", Stream: "b"}); err != nil || n != 1 {
-		t.Errorf("retry: %d, %v, want 1 event", n, err)
-	}
+	require.NoError(t, store.ChangeJobs(t.Context(), jobs.Retry, dead))
+	requireStates(t, store, jobs.Waiting, jobs.Waiting, jobs.Dead)
+	assert.NotEqual(t, dead[0].Revision, listJobs(t, store)[0].Revision)
 
-	if n, err := store.Drop(t.Context(), pgstore.Selection{
-		Consumer:  "words",
-		Aggregate: "order",
-		Stream:    "a",
-	}); err != nil || n != 1 {
-		t.Errorf("drop: %d, %v, want 1 event", n, err)
-	}
+	failed := batch(50, 50)
+	failed.IsRetry = true
+	failed.AddDeadLetters = []runner.DeadLetter{{Stream: "a", Offset: 3, Attempts: 2, DeadLetteredAt: time.Now()}}
+	require.NoError(t, s.Apply(t.Context(), failed))
+	require.NoError(t, store.ChangeJobs(t.Context(), jobs.Retry, dead))
+	requireStates(t, store, jobs.Dead, jobs.Blocked, jobs.Dead)
+	assert.Equal(t, dead[0].ID, listJobs(t, store)[0].ID)
+}
 
-	pointers, err := s.DeadLetters(t.Context())
-	if err != nil {
-		t.Fatal(err)
+func TestARepeatedDropTouchesNoOtherJob(t *testing.T) {
+	t.Parallel()
+	store, s := withDeadLetters(t)
+	dead := listJobs(t, store)[:1]
+	for range 2 {
+		require.NoError(t, store.ChangeJobs(t.Context(), jobs.Drop, dead))
+		requireStates(t, store, jobs.Dropped, jobs.Waiting, jobs.Dead)
 	}
 
-	type mark struct {
-		Offset         int64
-		Retry, Dropped bool
-	}
-	var got []mark
-	for _, p := range pointers {
-		got = append(got, mark{p.Offset, p.Retry, p.Dropped})
-	}
-
-	// The failed event is dropped, and the event behind it is retried.
-	if diff := cmp.Diff([]mark{{3, false, true}, {7, true, false}, {9, true, false}}, got); diff != "" {
-		t.Errorf("mismatch (-want +got):\n%s", diff)
-	}
-
-	if _, err := store.Drop(t.Context(), pgstore.Selection{}); err == nil {
-		t.Error("Drop accepted an empty selection, want an error")
-	}
+	letters, err := s.DeadLetters(t.Context())
+	require.NoError(t, err)
+	assert.True(t, letters[0].Dropped, "the runner must permit the gap")
 
 	drained := batch(50, 50)
 	drained.RemoveDeadLetters = []int64{3, 7}
-	if err := s.Apply(t.Context(), drained); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Apply(t.Context(), drained))
+	requireStates(t, store, jobs.Dropped, jobs.Dead)
+	assert.Equal(t, dead[0].ID, listJobs(t, store)[0].ID)
+}
 
-	if diff := cmp.Diff([]int64{9}, list(pgstore.Selection{})); diff != "" {
-		t.Errorf("mismatch (-want +got):\n%s", diff)
-	}
+func TestAJobOfAFormerLogNamesNoOtherEvent(t *testing.T) {
+	t.Parallel()
+	store, _ := withDeadLetters(t)
+	former := listJobs(t, store)
+	_, err := store.Pool().Exec(t.Context(), `UPDATE {meta}.checkpoints SET topic_id = gen_random_uuid()`)
+	require.NoError(t, err)
+
+	require.NoError(t, store.ChangeJobs(t.Context(), jobs.Drop, former))
+
+	requireStates(t, store, jobs.Dead, jobs.Blocked, jobs.Dead)
+	assert.NotEqual(t, former[0].ID, listJobs(t, store)[0].ID)
 }

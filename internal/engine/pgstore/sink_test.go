@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -165,8 +166,7 @@ func TestAFailedRetryDoesNotUndoADrop(t *testing.T) {
 		{Stream: "kept", Offset: 4, Attempts: 1},
 	}
 	require.NoError(t, s.Apply(t.Context(), first))
-	_, err := store.Drop(t.Context(), pgstore.Selection{Consumer: words{}.Name(), Stream: "dropped"})
-	require.NoError(t, err)
+	require.NoError(t, store.ChangeJobs(t.Context(), jobs.Drop, listJobs(t, store)[:1]))
 	retry := batch(5, 5)
 	retry.IsRetry = true
 	retry.AddDeadLetters = []runner.DeadLetter{
@@ -176,11 +176,8 @@ func TestAFailedRetryDoesNotUndoADrop(t *testing.T) {
 
 	require.NoError(t, s.Apply(t.Context(), retry))
 
-	letters, err := store.DeadLetters(t.Context(), pgstore.Selection{})
-	require.NoError(t, err)
-	require.Len(t, letters, 1)
-	require.EqualValues(t, "kept", letters[0].Stream)
-	require.Equal(t, 2, letters[0].Attempts)
+	requireStates(t, store, jobs.Dropped, jobs.Dead)
+	require.Equal(t, 2, listJobs(t, store)[1].Attempts)
 }
 
 func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
@@ -393,7 +390,7 @@ func TestDeadLettersOfALostDatabaseAreUnavailable(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := store.DeadLetters(t.Context(), pgstore.Selection{}); !errors.Is(err, event.ErrUnavailable) {
+	if err := store.EachJob(t.Context(), "words", func(jobs.Job) {}); !errors.Is(err, event.ErrUnavailable) {
 		t.Errorf("got %v, want an error that wraps event.ErrUnavailable", err)
 	}
 }

@@ -4,11 +4,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 )
 
 // assignment is an assigned partition of an events topic, with its dead letters. Once it has been added to assignments,
-// only the session's goroutine may use it, except for streamCount.
+// only the session's goroutine may use it, except for counts.
 type assignment struct {
 	topicPartition
 	aggregate string
@@ -22,14 +23,17 @@ type assignment struct {
 	rejected map[int64]error
 	// isTorn is true if a former owner has left a torn transaction. The partition must not be processed then.
 	isTorn bool
-	// streamCount is the number of dead-lettered streams, for Status.
-	streamCount atomic.Int64
+	// counts contains the numbers of the dead letters, for Status.
+	counts atomic.Pointer[jobs.Counts]
 }
 
 func (s *assignment) input() txn.Input { return txn.Input{Topic: s.topic, Partition: s.partition} }
 
-// updateStreamCount updates the number of streams for Status.
-func (s *assignment) updateStreamCount() { s.streamCount.Store(int64(len(s.deadLetters.queues))) }
+func (s *assignment) updateCounts() {
+	var counts jobs.Counts
+	s.deadLetters.each(func(_ pointer, state jobs.State) { counts.Include(state) })
+	s.counts.Store(&counts)
+}
 
 // assignments contains the assigned partitions. It is safe for concurrent use, because the client's callbacks change
 // it.
@@ -134,12 +138,12 @@ func (s *assignments) all() []*assignment {
 	return out
 }
 
-// deadLetteredStreams returns the number of dead-lettered streams.
-func (s *assignments) deadLetteredStreams() int {
-	n := int64(0)
+// addCounts adds the numbers of the dead-lettered events to total.
+func (s *assignments) addCounts(total *jobs.Counts) {
 	for _, assigned := range s.all() {
-		n += assigned.streamCount.Load()
+		counts := assigned.counts.Load()
+		total.Waiting += counts.Waiting
+		total.Blocked += counts.Blocked
+		total.Dead += counts.Dead
 	}
-
-	return int(n)
 }

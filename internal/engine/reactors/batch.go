@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
-	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -41,8 +40,6 @@ type change struct {
 	put []pointer
 	// remove contains the event offsets of the dead letters to remove.
 	remove []int64
-	// undropped contains the offsets of dropped events that are handled after all.
-	undropped []int64
 	// unmark contains the streams for which an operator's request (a mark) has been carried out.
 	unmark []event.StreamKey
 	// newlyBlocked are the streams that this transaction dead-letters, with the offset of their first dead letter.
@@ -157,12 +154,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 
 	isReadAgain := assigned.deadLetters.isReadAgain(recorded.Offset)
 	if isReadAgain && assigned.deadLetters.dropped.contains(droppedEvent(recorded.Offset)) {
-		// An erasure does not stay dropped, because only its handling can complete its receipt.
-		if recorded.Type != personal.ForgottenType {
-			return nil
-		}
-
-		changes.undropped = append(changes.undropped, recorded.Offset)
+		return nil
 	}
 
 	firstOffset, blocked := changes.newlyBlocked[recorded.Key()]
@@ -171,9 +163,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 	}
 
 	if blocked && firstOffset < recorded.Offset {
-		waiting := blockedPointer(recorded.Key(), recorded.Offset, recorded.Version, firstOffset)
-		waiting.isReadAgain = isReadAgain
-		changes.put = append(changes.put, waiting)
+		changes.put = append(changes.put, pointerTo(&recorded.Envelope, isReadAgain).behind(firstOffset))
 		tx.deadLettered++
 		return nil
 	}
@@ -184,9 +174,7 @@ func (t *transactor) processEvent(tx *transaction, assigned *assignment, recorde
 	}
 	if err != nil {
 		changes.newlyBlocked[recorded.Key()] = recorded.Offset
-		failed := failedPointer(recorded.Key(), recorded.Offset, recorded.Version, err, 1)
-		failed.isReadAgain = isReadAgain
-		changes.put = append(changes.put, failed)
+		changes.put = append(changes.put, pointerTo(&recorded.Envelope, isReadAgain).failed(err))
 		tx.deadLettered++
 		t.reactor.cfg.Logger.Error("reacting to an event failed; its stream is dead-lettered",
 			"aggregate", assigned.aggregate, "stream", recorded.Key(),
@@ -275,10 +263,6 @@ func (t *transactor) commit(ctx context.Context, tx *transaction) error {
 			remove(pointerKey(name, offset))
 		}
 
-		for _, offset := range changes.undropped {
-			remove(droppedEventKey(name, offset))
-		}
-
 		for _, stream := range changes.unmark {
 			remove(markKey(name, stream))
 		}
@@ -333,7 +317,9 @@ func (t *transactor) end(ctx context.Context, tx *transaction, failure error) er
 			delete(assigned.deadLetters.marks, stream)
 		}
 
-		assigned.updateStreamCount()
+		if len(changes.put)+len(changes.remove) > 0 {
+			assigned.updateCounts()
+		}
 	}
 
 	t.reactor.recordCommit(tx)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -177,13 +178,33 @@ func (d *deadLetterIndex) firstOffset(stream event.StreamKey) (first int64, isBl
 // isDue reports whether the dead letters of a stream are to be retried: an operator has marked or dropped the first
 // one, or a retry has begun.
 func (d *deadLetterIndex) isDue(queue streamQueue) bool {
-	first := queue[0]
-	request, isMarked := d.marks[first.Stream]
-	if isMarked && request == (mark{offset: first.Offset, attempts: first.Attempts}) {
-		return true
-	}
+	return d.isMarked(queue[0]) || d.dropped.coversEvent(queue[0]) ||
+		slices.ContainsFunc(queue, func(q pointer) bool { return q.Retry })
+}
 
-	return d.dropped.coversEvent(first) || slices.ContainsFunc(queue, func(q pointer) bool { return q.Retry })
+// isMarked reports whether an operator has asked to retry a dead letter since its last attempt.
+func (d *deadLetterIndex) isMarked(ptr pointer) bool {
+	request, exists := d.marks[ptr.Stream]
+	return exists && request == (mark{offset: ptr.Offset, attempts: ptr.Attempts})
+}
+
+// each calls visit for all pointers, with the states of their jobs.
+func (d *deadLetterIndex) each(visit func(pointer, jobs.State)) {
+	for _, queue := range d.queues {
+		isDue := d.isDue(*queue)
+		for i, ptr := range *queue {
+			switch {
+			case d.dropped.coversEvent(ptr):
+				visit(ptr, jobs.Dropped)
+			case isDue:
+				visit(ptr, jobs.Waiting)
+			case i == 0:
+				visit(ptr, jobs.Dead)
+			default:
+				visit(ptr, jobs.Blocked)
+			}
+		}
+	}
 }
 
 // hasDue reports whether any stream is due.
@@ -219,14 +240,11 @@ func (d *deadLetterIndex) due(limit int) []pointer {
 // list returns all pointers for operators, in offset order, with Retry or Dropped set as requested.
 func (d *deadLetterIndex) list() []pointer {
 	var out []pointer
-	for _, queue := range d.queues {
-		isDue := d.isDue(*queue)
-		for _, ptr := range *queue {
-			ptr.Dropped = d.dropped.coversEvent(ptr)
-			ptr.Retry = isDue && !ptr.Dropped
-			out = append(out, ptr)
-		}
-	}
+	d.each(func(ptr pointer, state jobs.State) {
+		ptr.Dropped = state == jobs.Dropped
+		ptr.Retry = state == jobs.Waiting
+		out = append(out, ptr)
+	})
 
 	slices.SortFunc(out, func(a, b pointer) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out

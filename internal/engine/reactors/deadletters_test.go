@@ -1,14 +1,12 @@
 package reactors_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -78,25 +77,9 @@ func assertSent(t *testing.T, log *logtest.Log, want ...string) {
 	}
 }
 
-func listDeadLetters(t *testing.T, r *reactors.Reactor) []reactors.DeadLetter {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	list, err := r.DeadLetters(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	return list
-}
-
-// describeDeadLetters formats the dead letters that have not been dropped.
-func describeDeadLetters(list []reactors.DeadLetter) (out []string) {
+// describeDeadLetters formats dead letters.
+func describeDeadLetters(list []jobs.Job) (out []string) {
 	for _, p := range list {
-		if p.Dropped {
-			continue
-		}
-
 		out = append(out, fmt.Sprintf("%s@%d attempts %d", p.Stream, p.Offset, p.Attempts))
 	}
 
@@ -107,15 +90,6 @@ func assertDeadLetters(t *testing.T, r *reactors.Reactor, want ...string) {
 	t.Helper()
 	if got := describeDeadLetters(listDeadLetters(t, r)); !slices.Equal(got, want) {
 		t.Errorf("dead-lettered: %q, want %q", got, want)
-	}
-}
-
-// mustMark calls f, which is Retry or Drop, and requires that it marks n events of the stream.
-func mustMark(t *testing.T, n int, f func(context.Context, string, event.StreamKey) (int, error), stream string) {
-	t.Helper()
-	got, err := f(t.Context(), "order", event.StreamKey(stream))
-	if err != nil || got != n {
-		t.Fatalf("%d events, %v; want %d", got, err, n)
 	}
 }
 
@@ -164,7 +138,7 @@ func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 			cfg.BeginAt = consumers.Start
 			cfg.OnCommit = func(_, _, deadLetters int) { reported.Add(int32(deadLetters)) }
 			r, stop := start(t, cfg)
-			poll.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+			poll.Until(t, "the stream is dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
 			log.Append(t, "order", paid(bad, "c-7"), paid(good, "c-6"))
 			poll.Until(t, "the reactor handles the later events", func() bool { return r.Status().Commands == 4 })
 			if ok, why := r.Ready(); !ok {
@@ -181,9 +155,9 @@ func TestBadEventDeadLettersOnlyItsStream(t *testing.T) {
 			// The OrderPlaced event in between is not wanted, so it is not dead-lettered.
 			assertDeadLetters(t, r, bad+"@2 attempts 1", bad+"@3 attempts 0", bad+"@7 attempts 0")
 			list := listDeadLetters(t, r)
-			assert.Contains(t, list[0].Reason, c.reason)
-			assert.Equal(t, "behind the event at offset 2", list[1].Reason)
-			assert.False(t, list[0].DeadLetteredAt.IsZero(), "DeadLetteredAt is zero")
+			assert.Contains(t, list[0].Error, c.reason)
+			assert.Equal(t, "behind the event at offset 2", list[1].Error)
+			assert.False(t, list[0].Since.IsZero(), "Since is zero")
 		})
 	}
 }
@@ -208,14 +182,14 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	events := log.Append(t, "order", paid(stream, "c-1"), paid(stream, "c-1"), paid(stream, "c-1"))
 	r, stop := start(t, cfg)
-	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
 
 	// With the old code, the events are dead-lettered again after a single retry.
-	mustMark(t, 3, r.Retry, stream)
+	changeStream(t, r, jobs.Retry, stream)
 	poll.Until(t, "tried again", func() bool { return tried.Load() == 2 && listDeadLetters(t, r)[0].Attempts == 2 })
 	assertDeadLetters(t, r, stream+"@0 attempts 2", stream+"@1 attempts 0", stream+"@2 attempts 0")
 	for _, p := range listDeadLetters(t, r) {
-		if p.Retry {
+		if p.State == jobs.Waiting {
 			t.Errorf("still marked: %+v", p)
 		}
 	}
@@ -227,15 +201,14 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 	log.Append(t, "order", paid(other, "c-2"), paid(stream, "c-1"))
 	r, stop = start(t, cfg)
 	poll.Until(t, "the other stream is reacted to", func() bool { return r.Status().Commands == 1 })
-	if r.Status().DeadLettered != 1 {
-		t.Errorf("%d streams are dead-lettered after a restart", r.Status().DeadLettered)
+	if r.Status().Jobs.Dead != 1 {
+		t.Errorf("%d streams are dead-lettered after a restart", r.Status().Jobs.Dead)
 	}
 
-	if n, err := r.Retry(t.Context(), "", ""); n != 4 || err != nil { // selects all dead letters
-		t.Fatal(n, err)
-	}
-
-	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	requireStates(t, r, jobs.Dead, jobs.Blocked, jobs.Blocked, jobs.Blocked)
+	dead := listJobs(t, r)[0]
+	require.NoError(t, change(t, r, jobs.Retry, dead))
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().Jobs.Total() == 0 })
 	log.Append(t, "order", paid(stream, "c-1"))
 	poll.Until(t, "the stream flows again", func() bool { return r.Status().Commands == 6 })
 	stop()
@@ -263,9 +236,8 @@ func TestRetryWithNewCodeReactsInOrder(t *testing.T) {
 		t.Error("the command of a dead-lettered event has a different ID")
 	}
 
-	if n, err := r.Retry(t.Context(), "order", event.StreamKey(stream)); n != 0 || err != nil {
-		t.Errorf("retry of nothing: %d, %v, want 0 events", n, err)
-	}
+	require.ErrorContains(t, change(t, r, jobs.Retry, dead), "it is done")
+	require.ErrorContains(t, r.ChangeJobs(t.Context(), jobs.Drop, []jobs.Job{dead}), "too late")
 }
 
 func TestDropSkipsOneEvent(t *testing.T) {
@@ -282,19 +254,15 @@ func TestDropSkipsOneEvent(t *testing.T) {
 	})
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
 	stop()
 
 	// Two operators drop the same event while the reactor is not running. Only one event is dropped.
-	mustMark(t, 1, r.Drop, stream)
-	_, err := r.Drop(t.Context(), "order", event.StreamKey(stream))
-	require.ErrorIs(t, err, event.ErrInvalid, "the second operator may have meant the next event")
-	mustMark(t, 3, r.Retry, stream) // does not restore it
-	list := listDeadLetters(t, r)
-	require.Len(t, list, 4)
-	assert.True(t, list[0].Dropped)
-	assert.False(t, list[1].Dropped)
-	assert.True(t, list[1].Retry)
+	first := listJobs(t, r)[:1]
+	require.NoError(t, r.ChangeJobs(t.Context(), jobs.Drop, first))
+	require.NoError(t, r.ChangeJobs(t.Context(), jobs.Drop, first))
+	require.NoError(t, r.ChangeJobs(t.Context(), jobs.Retry, first)) // does not restore it
+	requireStates(t, r, jobs.Dropped, jobs.Waiting, jobs.Waiting, jobs.Waiting)
 
 	r, stop = start(t, cfg)
 	poll.Until(t, "the next bad event is dead-lettered", func() bool {
@@ -302,14 +270,14 @@ func TestDropSkipsOneEvent(t *testing.T) {
 	})
 	assertDeadLetters(t, r, stream+"@2 attempts 1", stream+"@3 attempts 0")
 	assertSent(t, log, "c-2")
-	mustMark(t, 1, r.Drop, stream)
-	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	changeStream(t, r, jobs.Drop, stream)
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().Jobs.Total() == 0 })
 	stop()
 	assertSent(t, log, "c-2", "c-4")
 	assertDeadLetters(t, r)
-	if _, err := r.Drop(t.Context(), "", ""); !errors.Is(err, event.ErrInvalid) {
-		t.Errorf("drop of everything: %v, want ErrInvalid", err)
-	}
+	requireStates(t, r, jobs.Dropped, jobs.Dropped)
+	assert.Equal(t, first[0].ID, listJobs(t, r)[0].ID)
+	assert.NoError(t, r.ChangeJobs(t.Context(), jobs.Drop, first), "a drop can be repeated after it was carried out")
 }
 
 // A mark has no effect if its event has been retried since. Records that only resemble dead letters are ignored.
@@ -330,8 +298,8 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	log.Append(t, "order", paid(stream, "c-bad"))
 	r, stop := start(t, cfg)
-	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
-	mustMark(t, 1, r.Retry, stream)
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
+	changeStream(t, r, jobs.Retry, stream)
 	poll.Until(t, "tried again", func() bool { return tried.Load() == 2 && r.Status().Transactions >= 2 })
 	stop()
 	// This mark is from before the last attempt.
@@ -343,11 +311,11 @@ func TestStaleMarksAndInvalidRecordsAreIgnored(t *testing.T) {
 	writeRecord(t, log, "purchases@17", `{"format":1,"stream":"`+other+`","version":1}`) // outside a transaction
 	writeRecord(t, log, "another@0", `{"format":9}`)
 	writeRecord(t, log, "purchases!"+other, `no JSON`)
-	assert.False(t, listDeadLetters(t, r)[0].Retry)
+	requireStates(t, r, jobs.Dead)
 	r, stop = start(t, cfg)
 	log.Append(t, "order", paid(other, "c-1"))
 	poll.Until(t, "the other stream flows", func() bool { return r.Status().Commands == 1 })
-	mustMark(t, 1, r.Retry, stream) // a valid mark, which is processed after the records above
+	changeStream(t, r, jobs.Retry, stream) // a valid mark, which is processed after the records above
 	// Stopping the reactor before the attempt is committed would abort its transaction.
 	poll.Until(t, "the attempt is committed", func() bool {
 		letters := listDeadLetters(t, r)
@@ -420,27 +388,25 @@ func TestNothingIsDeadLetteredByAnAbortedTransaction(t *testing.T) {
 	r, stop := start(t, cfg)
 	poll.Until(t, "transactions were aborted", func() bool { return failed.Load() >= 2 })
 	status := r.Status()
-	assert.Zero(t, status.DeadLettered)
+	assert.Zero(t, status.Jobs.Dead)
 	assert.Zero(t, status.DeadLetteredEvents)
 	assert.Zero(t, status.Commands)
 
 	assertDeadLetters(t, r)
 	failing.Store(false)
-	poll.Until(t, "it is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "it is dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
 	assertDeadLetters(t, r, stream+"@0 attempts 1", stream+"@2 attempts 0")
 
 	// The same applies to a retry. Commands and pointers are aborted together, so the drop remains to be carried out.
 	before := failed.Load()
 	failing.Store(true)
-	mustMark(t, 1, r.Drop, stream)
+	changeStream(t, r, jobs.Drop, stream)
 	poll.Until(t, "tries were aborted", func() bool { return failed.Load() >= before+2 })
 	assertSent(t, log, "c-1")
-	if list := listDeadLetters(t, r); len(list) != 2 || !list[0].Dropped {
-		t.Errorf("after aborted tries: %+v, want 2 events, the first marked as dropped", list)
-	}
+	requireStates(t, r, jobs.Dropped, jobs.Waiting)
 
 	failing.Store(false)
-	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().Jobs.Total() == 0 })
 	stop()
 	assertSent(t, log, "c-1", "c-2")
 	assertDeadLetters(t, r)
@@ -475,9 +441,9 @@ func TestUnknownOutcomeOfADeadLetteringTransaction(t *testing.T) {
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
 	poll.Until(t, "dead-lettered", func() bool {
-		return len(listDeadLetters(t, r)) == 2 && r.Status().DeadLettered == 1
+		return len(listDeadLetters(t, r)) == 2 && r.Status().Jobs.Dead == 1
 	})
-	mustMark(t, 1, r.Drop, stream)
+	changeStream(t, r, jobs.Drop, stream)
 	poll.Until(t, "nothing is dead-lettered", func() bool {
 		return len(listDeadLetters(t, r)) == 0 && len(commands(t, log)) > 0
 	})
@@ -510,11 +476,11 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 	}
 
 	first, stopFirst := start(t, cfg)
-	poll.Until(t, "all are dead-lettered", func() bool { return first.Status().DeadLettered == partitions })
+	poll.Until(t, "all are dead-lettered", func() bool { return first.Status().Jobs.Dead == partitions })
 	cfg.Instance = "b"
 	second, stopSecond := start(t, cfg)
 	poll.Until(t, "each has half of them", func() bool {
-		return first.Status().DeadLettered == partitions/2 && second.Status().DeadLettered == partitions/2
+		return first.Status().Jobs.Dead == partitions/2 && second.Status().Jobs.Dead == partitions/2
 	})
 	for p := range int32(partitions) { // these events follow the dead letters on both members
 		log.Append(t, "order", paid(inPartition(p, partitions, 0), fmt.Sprintf("next-%d", p)),
@@ -529,13 +495,10 @@ func TestDeadLetteredStreamsMoveWithTheirPartition(t *testing.T) {
 		return len(listDeadLetters(t, first)) == 2*partitions
 	})
 	stopFirst()
-	poll.Until(t, "the second has all", func() bool { return second.Status().DeadLettered == partitions })
+	poll.Until(t, "the second has all", func() bool { return second.Status().Jobs.Dead == partitions })
 	broken.Store(false)
-	if n, err := first.Retry(t.Context(), "", ""); n != 2*partitions || err != nil { // works on any member
-		t.Fatal(n, err)
-	}
-
-	poll.Until(t, "nothing is dead-lettered", func() bool { return second.Status().DeadLettered == 0 })
+	require.NoError(t, retryAll(t, first)) // works on any member
+	poll.Until(t, "nothing is dead-lettered", func() bool { return second.Status().Jobs.Total() == 0 })
 	stopSecond()
 	assertSent(t, log, want...)
 	assertDeadLetters(t, second)
@@ -565,8 +528,8 @@ func TestALongStreamIsTriedInSteps(t *testing.T) {
 	r, _ := start(t, cfg)
 	poll.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == n })
 	broken.Store(false)
-	mustMark(t, n, r.Retry, "o-1")
-	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	changeStream(t, r, jobs.Retry, "o-1")
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().Jobs.Total() == 0 })
 	ends, err := kadm.NewClient(newClient(t, log)).ListEndOffsets(t.Context(), "cqrsflow.customer.commands")
 	if err != nil {
 		t.Fatal(err)
@@ -642,16 +605,16 @@ func TestPointersOfALostLog(t *testing.T) {
 	})
 	assertDeadLetters(t, r, "o-2@1 attempts 1", "gone-3@2 attempts 1", "gone-4@7777 attempts 1")
 	for _, s := range []string{"gone-3", "gone-4"} {
-		mustMark(t, 1, r.Retry, s)
+		changeStream(t, r, jobs.Retry, s)
 		poll.Until(t, "it was tried", func() bool {
-			return slices.ContainsFunc(listDeadLetters(t, r), func(p reactors.DeadLetter) bool {
+			return slices.ContainsFunc(listDeadLetters(t, r), func(p jobs.Job) bool {
 				return string(p.Stream) == s && (p.Attempts == 2)
 			})
 		})
-		mustMark(t, 1, r.Drop, s)
+		changeStream(t, r, jobs.Drop, s)
 	}
 
-	poll.Until(t, "they are dropped", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "they are dropped", func() bool { return r.Status().Jobs.Dead == 1 })
 	stop()
 	assertSent(t, log, "c-1")
 	assertDeadLetters(t, r, "o-2@1 attempts 1")
@@ -669,8 +632,8 @@ func TestDeadLetterOfALaterFormatStopsTheReactor(t *testing.T) {
 	poll.Until(t, "the status names the format", func() bool {
 		return strings.Contains(r.Status().Reason, "it has format 2")
 	})
-	if _, err := r.DeadLetters(t.Context()); !errors.Is(err, event.ErrCorrupt) {
-		t.Errorf("DeadLetters: %v, want ErrCorrupt", err)
+	if err := r.EachJob(t.Context(), func(jobs.Job) {}); !errors.Is(err, event.ErrCorrupt) {
+		t.Errorf("EachJob: %v, want ErrCorrupt", err)
 	}
 
 	stop()
@@ -685,10 +648,10 @@ func TestEachDeadLetterIsOneRecord(t *testing.T) {
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	poll.Until(t, "dead-lettered", func() bool { return r.Status().DeadLettered == 2 })
+	poll.Until(t, "dead-lettered", func() bool { return r.Status().Jobs.Dead == 2 })
 	for range 3 {
 		at := listDeadLetters(t, r)[0].Attempts
-		mustMark(t, 1, r.Retry, "o-1")
+		changeStream(t, r, jobs.Retry, "o-1")
 		poll.Until(t, "tried", func() bool { return listDeadLetters(t, r)[0].Attempts == at+1 })
 	}
 

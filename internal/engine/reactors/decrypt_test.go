@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -67,7 +68,7 @@ func TestAlteredEventIsDeadLettered(t *testing.T) {
 	awaitCommand(t, log)
 	assertSent(t, log, "ada")
 	poll.Until(t, "there is a dead letter", func() bool { return len(listDeadLetters(t, r)) == 1 })
-	require.Contains(t, listDeadLetters(t, r)[0].Reason, "has been altered")
+	require.Contains(t, listDeadLetters(t, r)[0].Error, "has been altered")
 }
 
 func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
@@ -90,7 +91,7 @@ func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
 
 	fixed.Store(true)
 	cipher.Unavailable.Store(true)
-	mustMark(t, 1, r.Retry, "o-1")
+	changeStream(t, r, jobs.Retry, "o-1")
 	cipher.AwaitFailures(t)
 
 	cipher.Unavailable.Store(false)

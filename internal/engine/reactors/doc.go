@@ -39,6 +39,11 @@
 // a dead-lettered command. Only an operator can send a command again whose signature the processor
 // could not verify.
 //
+// # Jobs
+//
+// Operators see dead-lettered and dropped events and commands as jobs (jobs.go). A redo derives the commands of
+// finished events again, and sends them like dead-lettered commands (redo.go).
+//
 // # Where a reactor starts
 //
 // Reading old events again must not cause commands or public records by accident. So a reactor records that it has

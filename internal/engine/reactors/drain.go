@@ -119,12 +119,7 @@ func (t *transactor) retryEvents(
 
 		lastOffsets[ptr.Stream] = ptr.Offset
 		if firstOffset, isBlocked := changes.newlyBlocked[ptr.Stream]; isBlocked {
-			blocked := blockedPointer(ptr.Stream, ptr.Offset, ptr.version, firstOffset)
-			blocked.Attempts = ptr.Attempts
-			blocked.DeadLetteredAt = ptr.DeadLetteredAt
-			blocked.commands = ptr.commands
-			blocked.isReadAgain = ptr.isReadAgain
-			changes.put = append(changes.put, blocked)
+			changes.put = append(changes.put, ptr.behind(firstOffset))
 			continue
 		}
 
@@ -138,11 +133,7 @@ func (t *transactor) retryEvents(
 		records, err := t.reactAgain(assigned, &ptr, events[ptr.Offset])
 		if err != nil {
 			changes.newlyBlocked[ptr.Stream] = ptr.Offset
-			failed := failedPointer(ptr.Stream, ptr.Offset, ptr.version, err, ptr.Attempts+1)
-			failed.DeadLetteredAt = ptr.DeadLetteredAt
-			failed.commands = ptr.commands
-			failed.isReadAgain = ptr.isReadAgain
-			changes.put = append(changes.put, failed)
+			changes.put = append(changes.put, ptr.failed(err))
 			t.reactor.cfg.Logger.Error("reacting to a dead letter failed again",
 				"aggregate", assigned.aggregate, "stream", ptr.Stream, "offset", ptr.Offset, "error", err)
 			continue

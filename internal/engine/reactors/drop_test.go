@@ -1,7 +1,6 @@
 package reactors_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -14,9 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -26,46 +24,28 @@ import (
 
 func TestADroppedCommandIsNotSentAgainAfterALateFailure(t *testing.T) {
 	t.Parallel()
-	for name, sendAgain := range map[string]func(*testing.T, reactors.Config, *reactors.Reactor){
-		"automatically": func(t *testing.T, cfg reactors.Config, _ *reactors.Reactor) {
-			cfg.ResendAfter = 5 * time.Millisecond
-			start(t, cfg)
-		},
-		"by a retry": func(t *testing.T, _ reactors.Config, r *reactors.Reactor) {
-			sent, err := r.Retry(t.Context(), "", "")
-			require.NoError(t, err)
-			assert.Zero(t, sent)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			log, cfg := reactOnce(t, crediting("10"), "")
-			r, err := reactors.New(cfg)
-			require.NoError(t, err)
-			sent, _, err := record.ParseCommand(commands(t, log)[0], "customer", false, nil)
-			require.NoError(t, err)
-			letter := record.DeadLetter{
-				Cause: sent.Cause, CommandID: sent.ID, Command: sent.Type, Stream: "ada",
-				Automatic: true,
-			}
-			fail := func() {
-				letter.Cause.Failures++
-				commit(t, log, letter.Record(topology.TopicsOf("", "customer").DeadLetters))
-			}
-			fail()
-			dropped, err := r.Drop(t.Context(), "customer", "ada")
-			require.NoError(t, err)
-			require.Equal(t, 1, dropped)
-			fail() // an attempt from before the drop
+	log, cfg := reactOnce(t, crediting("10"), "")
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	deadLetterCommand(t, log, commands(t, log)[0], true)
+	failed := listJobs(t, r)
+	require.NoError(t, change(t, r, jobs.Drop, failed...))
+	deadLetterCommand(t, log, commands(t, log)[0], true) // an attempt from before the drop
 
-			sendAgain(t, cfg, r)
+	requireStates(t, r, jobs.Dropped)
+	require.NoError(t, r.ChangeJobs(t.Context(), jobs.Retry, failed))
 
-			poll.Until(t, "the dead letter is removed, or the command is sent", func() bool {
-				return len(listDeadLetters(t, r)) == 0 || len(commands(t, log)) > 1
-			})
-			assert.Len(t, commands(t, log), 1)
-		})
+	end := func() int64 {
+		return log.Cluster.PartitionInfo(topology.TopicsOf("", "customer").DeadLetters, 0).HighWatermark
 	}
+	before := end()
+	cfg.ResendAfter = 5 * time.Millisecond
+	_, stop := start(t, cfg)
+	poll.Until(t, "the dead letter is removed, or the command is sent", func() bool {
+		return end() > before || len(commands(t, log)) > 1
+	})
+	stop()
+	assert.Len(t, commands(t, log), 1)
 }
 
 func TestAnEventThatIsDroppedDuringALongRetryCausesNoCommand(t *testing.T) {
@@ -96,15 +76,14 @@ func TestAnEventThatIsDroppedDuringALongRetryCausesNoCommand(t *testing.T) {
 	poll.Until(t, "all are dead-lettered", func() bool { return r.Status().DeadLetteredEvents == kept+1 })
 	stop() // so that the reactor reads all marks at once
 	isFixed.Store(true)
-	_, err := r.Retry(t.Context(), "", "")
-	require.NoError(t, err)
+	require.NoError(t, retryAll(t, r))
 	r, _ = start(t, cfg)
 	poll.Until(t, "the retry has begun", func() bool { return retries.Load() > 0 })
 
-	mustMark(t, 1, r.Drop, "last")
+	changeStream(t, r, jobs.Drop, "last")
 	close(isDropped)
 
-	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+	poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().Jobs.Total() == 0 })
 	assert.NotContains(t, customers(t, log), "dropped")
 }
 
@@ -115,7 +94,7 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 	cfg := rejecting(config(t, log), func(string) error { return errors.New("never") })
 	cfg.BeginAt = consumers.Start
 	r, stop := start(t, cfg)
-	poll.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "the event is dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
 	stop()
 
 	// Another writer's transaction begins between the drop's read and its write.
@@ -125,7 +104,8 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 	defer other.Close()
 	require.NoError(t, other.BeginTransaction())
 	require.NoError(t, other.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("other@0")}).FirstErr())
-	deadLetteredAt := listDeadLetters(t, r)[0].DeadLetteredAt.Format(time.RFC3339Nano)
+	dead := listJobs(t, r)[0]
+	deadLetteredAt := dead.Since.Format(time.RFC3339Nano)
 	writeRecord(t, log, "purchases-0", `{"format":1,"deadLetteredAt":"`+deadLetteredAt+`"}`)
 
 	// The transaction ends once the retry has returned, or has asked for the offsets so often that it must be waiting.
@@ -136,36 +116,25 @@ func TestARetryKeepsADropBehindAnOpenTransaction(t *testing.T) {
 		requests.Add(1)
 		return nil, nil, false
 	})
-	var count int
 	retried := make(chan error, 1)
-	go func() {
-		var err error
-		count, err = r.Retry(t.Context(), "", "")
-		retried <- err
-	}()
+	go func() { retried <- change(t, r, jobs.Retry, dead) }()
 	poll.Until(t, "the retry waits", func() bool {
 		return requests.Load() > requestsWithoutWaiting || len(retried) > 0
 	})
 	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryCommit))
 
-	require.NoError(t, <-retried)
-	assert.Zero(t, count, "the retry must have waited for the transaction, and seen the drop")
-	assert.True(t, listDeadLetters(t, r)[0].Dropped)
+	require.ErrorContains(t, <-retried, "has been dropped", "the retry must have waited for the transaction")
+	assertDeadLetters(t, r)
 }
 
 func TestADropOutlastsAnAttemptThatFailsAfterIt(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		drop func(context.Context, *reactors.Reactor) (int, error)
-		sent []string
+		dropped int
+		sent    []string
 	}{
-		"of one event": {
-			drop: func(ctx context.Context, r *reactors.Reactor) (int, error) { return r.Drop(ctx, "order", "o-1") },
-			sent: []string{"c-2"},
-		},
-		"of all events": {
-			drop: func(ctx context.Context, r *reactors.Reactor) (int, error) { return r.DropAll(ctx) },
-		},
+		"of one event":  {dropped: 1, sent: []string{"c-2"}},
+		"of all events": {dropped: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -185,38 +154,21 @@ func TestADropOutlastsAnAttemptThatFailsAfterIt(t *testing.T) {
 				}
 			})
 			cfg.BeginAt = consumers.Start
-			r, _ := start(t, cfg)
+			r, stop := start(t, cfg)
 			poll.Until(t, "both events are dead letters", func() bool { return len(listDeadLetters(t, r)) == 2 })
-			mustMark(t, 2, r.Retry, "o-1")
+			changeStream(t, r, jobs.Retry, "o-1")
 			poll.Until(t, "the retry has begun", func() bool { return calls.Load() == 2 })
 
-			_, err := test.drop(t.Context(), r)
+			err := change(t, r, jobs.Drop, listJobs(t, r)[:test.dropped]...)
 			close(isDropped)
 			require.NoError(t, err)
 
-			poll.Until(t, "the retry has failed", func() bool {
-				letters := listDeadLetters(t, r)
-				return len(letters) == 0 || letters[0].Attempts == 2
+			const transactions = 3 // two failures and the drop
+			poll.Until(t, "the drop has been carried out", func() bool {
+				return r.Status().Transactions >= transactions && r.Status().Jobs.Total() == 0
 			})
-			_, err = r.Retry(t.Context(), "", "")
-			require.NoError(t, err)
-			poll.Until(t, "nothing is dead-lettered", func() bool { return r.Status().DeadLettered == 0 })
+			stop()
 			assertSent(t, log, test.sent...)
 		})
 	}
-}
-
-func TestADropBehindAnUnfinishedDropOfAllIsRefused(t *testing.T) {
-	t.Parallel()
-	log := logtest.New(t, 1, "order", "customer")
-	r, err := reactors.New(config(t, log))
-	require.NoError(t, err)
-	writeCommitted(t, log, "purchases@0", `{"format":1,"stream":"o-1","version":1,"attempts":1}`)
-	_, err = r.DropAll(t.Context())
-	require.NoError(t, err)
-	writeCommitted(t, log, "purchases@1", `{"format":1,"stream":"o-1","version":2}`)
-
-	_, err = r.Drop(t.Context(), "order", "o-1")
-
-	require.ErrorIs(t, err, event.ErrInvalid)
 }

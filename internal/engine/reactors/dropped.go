@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -27,10 +28,12 @@ type droppedValue struct {
 	Format    int       `json:"format"`
 	DroppedAt time.Time `json:"droppedAt"`
 	// DeadLetteredAt identifies the dead letter of an event, which the partition's owner then removes. The offset is
-	// not enough: it can get another dead letter after a loss of events, or in the replay of an erasure.
+	// not enough: it can get another dead letter after a loss of events, or in a restore.
 	DeadLetteredAt *time.Time `json:"deadLetteredAt,omitempty"`
 	// Command is set for a command, so that a backup can translate the drop.
 	Command *contract.DeadCommand `json:"command,omitempty"`
+	// Job describes what was dropped, for the list of jobs.
+	Job jobs.Subject `json:"job,omitzero"`
 }
 
 // droppedEvent returns the name of the event at an offset.
@@ -46,8 +49,8 @@ func droppedEventKey(reactor string, offset int64) []byte {
 }
 
 // dropEvent returns the record for the drop of a dead-lettered event.
-func (p topicPartition) dropEvent(reactor string, ptr pointer) *kgo.Record {
-	return p.drop(droppedEventKey(reactor, ptr.Offset), droppedValue{DeadLetteredAt: &ptr.DeadLetteredAt})
+func (p topicPartition) dropEvent(reactor string, ptr pointer, job jobs.Subject) *kgo.Record {
+	return p.drop(droppedEventKey(reactor, ptr.Offset), droppedValue{DeadLetteredAt: &ptr.DeadLetteredAt, Job: job})
 }
 
 func (p topicPartition) drop(key []byte, dropped droppedValue) *kgo.Record {
@@ -67,14 +70,14 @@ func dropPartitionOf(prefix string, letter record.DeadLetter) topicPartition {
 func droppedCommandRecord(prefix string, letter record.DeadLetter) *kgo.Record {
 	command := deadCommandOf(letter)
 	command.Dropped = true
-	name := droppedCommand(letter.CommandID, letter.Stream.In(letter.Aggregate))
-	return dropPartitionOf(prefix, letter).drop(droppedKey(letter.Cause.Reactor, name), droppedValue{Command: &command})
+	value := droppedValue{Command: &command, Job: commandSubject(letter)}
+	return dropPartitionOf(prefix, letter).drop(droppedKey(letter.Cause.Reactor, value.Job.Input), value)
 }
 
 // droppedEventRecord returns the record which says that an operator has dropped an event for a reactor.
 func droppedEventRecord(prefix, reactor string, e *event.Envelope) *kgo.Record {
 	partition := topicPartition{topology.TopicsOf(prefix, e.Address().Log()).DeadLetters, e.Partition}
-	return partition.drop(droppedEventKey(reactor, e.Offset), droppedValue{})
+	return partition.drop(droppedEventKey(reactor, e.Offset), droppedValue{Job: jobs.SubjectOf(e)})
 }
 
 // droppedSet contains the drops in a partition, by the names of what was dropped.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -26,6 +27,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
@@ -237,7 +239,7 @@ func TestOutboundIsExactlyOnceUnderFaults(t *testing.T) {
 
 	poll.Until(t, "o-3 is dead-lettered", func() bool { return len(listDeadLetters(t, r)) == 29 })
 	broken.Store(false)
-	mustMark(t, 29, r.Retry, "o-3")
+	changeStream(t, r, jobs.Retry, "o-3")
 	f.pay(10, 5)
 	f.assertPublished(versions(10, 1, 35))
 	stop()
@@ -336,20 +338,20 @@ func TestOutboundDeadLettersOnlyTheResponsibleEvents(t *testing.T) {
 			want["o-17"] = []int{1}
 			f.assertPublished(want)
 			poll.Until(t, "there are 4 dead letters", func() bool { return len(listDeadLetters(t, r)) == 4 })
-			if reason := listDeadLetters(t, r)[0].Reason; !strings.Contains(reason, c.wantReason) {
+			if reason := listDeadLetters(t, r)[0].Error; !strings.Contains(reason, c.wantReason) {
 				t.Errorf("the reason is %q, want one with %q", reason, c.wantReason)
 			}
 
-			mustMark(t, 2, r.Retry, "o-3")
+			changeStream(t, r, jobs.Retry, "o-3")
 			poll.Until(t, "the retry has failed", func() bool {
-				isRetried := func(letter reactors.DeadLetter) bool { return letter.Attempts == 2 }
+				isRetried := func(letter jobs.Job) bool { return letter.Attempts == 2 }
 				return slices.ContainsFunc(listDeadLetters(t, r), isRetried)
 			})
 			f.assertPublished(want)
 
 			fixed.Store(true)
-			mustMark(t, 2, r.Retry, "o-3")
-			mustMark(t, 1, r.Drop, "o-17")
+			changeStream(t, r, jobs.Retry, "o-3")
+			changeStream(t, r, jobs.Drop, "o-17")
 			want["o-3"] = []int{1, 2, 3}
 			want["o-17"] = []int{1, 3}
 			f.assertPublished(want)
@@ -587,14 +589,11 @@ func TestRetryIsNotStoppedByLostEvents(t *testing.T) {
 	}
 
 	fixed.Store(true)
-	if _, err := r.Retry(t.Context(), "", ""); err != nil {
-		t.Fatal(err)
-	}
-
+	require.NoError(t, retryAll(t, r))
 	f.assertPublished(map[string][]int{intact: {1}})
 	poll.Until(t, "only the lost event is left", func() bool {
 		letters := listDeadLetters(t, r)
-		return len(letters) == 1 && strings.Contains(letters[0].Reason, "the log no longer has a record")
+		return len(letters) == 1 && strings.Contains(letters[0].Error, "the log no longer has a record")
 	})
 }
 
@@ -638,7 +637,7 @@ func TestOutboundRepeatsNothingAfterAnInterruptedRead(t *testing.T) {
 		When:  isAfterFirstTransaction,
 	})
 	fixed.Store(true)
-	mustMark(t, events, r.Retry, "o-0")
+	changeStream(t, r, jobs.Retry, "o-0")
 	poll.Until(t, "the read has failed", func() bool { return fault.Hits() == 1 })
 	f.pay(1, 1)
 	f.assertPublished(versions(1, 1, events+1))
@@ -658,7 +657,7 @@ func checkRetryKeepsDeadLetter(t *testing.T, known ...string) {
 	f.createTopic(1, nil)
 	f.pay(1, 1)
 	r, stop := start(t, f.cfg)
-	poll.Until(t, "the event is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
+	poll.Until(t, "the event is dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
 	stop()
 
 	older := *f.cfg.Aggregates["order"]
@@ -666,7 +665,7 @@ func checkRetryKeepsDeadLetter(t *testing.T, known ...string) {
 	f.cfg.Aggregates = map[string]*aggregates.Type{"order": &older}
 	f.cfg.Wants = map[string][]string{"order": known[:1]}
 	r, _ = start(t, f.cfg)
-	mustMark(t, 1, r.Retry, "o-0")
+	changeStream(t, r, jobs.Retry, "o-0")
 	poll.Until(t, "the retry has ended", func() bool { return r.Status().Transactions > 0 })
 	assertDeadLetters(t, r, "o-0@0 attempts 2")
 }

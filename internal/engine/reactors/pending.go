@@ -74,7 +74,7 @@ func (r *Reactor) readPending(
 			}
 		}
 	}
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addEvents); err != nil {
+	if err := r.readDeadLetters(ctx, addEvents); err != nil {
 		return pending, err
 	}
 
@@ -128,10 +128,11 @@ func (w *pendingWork) addEvent(at event.Position, ptr *pointer) {
 
 // addCommand adds a dead-lettered or undecided command.
 func (w *pendingWork) addCommand(c record.DeadLetter) {
-	// A command can fail again after its drop. A restore sends the commands of pending events without looking for
-	// drops, so such a command must remain a dead letter, which the next retry removes.
-	source := event.Position{Aggregate: c.Cause.Event.Aggregate, Partition: c.Cause.Event.Partition}
-	if !c.Automatic || w.drops[source].coversCommand(c) {
+	// A command can fail again after its drop, which w.dead has already.
+	if !c.Unverified && w.drops[contract.PartitionOf(c.Cause.Event)].coversCommand(c) {
+		return
+	}
+	if !c.Automatic {
 		w.dead = append(w.dead, deadCommandOf(c))
 		return
 	}
@@ -152,29 +153,11 @@ func (w *pendingWork) addCommand(c record.DeadLetter) {
 // unfinished is like Pending, but for the whole log: a command is pending until the processor has decided it. The
 // events of DeadCommands are among the result's Events, unless the command is unverified or dropped.
 func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
-	logs := map[string]string{} // by commands topic
-	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
-		logs[topology.TopicsOf(r.cfg.Prefix, log).Commands] = log
-	}
-
-	topics, err := r.admin.ListTopics(ctx, slices.Collect(maps.Keys(logs))...)
-	if err == nil {
-		err = topics.Error()
-	}
+	decided, err := r.readDecided(ctx)
 	if err != nil {
-		return contract.Pending{}, fmt.Errorf("%w: %s: list the commands topics: %w", event.ErrUnavailable, r, err)
+		return contract.Pending{}, err
 	}
 
-	committed, err := r.admin.FetchOffsets(ctx, topology.ProcessorGroup(r.cfg.Prefix))
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return contract.Pending{}, fmt.Errorf("%w: %s: read the processors' offsets: %w", event.ErrUnavailable, r, err)
-	}
-
-	decided := map[event.Position]int64{}
-	topics.EachPartition(func(p kadm.PartitionDetail) {
-		offset, _ := committed.Lookup(p.Topic, p.Partition) // without an offset, all commands are undecided
-		decided[event.Position{Aggregate: logs[p.Topic], Partition: p.Partition}] = max(offset.At, 0)
-	})
 	// None of these commands has an outcome yet.
 	withoutOutcomes := func(_ context.Context, _ event.Position, all []record.DeadLetter) ([]record.DeadLetter, error) {
 		return all, nil
@@ -187,6 +170,34 @@ func (r *Reactor) unfinished(ctx context.Context) (contract.Pending, error) {
 	}
 
 	return pending, err
+}
+
+// readDecided returns the offset of the first undecided command in each partition of the reactor's logs and targets.
+func (r *Reactor) readDecided(ctx context.Context) (contract.Cut, error) {
+	logs := map[string]string{} // by commands topic
+	for _, log := range slices.Concat(slices.Collect(maps.Keys(r.wants)), r.cfg.Targets) {
+		logs[topology.TopicsOf(r.cfg.Prefix, log).Commands] = log
+	}
+
+	topics, err := r.admin.ListTopics(ctx, slices.Collect(maps.Keys(logs))...)
+	if err == nil {
+		err = topics.Error()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: list the commands topics: %w", event.ErrUnavailable, r, err)
+	}
+
+	committed, err := r.admin.FetchOffsets(ctx, topology.ProcessorGroup(r.cfg.Prefix))
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("%w: %s: read the processors' offsets: %w", event.ErrUnavailable, r, err)
+	}
+
+	decided := map[event.Position]int64{}
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		offset, _ := committed.Lookup(p.Topic, p.Partition) // without an offset, all commands are undecided
+		decided[event.Position{Aggregate: logs[p.Topic], Partition: p.Partition}] = max(offset.At, 0)
+	})
+	return decided, nil
 }
 
 // readUndecided returns the reactor's commands in a partition of a commands topic, starting at firstOffset. They have

@@ -22,6 +22,9 @@ type pointer struct {
 	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
 	// topic.
 	version event.Version
+	// eventType and recordedTime describe the event to operators, without reading it.
+	eventType    string
+	recordedTime time.Time
 	// commands contains the commands that remain to be sent. It is set after a backup was restored in
 	// which the event's other commands had been decided. nil means all commands.
 	commands []contract.PendingCommand
@@ -48,6 +51,8 @@ type pointerValue struct {
 	Format         int                       `json:"format"`
 	Stream         event.StreamKey           `json:"stream"`
 	Version        event.Version             `json:"version"`
+	Type           string                    `json:"type,omitempty"`
+	RecordedTime   time.Time                 `json:"recordedTime,omitzero"`
 	Reason         string                    `json:"reason"`
 	Attempts       int                       `json:"attempts"`
 	Retry          bool                      `json:"retry,omitempty"`
@@ -103,6 +108,8 @@ func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 		Format:         format,
 		Stream:         ptr.Stream,
 		Version:        ptr.version,
+		Type:           ptr.eventType,
+		RecordedTime:   ptr.recordedTime.UTC(),
 		Reason:         ptr.Reason,
 		Attempts:       ptr.Attempts,
 		Retry:          ptr.Retry,
@@ -117,14 +124,11 @@ func (p topicPartition) put(reactor string, ptr *pointer) (*kgo.Record, error) {
 	return p.record(pointerKey(reactor, ptr.Offset), value), nil
 }
 
-// mark returns the record for a mark.
-func (p topicPartition) mark(reactor string, stream event.StreamKey, m mark) (*kgo.Record, error) {
-	v, err := json.Marshal(markValue{Format: format, Action: retryAction, Offset: m.offset, Attempts: m.attempts})
-	if err != nil {
-		return nil, fmt.Errorf("encode the mark of %s: %w", stream, err)
-	}
-
-	return p.record(markKey(reactor, stream), v), nil
+// mark returns the record that asks to retry a stream, beginning with its first dead letter.
+func (p topicPartition) mark(reactor string, first pointer) *kgo.Record {
+	request := markValue{Format: format, Action: retryAction, Offset: first.Offset, Attempts: first.Attempts}
+	value, _ := json.Marshal(request) // numbers and a string cannot fail
+	return p.record(markKey(reactor, first.Stream), value)
 }
 
 // parsePointer decodes the value of a pointer's record. eventOffset comes from the record's key.
@@ -139,9 +143,11 @@ func parsePointer(eventOffset int64, value []byte) (pointer, error) {
 	}
 
 	return pointer{
-		version:     decoded.Version,
-		commands:    decoded.Commands,
-		isReadAgain: decoded.ReadAgain,
+		version:      decoded.Version,
+		eventType:    decoded.Type,
+		recordedTime: decoded.RecordedTime,
+		commands:     decoded.Commands,
+		isReadAgain:  decoded.ReadAgain,
 		DeadLetter: runner.DeadLetter{
 			Stream: decoded.Stream, Offset: eventOffset, Reason: decoded.Reason, Attempts: decoded.Attempts,
 			Retry: decoded.Retry, DeadLetteredAt: decoded.DeadLetteredAt,
@@ -179,29 +185,32 @@ func parse(value []byte, target any, targetFormat *int) error {
 // maxReasonBytes is the maximum length in bytes of the stored reason of a dead letter.
 const maxReasonBytes = 1000
 
-// failedPointer returns the pointer to an event whose reaction failed with err.
-func failedPointer(stream event.StreamKey, offset int64, version event.Version, err error, attempts int) pointer {
-	reason := err.Error()
-	if len(reason) > maxReasonBytes {
-		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "")
-	}
-
+// pointerTo returns a new pointer to an event, without a reason.
+func pointerTo(e *event.Envelope, isReadAgain bool) pointer {
 	return pointer{
-		version: version,
-		DeadLetter: runner.DeadLetter{
-			Stream:         stream,
-			Offset:         offset,
-			Reason:         reason,
-			Attempts:       attempts,
-			DeadLetteredAt: time.Now(),
-		},
+		DeadLetter:   runner.DeadLetter{Stream: e.Key(), Offset: e.Offset, DeadLetteredAt: time.Now()},
+		version:      e.Version,
+		eventType:    e.Type,
+		recordedTime: e.RecordedTime,
+		isReadAgain:  isReadAgain,
 	}
 }
 
-// blockedPointer returns the pointer to an event that waits behind the failed event at firstOffset.
-func blockedPointer(stream event.StreamKey, offset int64, version event.Version, firstOffset int64) pointer {
-	return pointer{version: version, DeadLetter: runner.DeadLetter{
-		Stream: stream, Offset: offset, DeadLetteredAt: time.Now(),
-		Reason: fmt.Sprintf("behind the event at offset %d", firstOffset),
-	}}
+// failed returns the pointer after a further attempt has failed with err.
+func (p pointer) failed(err error) pointer {
+	p.Reason = err.Error()
+	if len(p.Reason) > maxReasonBytes {
+		p.Reason = strings.ToValidUTF8(p.Reason[:maxReasonBytes], "")
+	}
+
+	p.Attempts++
+	p.Retry = false
+	return p
+}
+
+// behind returns the pointer while it waits behind the failed event at firstOffset.
+func (p pointer) behind(firstOffset int64) pointer {
+	p.Reason = fmt.Sprintf("behind the event at offset %d", firstOffset)
+	p.Retry = false
+	return p
 }

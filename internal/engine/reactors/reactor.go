@@ -12,10 +12,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -43,11 +45,15 @@ type Reactor struct {
 		failedOffsets map[topicPartition]int64
 		// serverFault reports whether the last error was caused by Kafka, and not by the application or its data.
 		serverFault bool
+		// commands counts the dead-lettered commands for events of the assigned partitions.
+		commands jobs.Counts
 	}
 	// assignments contains the partitions that the current session owns. It is never nil.
 	assignments atomic.Pointer[assignments]
-	// commandDeadLetters counts the dead-lettered commands for events of the assigned partitions.
-	commandDeadLetters atomic.Int64
+	// resending is held while commands are sent again automatically. A session takes it before it leaves the group, so
+	// a reactor whose group is empty sends nothing.
+	resending sync.Mutex
+	views     viewCache
 }
 
 // Status is the status of a reactor in this process.
@@ -62,9 +68,9 @@ type Status struct {
 	Events, Commands, Published, Transactions int64
 	// Foreign counts records that cqrsflow did not write.
 	Foreign int64
-	// DeadLettered counts the dead-lettered streams and commands of the assigned partitions. DeadLetteredEvents counts
-	// the events that were dead-lettered since the start.
-	DeadLettered       int
+	// Jobs counts the dead-lettered events of the assigned partitions, and the dead-lettered commands for their events.
+	Jobs jobs.Counts
+	// DeadLetteredEvents counts the events that were dead-lettered since the start.
 	DeadLetteredEvents int64
 	// Reason is the last error, and Failing the time since which the reactor has been failing. They are empty and
 	// zero while it works.
@@ -101,6 +107,7 @@ func New(cfg Config) (*Reactor, error) {
 	}
 
 	r.assignments.Store(&assignments{})
+	r.views.lock = semaphore.NewWeighted(1)
 	r.mu.status.Name = cfg.Name
 	r.mu.status.Topic = r.Topic()
 	return r, nil
@@ -176,6 +183,7 @@ func (r *Reactor) forgetRun() {
 	r.mu.status.Joined = false
 	r.mu.status.Reason = ""
 	r.mu.status.Partitions = nil
+	r.mu.commands = jobs.Counts{}
 	r.mu.failingSince = time.Time{}
 	r.mu.failedOffsets = nil
 }
@@ -384,7 +392,8 @@ func (r *Reactor) Status() Status {
 	defer r.mu.Unlock()
 	s := r.mu.status
 	s.Failing = r.mu.failingSince
-	s.DeadLettered = r.assignments.Load().deadLetteredStreams() + int(r.commandDeadLetters.Load())
+	s.Jobs = r.mu.commands
+	r.assignments.Load().addCounts(&s.Jobs)
 	return s
 }
 

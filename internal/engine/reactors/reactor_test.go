@@ -88,7 +88,7 @@ func config(t *testing.T, log *logtest.Log) reactors.Config {
 		}),
 		Client:                 log.Client(),
 		Admin:                  log.Admin,
-		Aggregates:             logtest.Types(t, "order"),
+		Aggregates:             logtest.Types(t, "order", "customer"),
 		Instance:               "a",
 		DeadLetterPollInterval: 5 * time.Millisecond,
 		RetryMin:               5 * time.Millisecond,
@@ -527,7 +527,7 @@ func TestLoopsEnd(t *testing.T) {
 	p := listDeadLetters(t, r)
 	require.Len(t, p, 1)
 	assert.EqualValues(t, "o-2", p[0].Stream)
-	assert.Contains(t, p[0].Reason, "in a loop")
+	assert.Contains(t, p[0].Error, "in a loop")
 }
 
 // Events that the reactor does not want are acknowledged without a transaction. A command contains the time at which

@@ -28,8 +28,8 @@ func TestDeadLettersQuoteNoPersonalData(t *testing.T) {
 			cfg.Aggregates["order"] = &personalOrders
 
 			r, _ := start(t, cfg)
-			poll.Until(t, "the stream is dead-lettered", func() bool { return r.Status().DeadLettered == 1 })
-			reason := listDeadLetters(t, r)[0].Reason
+			poll.Until(t, "the stream is dead-lettered", func() bool { return r.Status().Jobs.Dead == 1 })
+			reason := listDeadLetters(t, r)[0].Error
 			require.Contains(t, reason, "parsing time")
 			require.NotContains(t, reason, "Quirinal")
 		})

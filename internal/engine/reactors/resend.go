@@ -14,14 +14,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// Commands is the Source of a dead-lettered command.
-const Commands runner.Source = "commands"
 
 // maxAutomaticResends is how often a dead-lettered command is sent again without an operator: by default, for about an
 // hour and a half.
@@ -146,23 +144,6 @@ func (d *deadCommandNames) update(ctx context.Context, r *Reactor) error {
 	return nil
 }
 
-// commandsTo returns the dead-lettered commands that are addressed to a stream. If aggregate and stream are empty, it
-// returns all dead-lettered commands.
-func (r *Reactor) commandsTo(
-	ctx context.Context,
-	aggregate string,
-	stream event.StreamKey,
-) ([]record.DeadLetter, error) {
-	letters := r.newDeadLetteredCommands()
-	if err := letters.read(ctx, (*kadm.Client).ListCommittedOffsets); err != nil {
-		return nil, err
-	}
-
-	return letters.list(func(c record.DeadLetter) bool {
-		return (aggregate == "" || c.Aggregate == aggregate) && (stream == "" || c.Stream == stream)
-	}), nil
-}
-
 // retryCommands sends dead-lettered commands again when they are due, until ctx ends. A command is sent by the member
 // that owns its event's partition. If two members send it, the processor recognizes the duplicate by its ID.
 func (r *Reactor) retryCommands(ctx context.Context) {
@@ -176,54 +157,181 @@ func (r *Reactor) retryCommands(ctx context.Context) {
 			continue
 		}
 
-		own := letters.list(func(command record.DeadLetter) bool {
-			source := command.Cause.Event
-			topic := topology.TopicsOf(r.cfg.Prefix, source.Aggregate).Events
-			return r.assignments.Load().get(topicPartition{topic, source.Partition}) != nil
-		})
-		r.commandDeadLetters.Store(int64(len(own)))
-		var due []record.DeadLetter
-		stillSent := map[record.DeadLetter]bool{}
-		for _, command := range own {
-			stillSent[command] = sent[command]
-			if !sent[command] && r.isResendDue(command) {
-				due = append(due, command)
-			}
-		}
-
-		sent = stillSent
-		due, err := r.withoutDropped(ctx, due)
+		own, err := r.withoutDropped(ctx, letters.list(r.ownsCause))
 		if err != nil {
 			r.cfg.Logger.Log(ctx, topology.GroupErrorLevel(err), "cannot look for dropped commands", "error", err)
 			continue
 		}
 
-		err = r.resend(ctx, due)
-		if err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
+		r.countCommands(own)
+		var due []record.DeadLetter
+		stillSent := map[record.DeadLetter]bool{}
+		for _, command := range own {
+			stillSent[command] = sent[command]
+			if at := r.resendTime(command); at != nil && !at.After(time.Now()) && !sent[command] {
+				due = append(due, command)
+			}
 		}
 
-		for _, command := range due {
-			sent[command] = !errors.Is(err, event.ErrUnavailable)
+		sent = stillSent
+		for chunk := range slices.Chunk(due, drainLimit) {
+			if err := r.resendAsOwner(ctx, chunk, sent); err != nil && ctx.Err() == nil {
+				r.cfg.Logger.Warn("dead-lettered commands could not be sent again", "error", err)
+			}
 		}
 	}
 }
 
-// isResendDue reports whether a dead-lettered command is to be sent again without an operator.
-func (r *Reactor) isResendDue(c record.DeadLetter) bool {
+// ownsCause reports whether this member owns the partition of a command's event.
+func (r *Reactor) ownsCause(command record.DeadLetter) bool {
+	source := command.Cause.Event
+	topic := topology.TopicsOf(r.cfg.Prefix, source.Aggregate).Events
+	return r.assignments.Load().get(topicPartition{topic, source.Partition}) != nil
+}
+
+func (r *Reactor) countCommands(own []record.DeadLetter) {
+	var counts jobs.Counts
+	for _, command := range own {
+		counts.Include(r.commandState(command))
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mu.commands = counts
+}
+
+// resendAsOwner sends the commands whose events this member still owns. It adds them to sent, unless they are to be
+// tried again.
+func (r *Reactor) resendAsOwner(ctx context.Context, due []record.DeadLetter, sent map[record.DeadLetter]bool) error {
+	r.resending.Lock()
+	defer r.resending.Unlock()
+
+	due = slices.DeleteFunc(due, func(command record.DeadLetter) bool { return !r.ownsCause(command) })
+	err := r.resend(ctx, due)
+	for _, command := range due {
+		sent[command] = !errors.Is(err, event.ErrUnavailable)
+	}
+
+	return err
+}
+
+// withoutDropped removes the dead letters of the verified commands that have been dropped, and returns the others. A
+// dropped command has a dead letter again if it had been sent before the drop, and has failed after it.
+func (r *Reactor) withoutDropped(ctx context.Context, all []record.DeadLetter) (kept []record.DeadLetter, _ error) {
+	if len(all) == 0 {
+		return nil, nil
+	}
+
+	partitions := map[topicPartition]bool{}
+	for _, command := range all {
+		partitions[dropPartitionOf(r.cfg.Prefix, command)] = true
+	}
+
+	if err := r.awaitTransactions(ctx, partitions); err != nil {
+		return nil, err
+	}
+
+	var tombstones []*kgo.Record
+	err := r.inspect(ctx, func(v *view) {
+		for _, command := range all {
+			if !command.Unverified && v.isDropped(command) {
+				tombstones = append(tombstones, r.tombstone(command))
+			} else {
+				kept = append(kept, command)
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	return kept, r.write(ctx, tombstones)
+}
+
+func (r *Reactor) tombstone(command record.DeadLetter) *kgo.Record {
+	return command.Tombstone(topology.TopicsOf(r.cfg.Prefix, command.Aggregate).DeadLetters)
+}
+
+// resendTime returns when a dead-lettered command is sent again, or nil if that needs an operator.
+func (r *Reactor) resendTime(c record.DeadLetter) *time.Time {
 	failures := c.Cause.Failures
 	if !c.Automatic || failures < 1 || failures > maxAutomaticResends {
-		return false
+		return nil
 	}
 
 	delay := r.cfg.ResendAfter << (failures - 1) // doubles with each failure
-	return time.Since(c.DeadLetteredAt) >= delay
+	return new(c.DeadLetteredAt.Add(delay).UTC())
 }
 
 // resend derives commands from their events again, with the current code, and sends them in order. If some commands
-// cannot be derived, it sends the others and returns an error about the first failures.
+// cannot be derived, it sends the others and returns an error about one of the failures.
 func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error {
+	commands, failures, err := r.deriveAll(ctx, letters)
+	if err != nil {
+		return err
+	}
+
+	if err := r.send(ctx, commands); err != nil {
+		return err
+	}
+
+	var tombstones []*kgo.Record
+	for _, letter := range letters {
+		// The processor removes a dead letter when it decides the command, but does not know the key of an
+		// unverified one.
+		if letter.Unverified && failures[letter] == nil {
+			tombstones = append(tombstones, r.tombstone(letter))
+		}
+	}
+
+	if err := r.write(ctx, tombstones); err != nil || len(failures) == 0 {
+		return err
+	}
+
+	var example error
+	for letter, failure := range failures {
+		if !errors.Is(example, event.ErrUnavailable) { // That error makes the caller try again.
+			example = fmt.Errorf("the job %s: %w", r.commandJob(letter).ID, failure)
+		}
+	}
+
+	return fmt.Errorf("%w: %d of %d dead-lettered commands cannot be sent again, such as %w",
+		event.ErrInvalid, len(failures), len(letters), example)
+}
+
+// deriveAll returns the commands of some dead letters in order, and the reasons why the others cannot be derived.
+func (r *Reactor) deriveAll(
+	ctx context.Context, letters []record.DeadLetter,
+) (commands []*outgoing, failures map[record.DeadLetter]error, _ error) {
 	if len(letters) == 0 {
+		return nil, nil, nil
+	}
+
+	events, err := r.readCauses(ctx, letters)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	failures = map[record.DeadLetter]error{}
+	for _, letter := range letters {
+		command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event])
+		switch {
+		case err == nil:
+			commands = insertInOrder(commands, command)
+		case letter.Unverified:
+			failures[letter] = fmt.Errorf("it may be forged or a copy from before a restore, so the event that it "+
+				"names may be unrelated: %w", err)
+		default:
+			failures[letter] = err
+		}
+	}
+
+	return commands, failures, nil
+}
+
+// send writes signed commands outside of a transaction, unless the reactor is paused.
+func (r *Reactor) send(ctx context.Context, commands []*outgoing) error {
+	if len(commands) == 0 {
 		return nil
 	}
 
@@ -232,63 +340,28 @@ func (r *Reactor) resend(ctx context.Context, letters []record.DeadLetter) error
 		return err
 	}
 
-	var failures []error
-	for chunk := range slices.Chunk(letters, drainLimit) {
-		events, err := r.readCauses(ctx, chunk)
-		if err != nil {
-			return err
-		}
-
-		var derived []*outgoing
-		var tombstones []*kgo.Record
-		for _, letter := range chunk {
-			command, err := r.deriveAgain(ctx, letter, events[letter.Cause.Event])
-			if err != nil && letter.Unverified {
-				err = fmt.Errorf("it may be forged or a copy from before a restore, so the event that it names may be "+
-					"unrelated: %w", err)
-			}
-			if err != nil {
-				failures = append(failures,
-					fmt.Errorf("%s to %s: %w", letter.Command, letter.Stream.In(letter.Aggregate), err))
-				continue
-			}
-
-			derived = insertInOrder(derived, command)
-			// The processor removes a dead letter when it decides the command, but does not know the key of an
-			// unverified one.
-			if letter.Unverified {
-				tombstones = append(tombstones,
-					letter.Tombstone(topology.TopicsOf(r.cfg.Prefix, letter.Aggregate).DeadLetters))
-			}
-		}
-
-		var enc record.Encoder
-		var commands []*kgo.Record
-		for _, command := range derived {
-			commands = append(commands, command.record(&enc, r.cfg.Prefix, partitions))
-		}
-
-		if err := r.write(ctx, commands); err != nil {
-			return err
-		}
-
-		if err := r.write(ctx, tombstones); err != nil {
-			return err
-		}
+	var enc record.Encoder
+	var records []*kgo.Record
+	for _, command := range commands {
+		records = append(records, command.record(&enc, r.cfg.Prefix, partitions))
 	}
 
-	if len(failures) == 0 {
-		return nil
+	if err := r.checkMaySend(ctx); err != nil {
+		return err
 	}
 
-	const maxReported = 5
-	sent := len(letters) - len(failures)
-	if more := len(failures) - maxReported; more > 0 {
-		failures = append(failures[:maxReported], fmt.Errorf("and %d more, which `dead-letters list` shows", more))
+	// An abandoned write could arrive after the reactor is shown as paused.
+	ctx, cancel := txn.WithGracePeriod(ctx, endGrace)
+	defer cancel()
+	return r.write(ctx, records)
+}
+
+func (r *Reactor) checkMaySend(ctx context.Context) error {
+	if err := r.cfg.CheckPause(ctx); err != nil {
+		return fmt.Errorf("%s sends no commands during a pause, which `consumer resume` ends: %w", r, err)
 	}
 
-	return fmt.Errorf("%w: %d of %d dead-lettered commands were sent again; the others cannot be sent:\n%w",
-		event.ErrInvalid, sent, len(letters), errors.Join(failures...))
+	return nil
 }
 
 // insertInOrder appends a command, but before the later commands of its event. Restored dead letters lack that order.
@@ -374,7 +447,7 @@ func (r *Reactor) deriveAgain(
 
 	caused, err := r.deriveCommands(&recorded)
 	if err != nil {
-		return nil, err
+		return nil, r.cfg.Aggregates[letter.Cause.Event.Aggregate].Redact(err)
 	}
 
 	i := slices.IndexFunc(caused, func(o outgoing) bool { return o.replaces(letter) })

@@ -3,6 +3,7 @@ package reactors_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -63,20 +65,20 @@ func TestDeadLetteredCommandsAreSentAgain(t *testing.T) {
 	deadLetterCommand(t, log, await(2)[1], false) // now it waits for an operator
 	list := listDeadLetters(t, r)
 	require.Len(t, list, 1)
-	require.Equal(t, reactors.Commands, list[0].Source)
+	require.Equal(t, jobs.SourceCommands, list[0].Source)
 	require.EqualValues(t, "ada", list[0].Stream)
 	require.EqualValues(t, 2, list[0].Attempts)
 
-	if n, err := r.Retry(t.Context(), "", ""); n != 1 || err != nil {
-		t.Fatalf("Retry: %d, %v, want 1 command", n, err)
+	require.NoError(t, change(t, r, jobs.Retry, list[0]))
+	for _, verb := range []jobs.Verb{jobs.Retry, jobs.Drop} {
+		require.ErrorContains(t, change(t, r, verb, list[0]), "may still be accepted", verb)
 	}
 
-	await(3)
-	if n, err := r.Drop(t.Context(), "customer", "ada"); n != 1 || err != nil {
-		t.Fatalf("Drop: %d, %v, want 1 command", n, err)
-	}
-
-	assertDeadLetters(t, r)
+	deadLetterCommand(t, log, await(3)[2], false)
+	require.ErrorContains(t, change(t, r, jobs.Retry, list[0]), "has changed")
+	changeStream(t, r, jobs.Drop, "ada")
+	requireStates(t, r, jobs.Dropped)
+	require.Equal(t, list[0].ID, listJobs(t, r)[0].ID)
 }
 
 // paying returns a reaction that sends a command of one type to each of the customers.
@@ -127,7 +129,7 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 			r, err := reactors.New(changed)
 			require.NoError(t, err)
 
-			_, err = r.Retry(t.Context(), "", "")
+			err = retryAll(t, r)
 			require.ErrorContains(t, err, test.reason)
 			require.Len(t, commands(t, log), 3, "no further command may be sent")
 			require.Len(t, listDeadLetters(t, r), 1, "the dead letter must remain")
@@ -140,7 +142,7 @@ func TestDeadLetteredCommandIsNotReplacedByAnother(t *testing.T) {
 		r, err := reactors.New(changed)
 		require.NoError(t, err)
 
-		_, err = r.Retry(t.Context(), "", "")
+		err = retryAll(t, r)
 		require.NoError(t, err)
 		sent := commands(t, log)
 		require.Len(t, sent, 4)
@@ -185,8 +187,7 @@ func retryWith(t *testing.T, cfg reactors.Config, react reactors.Reaction) error
 	cfg.React = react
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
-	_, err = r.Retry(t.Context(), "", "")
-	return err
+	return retryAll(t, r)
 }
 
 func TestARetryDoesNotRedirectACommand(t *testing.T) {
@@ -253,8 +254,7 @@ func TestABackupDoesNotScheduleADroppedCommand(t *testing.T) {
 	deadLetterCommand(t, log, commands(t, log)[0], true)
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
-	_, err = r.Drop(t.Context(), "customer", "ada")
-	require.NoError(t, err)
+	changeStream(t, r, jobs.Drop, "ada")
 
 	require.Empty(t, pendingAtStart(t, log, cfg).Events, "the command failed and was dropped during the backup")
 
@@ -312,12 +312,13 @@ func TestAForgedCauseDoesNotStopARetry(t *testing.T) {
 
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
-	for range 3 {
-		_, err = r.RetryUnverified(t.Context(), "customer", "eve")
-		require.ErrorContains(t, err, "the log has no event at")
-		_, err = r.Drop(t.Context(), "customer", "eve")
-		require.NoError(t, err)
+	forged := slices.DeleteFunc(listJobs(t, r), func(job jobs.Job) bool { return !job.NeedsReview })
+	for _, job := range forged {
+		require.ErrorContains(t, change(t, r, jobs.Retry, job), "the log has no event at")
+		require.NoError(t, change(t, r, jobs.Drop, job))
 	}
+
+	requireStates(t, r, jobs.Waiting, jobs.Dropped, jobs.Dropped, jobs.Dropped)
 }
 
 // addUnverified adds unverified dead letters that name the cause of the reactor's first command, one for each stream.
@@ -333,24 +334,21 @@ func addUnverified(t *testing.T, log *logtest.Log, streams ...event.StreamKey) {
 	}
 }
 
-func TestAPlainRetryLeavesUnverifiedCommands(t *testing.T) {
+func TestAnUnverifiedCommandNeedsAReview(t *testing.T) {
 	t.Parallel()
 	log, cfg := reactOnce(t, crediting("10"), "")
 	addUnverified(t, log, "ada")
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
 
-	require.ErrorContains(t, retryWith(t, cfg, cfg.React), "--unverified")
-	require.Len(t, commands(t, log), 1)
-	require.True(t, listDeadLetters(t, r)[0].Unverified)
+	require.True(t, listJobs(t, r)[0].NeedsReview)
 
-	_, err = r.RetryUnverified(t.Context(), "customer", "ada")
-	require.NoError(t, err)
+	changeStream(t, r, jobs.Retry, "ada")
 	require.Len(t, commands(t, log), 2)
 	require.Empty(t, listDeadLetters(t, r))
 }
 
-func TestARetryOfUnverifiedCommandsDoesNotCountDroppedOnes(t *testing.T) {
+func TestAnUnverifiedCommandOfADroppedEventIsNotSent(t *testing.T) {
 	t.Parallel()
 	log, cfg := reactOnce(t, crediting("10"), "")
 	addUnverified(t, log, "ada")
@@ -358,11 +356,23 @@ func TestARetryOfUnverifiedCommandsDoesNotCountDroppedOnes(t *testing.T) {
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
 
-	count, err := r.RetryUnverified(t.Context(), "customer", "ada")
-	require.NoError(t, err)
-	require.Zero(t, count)
+	require.ErrorContains(t, change(t, r, jobs.Retry, listJobs(t, r)...), "has been dropped")
+	require.NoError(t, r.ChangeJobs(t.Context(), jobs.Retry, listJobs(t, r)))
 	require.Len(t, commands(t, log), 1)
-	require.Empty(t, listDeadLetters(t, r))
+}
+
+func TestTheDropOfAForgedCommandLeavesTheRealOne(t *testing.T) {
+	t.Parallel()
+	log, cfg := reactOnce(t, crediting("10"), "")
+	addUnverified(t, log, "ada")
+	r, err := reactors.New(cfg)
+	require.NoError(t, err)
+	changeStream(t, r, jobs.Drop, "ada")
+
+	deadLetterCommand(t, log, commands(t, log)[0], false)
+	changeStream(t, r, jobs.Retry, "ada")
+
+	require.Len(t, commands(t, log), 2)
 }
 
 func TestTheErrorOfARetryOfUnverifiedCommands(t *testing.T) {
@@ -372,10 +382,7 @@ func TestTheErrorOfARetryOfUnverifiedCommands(t *testing.T) {
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
 
-	_, err = r.RetryUnverified(t.Context(), "", "")
-	require.ErrorContains(t, err, "one at a time")
-	_, err = r.RetryUnverified(t.Context(), "customer", "a")
-	require.ErrorContains(t, err, "may be unrelated")
+	require.ErrorContains(t, change(t, r, jobs.Retry, listJobs(t, r)[0]), "may be unrelated")
 }
 
 func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
@@ -393,8 +400,8 @@ func TestAPausedReactorSendsNoDeadLetteredCommand(t *testing.T) {
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)
 
-	_, err = r.Retry(t.Context(), "", "")
-	require.ErrorIs(t, err, errPaused)
+	require.ErrorContains(t, retryAll(t, r), "during a pause")
+	require.ErrorIs(t, r.ChangeJobs(t.Context(), jobs.Retry, listJobs(t, r)), errPaused)
 	require.Len(t, commands(t, log), 1)
 }
 

@@ -70,7 +70,7 @@ func (t *transactor) catchUp(ctx context.Context, assigned *assignment, onBlocke
 		assigned.deadLetters.next = span.To
 	}
 
-	assigned.updateStreamCount()
+	assigned.updateCounts()
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -93,18 +92,9 @@ type restoredEvent struct {
 // pendingRecord returns a dead letter that is marked to be retried. It makes the reactor react to the event, although
 // the reactor's offset is beyond it. commands are those of its contract.PendingEvent.
 func (e restoredEvent) pendingRecord(commands []contract.PendingCommand, isReplay bool) *kgo.Record {
-	ptr := pointer{
-		isReadAgain: isReplay,
-		version:     e.Restored.Version,
-		DeadLetter: runner.DeadLetter{
-			Stream:         e.Restored.Key(),
-			Offset:         e.Restored.Offset,
-			Reason:         "its reactions had not happened at the time of the backup",
-			Retry:          true,
-			DeadLetteredAt: time.Now(),
-		},
-	}
-
+	ptr := pointerTo(e.Restored, isReplay)
+	ptr.Reason = "its reactions had not happened at the time of the backup"
+	ptr.Retry = true
 	for _, command := range commands {
 		command.ID = e.commandID(command)
 		command.Others = e.others(command.Others)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
 func TestRestoreOfADroppedEvent(t *testing.T) {
@@ -32,6 +33,16 @@ func TestRestoreOfADroppedEvent(t *testing.T) {
 
 		require.Len(t, records, 1)
 		assert.Equal(t, "purchases-0", string(records[0].Key))
+	})
+
+	t.Run("keeps its job", func(t *testing.T) {
+		index := newDeadLetterIndex("purchases")
+		require.NoError(t, index.apply(resume(contract.Pending{}).Records(log, restored)[0]))
+
+		var dropped jobs.Job
+		index.eachDrop(at, func(job jobs.Job) { dropped = job })
+		assert.Equal(t, index.eventJob(at, pointerTo(paid, false), jobs.Dead).ID, dropped.ID)
+		assert.Equal(t, "order/o-1", dropped.StreamName())
 	})
 
 	t.Run("keeps an undecided command of a late attempt", func(t *testing.T) {

@@ -218,7 +218,7 @@ func (r *Reactor) openForSeek(ctx context.Context) ([]seeker, error) {
 		seekers[i] = seeker{position: position, isNew: isNew, deadLetterPartition: partition, index: index}
 	}
 
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, open); err != nil {
+	if err := r.readDeadLetters(ctx, open); err != nil {
 		return nil, err
 	}
 
@@ -378,19 +378,17 @@ func (r *Reactor) Forget(ctx context.Context) error {
 			tombstones = append(tombstones, partition.record([]byte(r.cfg.Name+stateSuffix), nil))
 		}
 	}
-	if err := r.readDeadLetters(ctx, (*kadm.Client).ListEndOffsets, addTombstones); err != nil {
+	if err := r.readDeadLetters(ctx, addTombstones); err != nil {
 		return err
 	}
 
-	const anyAggregate, anyStream = "", ""
-	commands, err := r.commandsTo(ctx, anyAggregate, anyStream)
-	if err != nil {
+	letters := r.newDeadLetteredCommands()
+	if err := letters.read(ctx, (*kadm.Client).ListCommittedOffsets); err != nil {
 		return err
 	}
 
-	for _, command := range commands {
-		topic := topology.TopicsOf(r.cfg.Prefix, command.Aggregate).DeadLetters
-		tombstones = append(tombstones, command.Tombstone(topic))
+	for _, command := range letters.commands {
+		tombstones = append(tombstones, r.tombstone(command))
 	}
 
 	return r.writeInTransaction(ctx, tombstones)

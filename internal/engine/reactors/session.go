@@ -66,8 +66,11 @@ func (r *Reactor) runSession(ctx context.Context) error {
 	}
 
 	r.assignments.Store(transactions.assignments)
-	defer r.assignments.Store(&assignments{})
 	defer func() {
+		r.resending.Lock()
+		r.assignments.Store(&assignments{})
+		r.resending.Unlock()
+
 		if err := transactions.session.Close(); err != nil {
 			r.cfg.Logger.Info(
 				"leaving the consumer group failed; its other members wait until this one's session times out",
@@ -270,8 +273,7 @@ func (t *transactor) pollOnce(ctx context.Context) error {
 
 	t.assignments.advance(lastOffsets(fetches))
 
-	hasDeadLetters := t.assignments.deadLetteredStreams() > 0
-	if !hasDeadLetters || !t.areRequestsDue() {
+	if !t.areRequestsDue() {
 		return nil
 	}
 

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/tear"
@@ -90,8 +91,9 @@ func (c tearCase) run(t *testing.T) {
 	log.Append(t, "order", paidOrders(orders, 2*orders)...)
 	poll.Until(t, "each order has a record", func() bool { return len(count()) == 2*orders })
 	poll.Until(t, "the dead letter is stored", func() bool {
-		letters, err := r.DeadLetters(t.Context())
-		return err == nil && len(letters) == 1
+		count := 0
+		err := r.EachJob(t.Context(), func(jobs.Job) { count++ })
+		return err == nil && count == 1
 	})
 
 	// This is the one exception in docs/concepts/durability.md.

@@ -60,7 +60,7 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (P
 	onlyDoubtful := doubt != "" && !request.All
 	if onlyDoubtful {
 		plan.Note("The consumer waits, because %s. This seek decides only about the events in doubt; --all moves all "+
-			"partitions, without that limit.", doubt)
+			"partitions, but takes a subscriber or a reactor back only where its position was lost.", doubt)
 	}
 
 	for _, position := range positions {
@@ -82,8 +82,9 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (P
 	}
 
 	if doubt != "" {
-		plan.Note("Warning: the loss may include dead letters and drops of any age. A skipped event may have been a " +
-			"dead letter, whose work is then never done. A repeated event may have been dropped, and is then handled.")
+		plan.Note("Warning: the loss may include dead letters of any age. A skipped event may have been a dead " +
+			"letter, whose work is then not done. Drops survive a loss of PostgreSQL. But if Kafka has lost a drop, " +
+			"or a backup or a copy of the log lacks it, the dropped event is handled.")
 	}
 
 	return plan, nil

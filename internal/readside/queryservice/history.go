@@ -327,7 +327,7 @@ func (s *Service) reportStale(ctx context.Context, req Request, projection strin
 	}
 
 	if req.Observer == nil {
-		return fmt.Errorf("%w: %s has dead letters of this stream; see `dead-letters list %s`",
+		return fmt.Errorf("%w: %s has dead letters of this stream; see `jobs list --consumer %s`",
 			query.ErrBehind, projection, projection)
 	}
 

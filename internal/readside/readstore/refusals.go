@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // UnverifiedMark precedes the tenant in the history of a command with wire.Outcome.TenantUnverified. No tenant's name
@@ -158,4 +159,17 @@ func ReactorRejections(ctx context.Context, db pgschema.DB, reactor string, sinc
 		ORDER BY 1, 2, 3, 4`, reactor, since, int(event.Rejected))
 	rejections, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Refusal])
 	return rejections, StoreError(ctx, "list the rejected commands of "+reactor, err)
+}
+
+// RejectionsInChains returns the commands with some origins that their aggregates have rejected, and have not accepted
+// later.
+func RejectionsInChains(ctx context.Context, db pgschema.DB, origins []string) ([]wire.Outcome, error) {
+	rows, _ := db.Query(ctx, outcomeSelect+`{views}.all_history_outcomes_with_deleted r
+		WHERE origin = ANY ($1) AND kind > 1 AND kind = $2 AND NOT dead_lettered
+			AND NOT EXISTS (SELECT FROM {views}.all_history_events_with_deleted e
+				WHERE (e.aggregate, e.stream, e.tenant, e.causation_id) =
+					(r.aggregate, r.stream, r.tenant, r.command_id))`,
+		origins, int(event.Rejected)) // "kind > 1" is the condition of the index
+	rejections, err := pgx.CollectRows(rows, scanOutcome)
+	return rejections, StoreError(ctx, "list the rejected commands of events", err)
 }

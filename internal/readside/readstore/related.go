@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -133,9 +134,12 @@ const followedSQL = eventSelect + servedEvents +
 	`WHERE origin = ANY ($1) AND type = ANY ($2) ORDER BY recorded_time, aggregate, stream, version LIMIT $3`
 
 // unsuccessfulFollowUpsSQL selects the commands that reactors have sent in response to the events $1. It leaves out
-// accepted commands (kind 1) and dead-lettered commands.
-const unsuccessfulFollowUpsSQL = outcomeSelect + servedOutcomes + `
-WHERE origin = ANY ($1) AND kind > 1 AND NOT dead_lettered ORDER BY recorded_time LIMIT $2`
+// accepted commands (kind 1) and those that can be sent again: dead-lettered commands, and those of subscribers.
+const unsuccessfulFollowUpsSQL = outcomeSelect + servedOutcomes + `o
+WHERE origin = ANY ($1) AND kind > 1 AND NOT dead_lettered AND EXISTS (SELECT FROM {views}.all_history_refusals r
+	WHERE (r.aggregate, r.stream, r.tenant, r.command_id) = (o.aggregate, o.stream, o.tenant, o.command_id)
+		AND r.reactor IS NOT NULL)
+ORDER BY recorded_time LIMIT $2`
 
 // maxFollowed limits the events, and the unsuccessful outcomes, that Followed returns.
 const maxFollowed = 100
@@ -219,4 +223,23 @@ func outcomeOfEvent(envelope *event.Envelope) wire.Outcome {
 		Partition:     envelope.Partition,
 		CommandOffset: envelope.CommandOffset,
 	}
+}
+
+// EventsOfTypes returns the positions of the events of some types in some streams, also in deleted streams.
+func EventsOfTypes(
+	ctx context.Context, db pgschema.DB, streams []event.Address, types ...string,
+) ([]event.Position, error) {
+	var names, ids, tenants []string
+	for _, stream := range streams {
+		names = append(names, stream.Aggregate)
+		ids = append(ids, string(stream.Stream))
+		tenants = append(tenants, stream.Tenant)
+	}
+
+	rows, _ := db.Query(ctx, `SELECT coalesce(nullif(boundary, ''), aggregate), partition, event_offset
+		FROM unnest($1::text[], $2::text[], $3::text[]) AS s (aggregate, stream, tenant)
+			JOIN {views}.all_history_events_with_deleted USING (aggregate, stream, tenant)
+		WHERE type = ANY ($4)`, names, ids, tenants, types)
+	positions, err := pgx.CollectRows(rows, pgx.RowToStructByPos[event.Position])
+	return positions, StoreError(ctx, "find the events of streams", err)
 }

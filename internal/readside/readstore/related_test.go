@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -97,12 +99,16 @@ func TestFollowed(t *testing.T) {
 	bought, _ := s.Decide("customer", "c1", purchase("o1", 1, usd("1"), day(1)), day(1), day(3))
 	bought[0].CorrelationID, bought[0].Origin = "first", "order/o1/1"
 	s.Apply("history", bought...)
-	for correlation, recorded := range map[string]int{"first": 2, "other": 1} {
+	for correlation, recorded := range map[string]int{"first": 2, "other": 1, "subscriber": 1} {
 		_, rejected := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(recorded))
 		rejected.CommandID = "no-" + correlation
 		rejected.CorrelationID = correlation
 		rejected.Origin = "order/o1/1"
 		rejected.DeadLettered = correlation == "other"
+		if correlation != "subscriber" {
+			rejected.Reactor = "purchases"
+		}
+
 		s.ApplyOutcome(rejected)
 	}
 
@@ -166,4 +172,44 @@ func TestFollowed(t *testing.T) {
 		!strings.Contains(plan, "eventless_id") {
 		t.Errorf("%v, %s", err, plan)
 	}
+}
+
+func TestRejectionsInChainsAreThoseThatStillHold(t *testing.T) {
+	s, pool := side(t)
+	placed, _ := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(1))
+	placed[0].CausationID = "accepted later"
+	s.Apply("history", placed...)
+	for _, id := range []string{"rejected", "accepted later", "dead", "of another chain"} {
+		_, rejected := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(1))
+		rejected.CommandID = id
+		rejected.DeadLettered = id == "dead"
+		if id != "of another chain" {
+			rejected.Origin = "customer/c1/1"
+		}
+
+		s.ApplyOutcome(rejected)
+	}
+
+	rejections, err := readstore.RejectionsInChains(t.Context(), pool, []string{"customer/c1/1"})
+
+	require.NoError(t, err)
+	require.Len(t, rejections, 1)
+	require.Equal(t, "rejected", rejections[0].CommandID)
+}
+
+func TestEventsOfTypes(t *testing.T) {
+	s, pool := side(t)
+	other, _ := s.Decide("order", "o1", place("c1", "1.00"), day(1), day(1))
+	placed, _ := s.Decide("order", "o2", place("c1", "1.00"), day(1), day(1))
+	s.Apply("history", other[0], placed[0])
+	streams := []event.Address{placed[0].Address()}
+
+	found, err := readstore.EventsOfTypes(t.Context(), pool, streams, placed[0].Type)
+	require.NoError(t, err)
+	require.Equal(t,
+		[]event.Position{{Aggregate: "order", Partition: placed[0].Partition, Offset: placed[0].Offset}}, found)
+
+	found, err = readstore.EventsOfTypes(t.Context(), pool, streams, "order.v1.OrderPaid")
+	require.NoError(t, err)
+	require.Empty(t, found)
 }

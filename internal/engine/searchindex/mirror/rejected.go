@@ -35,7 +35,7 @@ func (v *Versions) checkReplacement(ctx context.Context, replacement status) err
 	}
 
 	return fmt.Errorf("it has rejected %d documents and the active version %d, so the active version stays; "+
-		"`cqrsflow dead-letters list` or the log has the reasons; correct the streams, or correct the index and "+
+		"`cqrsflow jobs list` or the log has the reasons; correct the streams, or correct the index and "+
 		"raise its Version", rejected, tolerated)
 }
 

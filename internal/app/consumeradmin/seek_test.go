@@ -1,0 +1,46 @@
+package consumeradmin
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+)
+
+// plannedConsumer answers each seek with one move.
+type plannedConsumer struct {
+	*Stored
+	move seek.Move
+}
+
+func (c plannedConsumer) Seek(context.Context, seek.Request) (seek.Plan, error) {
+	return seek.Plan{Moves: []seek.Move{c.move}}, nil
+}
+
+func TestASeekDoesNotReplaceARedo(t *testing.T) {
+	back := seek.Move{From: new(int64(5)), Repeats: 5}
+	for name, test := range map[string]struct {
+		kind      contract.Kind
+		move      seek.Move
+		isRefused bool
+	}{
+		"a subscriber goes back":      {contract.Subscriber, back, true},
+		"a reactor goes back":         {contract.Reactor, back, true},
+		"an outbound topic goes back": {contract.Outbound, back, false},
+		"an inbound topic goes back":  {contract.Inbound, back, false},
+		"a position was lost":         {contract.Reactor, seek.Move{Repeats: 5}, false},
+		"a subscriber skips":          {contract.Subscriber, seek.Move{From: back.From, To: 9, Skips: 4}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := planSeek(t.Context(), plannedConsumer{&Stored{kind: test.kind}, test.move}, seek.Request{})
+			if test.isRefused {
+				assert.ErrorContains(t, err, "jobs redo")
+			} else {
+				assert.NoError(t, err)
+			}
+		})
+	}
+}

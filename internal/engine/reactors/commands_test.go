@@ -1,0 +1,38 @@
+package reactors
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+)
+
+func TestAnInsertedCommandDoesNotChangeTheIDOfTheNextOne(t *testing.T) {
+	idOfLast := func(types ...string) string {
+		r := &Reactor{cfg: Config{
+			Name: "purchases", Aggregates: logtest.Types(t, "order"), Targets: []string{"customer"}, MaxReactions: 1,
+		}}
+		r.cfg.React = func(*event.Recorded) (caused []Command, _ error) {
+			for _, typ := range types {
+				caused = append(caused, Command{To: event.Address{Aggregate: "customer", Stream: "c-1"}, Type: typ})
+			}
+
+			return caused, nil
+		}
+
+		var paid sourceEvent
+		paid.Envelope = event.Envelope{
+			Aggregate: "order", Stream: "o-1", Version: 1, Type: "order.v1.OrderPaid", ContentType: codec.ContentTypeProtobuf,
+		}
+		derived, err := r.deriveCommands(&paid)
+		require.NoError(t, err)
+		return derived[len(derived)-1].ID
+	}
+
+	assert.Equal(t, idOfLast("withdraw"), idOfLast("deposit", "withdraw"))
+	assert.NotEqual(t, idOfLast("withdraw"), idOfLast("withdraw", "withdraw"))
+}
