@@ -135,19 +135,7 @@ func TestPages(t *testing.T) {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
 	}
 
-	var axe string
-	if path := os.Getenv("CQRSFLOW_AXE"); path != "" {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		axe = string(text)
-	} else {
-		t.Log("accessibility is not checked: CQRSFLOW_AXE is not set to the file axe.min.js of the npm package " +
-			"axe-core")
-	}
-
+	axe := readAxe(t)
 	s := start(t)
 	s.fill()
 	b := open(t, s)
@@ -201,6 +189,23 @@ func TestPages(t *testing.T) {
 	for _, p := range pages[anonymous:] {
 		b.check(p.name, p.path, axe)
 	}
+}
+
+// readAxe returns the script that checks accessibility, or "".
+func readAxe(t *testing.T) string {
+	t.Helper()
+	path := os.Getenv("CQRSFLOW_AXE")
+	if path == "" {
+		t.Log("accessibility is not checked: CQRSFLOW_AXE is not set to the file axe.min.js of the npm package axe-core")
+		return ""
+	}
+
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	return string(text)
 }
 
 func (b *tab) check(name, path, axe string) {
@@ -313,7 +318,7 @@ func TestDailyWork(t *testing.T) {
 }
 
 // An operator pauses a reactor, reads the plan of a seek, executes the plan, and resumes the reactor.
-func TestReplay(t *testing.T) {
+func TestSeek(t *testing.T) {
 	if os.Getenv("CQRSFLOW_BROWSER") == "" {
 		t.Skip("CQRSFLOW_BROWSER is not set to the program of a Chromium")
 	}
@@ -333,7 +338,7 @@ func TestReplay(t *testing.T) {
 	b.until(`document.getElementById("main").innerText.includes("wrong prices")`)
 
 	b.do(chromedp.Click(chromedp.CSS("#resume a")), chromedp.WaitVisible(chromedp.CSS("#to")))
-	b.do(chromedp.SendKeys(chromedp.CSS("#to"), "start\r"), chromedp.WaitVisible(chromedp.CSS("#execute")))
+	b.do(chromedp.SendKeys(chromedp.CSS("#to"), "end\r"), chromedp.WaitVisible(chromedp.CSS("#execute")))
 	b.do(chromedp.Click(chromedp.CSS("#execute button")), chromedp.WaitVisible(chromedp.CSS(".note.good")))
 	b.do(chromedp.Click(chromedp.CSS("#resume button")), chromedp.WaitVisible(chromedp.CSS("#pause")))
 	b.until(`document.querySelector("h1 .status").innerText === "running"`)

@@ -39,12 +39,18 @@ func environ() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CQRSFLOW_") })
 }
 
-// start builds the program and runs it until the test ends.
+// start builds the sample shop and runs it until the test ends.
 func start(t *testing.T) *system {
 	t.Helper()
+	return startProgram(t, "./cmd/cqrsflow")
+}
+
+// startProgram is like start for another main package.
+func startProgram(t *testing.T, pkg string) *system {
+	t.Helper()
 	dir := t.TempDir()
-	program := filepath.Join(dir, "cqrsflow")
-	build(t, "./cmd/cqrsflow", dir)
+	program := filepath.Join(dir, filepath.Base(pkg))
+	build(t, pkg, dir)
 	s := &system{t: t, data: filepath.Join(dir, "data")}
 	s.command = exec.Command(program, "dev", "--data", s.data, "--http", "127.0.0.1:0", "--ops", "127.0.0.1:0",
 		"--kafka", "127.0.0.1:0")

@@ -339,6 +339,7 @@ func (p *Process) configure(context.Context) error {
 	p.consumers = &consumeradmin.Admin{
 		Prefix:  settings.General.Prefix,
 		Logs:    p.Program.Names(),
+		Types:   p.Program.ByName(),
 		Names:   p.Program.ConsumerNames(settings),
 		Changed: func(context.Context) {},
 		Now:     p.Now,

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -33,6 +34,8 @@ type Admin struct {
 	Prefix string
 	// Logs are the names of the aggregate types and boundaries that have topics.
 	Logs []string
+	// Types contains these logs by name.
+	Types map[string]*aggregates.Type
 	// Names are the names of all consumers that the program can have.
 	Names []string
 	// Consumers are those of them whose state this process can read. That depends on its roles.

@@ -1,15 +1,12 @@
 package pages
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 )
@@ -65,6 +62,9 @@ func (c *consumer) HasPosition() bool { return c.Kind != "deadline" && c.Kind !=
 func (c *consumer) CanSeek() bool {
 	return c.HasPosition() && c.Kind != "projection" && c.Kind != "index"
 }
+
+// CanRedo reports whether the consumer can repeat selected events.
+func (c *consumer) CanRedo() bool { return c.Kind == "subscriber" || c.Kind == "reactor" }
 
 // TimeLeft returns the estimated time until the consumer has caught up, as text. It is empty if the consumer makes no
 // progress.
@@ -134,7 +134,6 @@ func (c *call) consumerPage() error {
 
 // consumerActions has the form fields that each action passes to the API.
 var consumerActions = map[string][]string{
-	"retry":   {"aggregate", "stream", "record"},
 	"rebuild": nil,
 	"pause":   {"reason"},
 	"resume":  {"yes"},
@@ -211,71 +210,4 @@ func (c *call) seek() error {
 	}
 
 	return c.render("seek", result)
-}
-
-// streamBlocks says which consumers do not advance in one stream, and which deadlines can apply to the stream.
-type streamBlocks struct {
-	Items     []streamBlock
-	Deadlines []streamDeadline
-	// Unknown is true if the API could not measure the consumers.
-	Unknown bool
-}
-
-// streamBlock is a stream's dead letters or waiting events in one consumer.
-type streamBlock struct {
-	pipelineapi.BlockedStream
-	Consumer string
-	Paused   bool
-}
-
-// blocksTimeout keeps the page of a stream usable during an outage of Kafka, which the rest of the page does not need.
-const blocksTimeout = 2 * time.Second
-
-// blocksOf returns the consumers in which a stream is blocked. path is the stream's path in the API. The result is
-// empty for users who may not see the pipeline. Call it within concurrently, because it replaces the call's request.
-func (c *call) blocksOf(agg *aggregate, id, path string) streamBlocks {
-	if !c.session.Sees("pipeline") { // Each denied request would add a line to the audit log.
-		return streamBlocks{}
-	}
-
-	ctx, cancel := context.WithTimeout(c.r.Context(), blocksTimeout)
-	defer cancel()
-	c.r = c.r.WithContext(ctx)
-
-	var list consumerList
-	address, err := c.addressOf(agg, id, path)
-	if err == nil {
-		query := url.Values{"aggregate": {address.Log()}, "stream": {string(address.Key())}}
-		err = c.get(consumersPath+"?"+query.Encode(), &list)
-	}
-
-	blocks := streamBlocks{Unknown: ignoreRejection(err) != nil}
-	for _, item := range list.Items {
-		if deadline, ok := deadlineOf(item, agg); ok {
-			blocks.Deadlines = append(blocks.Deadlines, deadline)
-		}
-
-		for _, stream := range item.Streams {
-			block := streamBlock{BlockedStream: stream, Consumer: item.Name, Paused: item.Pause != nil}
-			blocks.Items = append(blocks.Items, block)
-		}
-	}
-
-	return blocks
-}
-
-// addressOf returns the address of a stream without a tenant. The API's document does not name the boundary of an
-// aggregate type, but the position of each event does.
-func (c *call) addressOf(agg *aggregate, id, path string) (event.Address, error) {
-	address := event.Address{Aggregate: agg.Name, Stream: event.StreamID(id)}
-	first, found, err := c.firstEvent(path)
-	if !found {
-		return address, err
-	}
-
-	if position, err := event.ParsePosition(first.Position); err == nil && position.Aggregate != agg.Name {
-		address.Boundary = position.Aggregate
-	}
-
-	return address, nil
 }

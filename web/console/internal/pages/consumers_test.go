@@ -13,17 +13,13 @@ const (
 
 	webhooks = `{"name":"webhooks","kind":"subscriber","state":"running","running":true,"waiting":1200,"deadLetters":1,
 		"failingKeys":[{"key":"<pay>","aggregate":"order","stream":"o-9","reason":"no route","probes":3}],
-		"hiddenKeys":2,
-		"streams":[{"aggregate":"order","stream":"o-2","reason":"no such customer","events":1},
-		{"aggregate":"order","stream":"o-1","reason":"<503>","events":2,
-			"waiting":{"key":"acme","attempts":17,"retryAt":"2026-05-01T10:05:00Z"}}]}`
+		"hiddenKeys":2,"blocked":7}`
 	currentConsumers = webhooks + `,
 		{"name":"billing","kind":"outbound","state":"paused","lag":4000,
 			"pause":{"since":"2026-05-01T10:00:00Z","by":"user:u-2","reason":"wrong prices"}},
 		{"name":"expiry","kind":"deadline","state":"failing","running":true,"problem":"the list is behind"},
 		{"name":"orders","kind":"projection","state":"running","running":true}`
-	removedConsumer = `{"name":"mails","kind":"reactor","state":"removed","deadLetters":1,
-		"streams":[{"aggregate":"order","stream":"o-3","reason":"rejected","events":1}]}`
+	removedConsumer = `{"name":"mails","kind":"reactor","state":"removed","deadLetters":1}`
 )
 
 func newConsumersFixture(t *testing.T) *fixture {
@@ -77,7 +73,7 @@ func TestAFailingKeyIsShown(t *testing.T) {
 	expectPage(t, b.get("/console/"), http.StatusOK, "its key &lt;pay&gt; is failing")
 	expectPage(t, b.get("/console/consumers"), http.StatusOK, "&lt;pay&gt;")
 	expectPage(t, b.get("/console/pipeline/webhooks"), http.StatusOK,
-		"&lt;pay&gt;", "/console/streams/order/o-9", "no route", "key-fails.md", "those of tenants: 2")
+		"&lt;pay&gt;", "/console/streams/order/o-9", "no route", "failed-work.md", "those of tenants: 2")
 }
 
 func TestConsumersOfAllKinds(t *testing.T) {
@@ -87,13 +83,13 @@ func TestConsumersOfAllKinds(t *testing.T) {
 			shown: []string{"1,200", "4,000", "wrong prices", "the list is behind", "deadline", "status removed"},
 		},
 		"/console/pipeline/webhooks": {
-			shown:  []string{"&lt;503&gt;", "acme", ">17<", "10:05:00", `value="o-2"`, "/pause", "/seek"},
-			absent: []string{`value="o-1"`, "/resume", "/forget"},
+			shown:  []string{"Dead letters: 1", "Blocked: 7", "Waiting: 1,200", "/plan-redo", "/pause", "/seek"},
+			absent: []string{"/resume", "/forget"},
 		},
 		"/console/pipeline/billing": {shown: []string{"u-2: wrong prices", "/resume"}, absent: []string{"/pause"}},
 		"/console/pipeline/expiry":  {shown: []string{"/pause"}, absent: []string{"/seek"}},
 		"/console/pipeline/orders":  {shown: []string{"/pause"}, absent: []string{"/seek"}},
-		"/console/pipeline/mails":   {shown: []string{"o-3", "/forget"}, absent: []string{"/retry", "/pause", "/seek"}},
+		"/console/pipeline/mails":   {shown: []string{"=dead", "/forget"}, absent: []string{"redo", "/pause", "/seek"}},
 	} {
 		t.Run(path, func(t *testing.T) {
 			p := newConsumersFixture(t).get(path)
@@ -183,12 +179,12 @@ func TestSeek(t *testing.T) {
 	})
 }
 
-func TestWhereAStreamIsStuck(t *testing.T) {
+func TestTheWorkOfAStream(t *testing.T) {
 	const (
 		path    = "/console/streams/order/o-1"
 		query   = "/v1/pipeline/consumers?aggregate=order&stream=o-1"
-		blocked = `{"items":[` + webhooks + `]}`
-		title   = "Where this stream is stuck"
+		jobs    = jobsPath + "?limit=50&stream=order%2Fo-1"
+		title   = "Unfinished and dropped work"
 		unknown = "cannot be read"
 	)
 	start := func(t *testing.T, role string) *fixture {
@@ -207,25 +203,45 @@ func TestWhereAStreamIsStuck(t *testing.T) {
 		before := b.get(path)
 		expectAbsent(t, before, title)
 
-		b.api.responses[query] = blocked
+		b.api.responses[jobs] = `{"items":[` + waitingJob + `]}`
 		r := httptest.NewRequest(http.MethodGet, path, nil)
 		r.Header.Set("If-None-Match", before.header.Get("ETag"))
-		expectPage(t, b.do(r), http.StatusOK, title, "/console/pipeline/webhooks", "&lt;503&gt;", ">17<", "10:05:00")
+		expectPage(t, b.do(r), http.StatusOK, title, "webhooks:b", "&lt;503&gt;", ">17<", "10:05:00")
 	})
 
-	t.Run("in a boundary", func(t *testing.T) {
+	t.Run("the states are distinct", func(t *testing.T) {
 		b := start(t, "admin")
-		b.api.responses["/v1/orders/o-1/events?after=0&limit=1"] = `{"items":[{"position":"shop/0@5"}]}`
-		b.api.responses["/v1/pipeline/consumers?aggregate=shop&stream="+url.QueryEscape("*/order/o-1")] = blocked
-		expectPage(t, b.get(path), http.StatusOK, title)
+		b.api.responses[jobs] = `{"total":60,"cursor":"next",
+			"items":[{"state":"waiting","paused":true},` + deadJob + `,` + droppedJob + `]}`
+		expectPage(t, b.get(path), http.StatusOK, "status waiting", "status paused", "status dead", "status dropped",
+			"Dropped by on-call (claimed): &lt;paid&gt; by hand", "3 of 60 jobs")
+	})
+
+	t.Run("unread events of paused consumers, in a boundary", func(t *testing.T) {
+		b := start(t, "admin")
+		b.api.responses["/v1/orders/o-1/events"] = `{"items":[
+			{"sequence":1,"position":"shop/0@5"},{"sequence":2,"position":"shop/0@8"}]}`
+		b.api.responses["/v1/pipeline/consumers?aggregate=shop&stream="+url.QueryEscape("*/order/o-1")] = `{"items":[
+			{"name":"billing","firstUnread":"shop/0@0"},{"name":"mails","firstUnread":"shop/0@8"},
+			{"name":"payouts","firstUnread":"shop/0@9"},{"name":"webhooks"}]}`
+		p := b.get(path)
+		expectPage(t, p, http.StatusOK,
+			"billing</a> has yet to read the events 1 to 2.", "mails</a> has yet to read event 2.")
+		expectAbsent(t, p, "payouts", "webhooks")
+	})
+
+	t.Run("jobs that cannot be listed do not look finished", func(t *testing.T) {
+		b := start(t, "admin")
+		b.api.responses[jobs] = `503 {"code":"unavailable"}`
+		expectPage(t, b.get(path), http.StatusOK, unknown)
 	})
 
 	t.Run("another role causes no denied request", func(t *testing.T) {
 		b := start(t, "clerk")
 		expectPage(t, b.get(path), http.StatusOK)
 		for _, r := range b.api.paths() {
-			if r.path == query {
-				t.Errorf("the console requested %s, want no such request", query)
+			if r.path == query || r.path == jobs {
+				t.Errorf("the console requested %s, want no such request", r.path)
 			}
 		}
 	})

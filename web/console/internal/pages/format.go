@@ -66,6 +66,15 @@ func formatDuration(seconds float64) string {
 	return fmt.Sprintf("%.0f ms", math.Ceil(seconds*1000))
 }
 
+// formatCount formats a number with a noun that has a regular plural, such as "1,200 jobs".
+func formatCount(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+
+	return formatInteger(n) + " " + noun
+}
+
 // formatRate formats a number per second.
 func formatRate(n float64) string {
 	const roundsToTen = 9.95 // only rates below 10 are shown with a decimal

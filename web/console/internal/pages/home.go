@@ -151,10 +151,8 @@ func (d *homeData) addLanes(status *pipeline) {
 	})
 	for i := range status.Consumers {
 		reader := &status.Consumers[i]
-		deadLetterUnit := "stream"
 		if reader.Inbound != nil {
 			d.Inbounds = append(d.Inbounds, reader)
-			deadLetterUnit = "record"
 		}
 
 		text := ""
@@ -176,17 +174,14 @@ func (d *homeData) addLanes(status *pipeline) {
 				text = reader.Name + " is not running; its last problem: " + reader.Problem
 			}
 		case "dead-lettered":
-			text = fmt.Sprintf("%s has %d dead-lettered %s", reader.Name, reader.DeadLettered, deadLetterUnit)
-			if reader.DeadLettered > 1 {
-				text += "s"
-			}
+			text = reader.Name + " has " + formatCount(reader.DeadLettered, "dead letter")
 		case "behind":
 			text = reader.Name + " has a consumer lag of " + groupDigits(fmt.Sprint(reader.Lag)) + " records"
 			if left := reader.TimeLeft(); left != "" {
 				text += ", for another " + left
 			}
 		case "waiting":
-			text = reader.Name + " has streams or records that wait for a retry"
+			text = reader.Name + " has " + formatCount(reader.Waiting, "waiting job")
 		default:
 			continue
 		}

@@ -1,7 +1,6 @@
 package pages_test
 
 import (
-	"net/url"
 	"strings"
 	"testing"
 )
@@ -12,16 +11,15 @@ func TestInboundTopic(t *testing.T) {
 	b.api.responses["/v1/pipeline"] = `{"aggregates":[{"aggregate":"order","partitions":` + someParts + `}],
 		"consumers":[
 		{"name":"payments","kind":"inbound","running":true,"topic":"bank.payments","lag":5,"deadLetters":2,
-			"waiting":1200,"inbound":{"partitions":` + someParts + `,
-			"records":[{"id":7,"partition":1,"offset":40,"key":"<b>","reason":"decode the value","attempts":1}]}},
+			"waiting":1200,"inbound":{"partitions":` + someParts + `}},
 		{"name":"scans","kind":"inbound","running":true,"topic":"scans","problem":"no such topic","inbound":{}}]}`
 	for path, all := range map[string][]string{
 		"/console/": {
-			"payments has 2 dead-lettered records", "scans cannot continue: no such topic", "Topic bank.payments",
+			"payments has 2 dead letters", "scans cannot continue: no such topic", "Topic bank.payments",
 			"1,200 waiting",
 		},
-		"/console/pipeline/payments": {"1@40", "&lt;b&gt;", "decode the value", `name="record" value="7"`},
-		"/console/pipeline/scans":    {"no such topic", "runbook/inbound.md"},
+		"/console/pipeline/payments": {"Dead letters: 2", "Waiting: 1,200", "/console/jobs?consumer=payments"},
+		"/console/pipeline/scans":    {"no such topic", "runbook/failed-work.md"},
 	} {
 		p := b.get(path)
 		for _, want := range all {
@@ -29,11 +27,5 @@ func TestInboundTopic(t *testing.T) {
 				t.Errorf("%s: got the status %d and this page, want %s in it:\n%s", path, p.status, want, p.body)
 			}
 		}
-	}
-
-	b.api.responses["/v1/pipeline/payments/retry?record=7"] = `{"events":1}`
-	const want = "/console/pipeline/payments?done=retry"
-	if p := b.post("/console/pipeline/payments/retry", url.Values{"record": {"7"}}); p.to() != want {
-		t.Errorf("got %+v, want a redirect to %s", p, want)
 	}
 }

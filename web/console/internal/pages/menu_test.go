@@ -35,6 +35,7 @@ func TestTheMenuIsWhatPoliciesPermit(t *testing.T) {
 			"Experiments": sees("experiments.read").IsAll(),
 			"Users":       sees("users.read").IsAll(),
 			"Consumers":   sees("pipeline.read").IsAll(),
+			"Jobs":        sees("pipeline.read").IsAll(),
 			"Pipeline":    sees("pipeline.read").IsAll(),
 		} {
 			if slices.Contains(menu, part) != want {

@@ -214,7 +214,7 @@ func TestNewEventsAppear(t *testing.T) {
 		return b.do(r).status
 	}
 	b.api.responses["/v1/orders/o-1/events?after=2&limit=1"] = `{"items":[]}`
-	if status := again(); status != 304 || len(b.api.paths()) != 4 {
+	if status := again(); status != 304 || len(b.api.paths()) != 5 {
 		t.Errorf("nothing is new: %d", status)
 	}
 
@@ -432,7 +432,7 @@ func TestPipeline(t *testing.T) {
 			"followers":[{"partition":0,"process":"c","warm":true},{"partition":1,"process":"c","lag":4000}],
 			"refusals":[{"stream":"o-1","commandId":"c-1","command":"order.v1.ShipOrder","code":"order_not_paid","detail":"It is not paid."}]}],
 		"consumers":[{"name":"orders","kind":"projection","running":true,"rebuildable":true,"reads":[{"aggregate":"order","lag":12000,"partitions":` + someParts + `}],"lag":12000,"rate":4000},
-		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"deadLetters":1,"streams":[{"aggregate":"order","stream":"o-2","reason":"<it> failed","events":3}]},
+		{"name":"purchases","kind":"reactor","running":true,"reads":[{"aggregate":"order","lag":0,"partitions":[]}],"deadLetters":1},
 		{"name":"billing","kind":"outbound","running":true,"topic":"public.orders",
 			"problem":"the topic public.orders does not exist","reads":[{"aggregate":"order","lag":1,"partitions":[]}]},
 		{"name":"audit","kind":"outbound","topic":"public.audit","problem":"it lacks a committed offset","reads":[]},
@@ -440,7 +440,7 @@ func TestPipeline(t *testing.T) {
 	for path, all := range map[string][]string{
 		"/console/": {
 			"orders has a consumer lag of 12,000 records, for another 3.0 s",
-			"purchases has 1 dead-lettered stream<", "mails is not running in any process", "1,234/s", "5.0/s",
+			"purchases has 1 dead letter<", "mails is not running in any process", "1,234/s", "5.0/s",
 			"half within 4 ms, 99 % within 1.2 s", "7 rejected",
 			`href="/console/pipeline/purchases"`, `href="/console/queries/sales/daily"`,
 			`href="/console/lists/order"`, `data-live="2"`, "12,000 behind",
@@ -453,10 +453,8 @@ func TestPipeline(t *testing.T) {
 			`action="/console/pipeline/orders/rebuild"`,
 		},
 		"/console/pipeline/purchases": {
-			"&lt;it&gt; failed",
-			"runbook/dead-letters.md",
-			`action="/console/pipeline/purchases/retry"`,
-			`name="stream" value="o-2"`,
+			"runbook/failed-work.md",
+			`/console/jobs?consumer=purchases&amp;state=dead">Dead letters: 1<`,
 		},
 		"/console/pipeline/billing": {
 			"<code>public.orders</code>",
@@ -483,14 +481,7 @@ func TestPipeline(t *testing.T) {
 		t.Error("the program's own types are not the first")
 	}
 
-	b.api.responses["/v1/pipeline/purchases/retry?aggregate=order&stream=o-2"], b.api.responses["/v1/pipeline/orders/rebuild"] = `{"events":3}`, `{"version":2}`
-	if p := b.post("/console/pipeline/purchases/retry", url.Values{
-		"aggregate": {"order"},
-		"stream":    {"o-2"},
-	}); p.to() != "/console/pipeline/purchases?done=retry" {
-		t.Errorf("retrying: %+v", p)
-	}
-
+	b.api.responses["/v1/pipeline/orders/rebuild"] = `{"version":2}`
 	if p := b.post("/console/pipeline/orders/rebuild", nil); p.to() != "/console/pipeline/orders?done=rebuild" {
 		t.Errorf("rebuilding: %+v", p)
 	}
@@ -575,11 +566,11 @@ func TestAMistypedCodeIsTypedAgain(t *testing.T) {
 // The menu shows what the built-in policies permit the user's roles to see.
 func TestMenu(t *testing.T) {
 	for roles, want := range map[string]string{
-		`"admin"`:              "Pipeline Orders Customers Consumers Refusals Experiments Users",
-		`"auditor"`:            "Pipeline Orders Customers Consumers Refusals Experiments",
+		`"admin"`:              "Pipeline Orders Customers Consumers Jobs Refusals Experiments Users",
+		`"auditor"`:            "Pipeline Orders Customers Consumers Jobs Refusals Experiments",
 		`"clerk"`:              "Overview Orders Customers",
 		`"customer"`:           "Overview Orders Customers",
-		`"customer","auditor"`: "Pipeline Orders Customers Consumers Refusals Experiments",
+		`"customer","auditor"`: "Pipeline Orders Customers Consumers Jobs Refusals Experiments",
 		``:                     "Overview Orders Customers",
 	} {
 		if got := strings.Join(menuOf(t, roles), " "); got != want {
@@ -874,7 +865,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 	for _, name := range []string{
 		"login.go", "provider.go", "links.go", "home.go", "find.go", "commands.go",
 		"streams.go", "related.go", "send.go", "queries.go", "lists.go", "experiments.go", "users.go", "account.go",
-		"schedules.go", "consumers.go", "refusals.go", "view.go",
+		"schedules.go", "consumers.go", "refusals.go", "view.go", "jobs.go", "operations.go", "redo.go", "repair.go",
 	} {
 		b, err := os.ReadFile(name)
 		if err != nil {
@@ -886,7 +877,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 
 	for _, f := range files {
 		if name := strings.TrimSuffix(f.Name(), ".html"); !strings.Contains(source.String(), `"`+name+`"`) &&
-			name != "parts" {
+			name != "parts" && name != "jobparts" {
 			t.Errorf("no page uses %s", f.Name())
 		}
 	}

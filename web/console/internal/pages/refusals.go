@@ -20,14 +20,17 @@ type refusalsData struct {
 }
 
 // Link returns the address of the page with further parameters, which are given as pairs of names and values.
-func (d *refusalsData) Link(pairs ...string) string {
-	params := maps.Clone(d.Filter)
+func (d *refusalsData) Link(pairs ...string) string { return linkWith("/refusals", d.Filter, pairs) }
+
+// linkWith returns the address of a page with a filter, but without its cursor, and with further parameters.
+func linkWith(path string, filter url.Values, pairs []string) string {
+	params := maps.Clone(filter)
 	params.Del("cursor")
 	for pair := range slices.Chunk(pairs, 2) {
 		params.Set(pair[0], pair[1])
 	}
 
-	return Root + "/refusals?" + params.Encode()
+	return Root + path + "?" + params.Encode()
 }
 
 // refusals shows the commands that were not accepted.

@@ -90,7 +90,8 @@ type streamData struct {
 	RejectedCursor string
 	// Previews are the outcomes that the aggregate's commands would have now.
 	Previews previews
-	Blocks   streamBlocks
+	Work     streamWork
+	Unread   []unreadEvents
 	// Deadlines are those of the current state, whichever version is selected.
 	Deadlines []pendingDeadline
 	// Age is the time since the stream's first event was recorded.
@@ -272,11 +273,12 @@ func (c *call) stream() error {
 		return err
 	}
 	loadSummary := func(c *call) error { return c.summarize(data, path, latest) }
-	loadBlocks := func(c *call) error {
-		data.Blocks = c.blocksOf(agg, id, path)
-		return nil
+	loadWork := func(c *call) (err error) {
+		data.Work = c.workOf(agg, id, path)
+		data.Unread, err = c.findUnread(path, data.Latest, data.Work.Paused)
+		return err
 	}
-	err = c.concurrently(loadRejections, loadEvents, loadBaseState, loadPreviews, loadSummary, loadBlocks)
+	err = c.concurrently(loadRejections, loadEvents, loadBaseState, loadPreviews, loadSummary, loadWork)
 	if err != nil {
 		return err
 	}
@@ -287,7 +289,7 @@ func (c *call) stream() error {
 		data.Now.Rejected = &rejections.Items[0]
 	}
 
-	data.Deadlines = pendingDeadlines(data.Blocks.Deadlines, latest.State)
+	data.Deadlines = pendingDeadlines(data.Work.Deadlines, latest.State)
 	data.setEvents(events.Items)
 	if data.Age, err = c.ageOf(path, data.Events); err != nil {
 		return err
@@ -301,7 +303,7 @@ func (c *call) stream() error {
 	data.setLines(known, before, chosen, c.r.URL.Query().Has("all"))
 	result := page{Title: agg.Name + "/" + id, Active: agg.Plural, Data: data}
 	if !c.r.URL.Query().Has("refused") { // pages of earlier rejections do not change
-		c.w.Header().Set("ETag", streamETag(data.Latest, rejections.Items, data.Blocks))
+		c.w.Header().Set("ETag", streamETag(data.Latest, rejections.Items, data.Work))
 		result.Live = liveInterval
 	}
 
@@ -373,19 +375,19 @@ func ignoreRejection(err error) error {
 }
 
 // streamETag returns the ETag of a stream's page, which depends on the last event, the last rejected command, and the
-// consumers in which the stream is blocked.
-func streamETag(latest int64, rejected []streamRejection, blocks streamBlocks) string {
+// work of the stream.
+func streamETag(latest int64, rejected []streamRejection, work streamWork) string {
 	last := ""
 	if len(rejected) > 0 {
 		last = rejected[0].CommandID
 	}
 
-	encoded, _ := json.Marshal(blocks) // cannot fail, because the blocks were decoded from JSON
+	encoded, _ := json.Marshal(work) // cannot fail, because the work was decoded from JSON
 	return fmt.Sprintf(`"%d-%08x"`, latest, crc32.ChecksumIEEE(append(encoded, last...)))
 }
 
 // respondIfUnchanged responds with 304 Not Modified and returns true if the request's ETag is still current. The check
-// takes at most four requests, whereas rendering the page takes many.
+// takes at most five requests, whereas rendering the page takes many.
 func (c *call) respondIfUnchanged(agg *aggregate, id, path string) bool {
 	tag := c.r.Header.Get("If-None-Match")
 	var latest int64
@@ -395,18 +397,18 @@ func (c *call) respondIfUnchanged(agg *aggregate, id, path string) bool {
 
 	var events struct{ Items []json.RawMessage }
 	var rejected struct{ Items []streamRejection }
-	var blocks streamBlocks
+	var work streamWork
 	err := c.concurrently(
 		func(c *call) error { return c.get(fmt.Sprintf("%s/events?after=%d&limit=1", path, latest), &events) },
 		func(c *call) error {
 			return ignoreRejection(c.get(path+"/commands?limit=1&outcome=refused", &rejected))
 		},
 		func(c *call) error {
-			blocks = c.blocksOf(agg, id, path)
+			work = c.workOf(agg, id, path)
 			return nil
 		},
 	)
-	if err != nil || len(events.Items) > 0 || streamETag(latest, rejected.Items, blocks) != tag {
+	if err != nil || len(events.Items) > 0 || streamETag(latest, rejected.Items, work) != tag {
 		return false
 	}
 

@@ -78,10 +78,12 @@ func parseViews() (views, error) {
 		// status.
 		"stream": func(log, key string) event.Address { return event.StreamKey(key).In(log) },
 		"group":  formatInteger,
+		"count":  formatCount,
 		"device": deviceName,
 		"dict":   dict,
 	}
-	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, "templates/layout.html", "templates/parts.html")
+	shared := []string{"templates/layout.html", "templates/parts.html", "templates/jobparts.html"}
+	base, err := template.New("").Funcs(funcs).ParseFS(templateFiles, shared...)
 	if err != nil {
 		return nil, fmt.Errorf("console: %w", err)
 	}
@@ -94,7 +96,7 @@ func parseViews() (views, error) {
 	parsed := views{}
 	for _, file := range files {
 		name := strings.TrimSuffix(path.Base(file), ".html")
-		if name == "layout" || name == "parts" {
+		if slices.Contains(shared, file) {
 			continue
 		}
 
@@ -223,9 +225,8 @@ var doneMessages = map[string]string{
 		"the link.",
 	"reset":   "Your password has been changed, and all your sessions have ended.",
 	"forgot":  "If there is an account for this address, a link has been emailed to it.",
-	"retry":   "The retry has been requested.",
 	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
-	"pause":   "The consumer is paused. All processes stop it within a few seconds.",
+	"pause":   "The pause has begun. The state is “pausing” until all running calls have finished.",
 	"resume":  "The pause has ended.",
 	"run":     "The run begins within a second or two.",
 	"skip":    "The occurrence has been skipped.",

@@ -1,0 +1,93 @@
+package pages
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// redoData is the data of the page that repeats past events.
+type redoData struct {
+	Form url.Values
+	// Preview is nil before the form is sent, and if there is a Problem.
+	Preview *jobs.RedoPlan
+	// Plan is the JSON of the jobs.RedoRequest. It is empty if there are no events, or too many for one request. The
+	// page offers no part of a plan, because the next plan would select the same events again.
+	Plan    string
+	Problem *problem
+}
+
+// Skipped returns as many of the skipped events as fit on a page.
+func (d *redoData) Skipped() []jobs.SkippedEvent {
+	return d.Preview.Skipped[:min(len(d.Preview.Skipped), jobs.MaxBatch)]
+}
+
+// redoPage shows the form that selects past events. For a POST, it also shows the plan. It changes nothing.
+func (c *call) redoPage() error {
+	data := &redoData{Form: c.r.Form}
+	result := page{Title: "Redo past events", Active: "jobs", Data: data}
+	if c.r.Method == http.MethodPost {
+		err := c.planRedo(data)
+		if ignoreRejection(err) != nil {
+			return err
+		}
+		if errors.As(err, &data.Problem) {
+			result.Status = data.Problem.Status
+		}
+	}
+
+	return c.render("redo", result)
+}
+
+func (c *call) planRedo(data *redoData) error {
+	selection, err := redoSelectionOf(data.Form)
+	if err != nil {
+		return err
+	}
+
+	var body []byte
+	if _, err := c.requestAsUser(http.MethodPost, jobsPath+"/plan-redo", selection, &body); err != nil {
+		return err
+	}
+	if len(body) == maxResponse {
+		return badRequest("The plan is too large for the console. Select fewer events, or use the command line.")
+	}
+
+	var preview jobs.RedoPlan
+	if err := json.Unmarshal(body, &preview); err != nil {
+		return err
+	}
+
+	data.Preview = &preview
+	if len(preview.Events) == 0 || len(preview.Events) > jobs.MaxBatch {
+		return nil
+	}
+
+	request := jobs.RedoRequest{Consumer: preview.Consumer, Events: preview.Events, Rejected: preview.Rejected}
+	plan, err := json.Marshal(request)
+	data.Plan = string(plan)
+	return err
+}
+
+func redoSelectionOf(form url.Values) (jobs.RedoSelection, error) {
+	selection := jobs.RedoSelection{
+		Consumer: strings.TrimSpace(form.Get("consumer")),
+		Streams:  strings.Fields(form.Get("streams")),
+		Tenant:   strings.TrimSpace(form.Get("tenant")),
+		Types:    strings.Fields(strings.ReplaceAll(form.Get("types"), ",", " ")),
+		Rejected: form.Get("rejected") == "true",
+	}
+	for name, limit := range map[string]*time.Time{"from": &selection.From, "before": &selection.Before} {
+		text := strings.TrimSpace(form.Get(name))
+		if text != "" && limit.UnmarshalText([]byte(text)) != nil {
+			return selection, badRequest("“" + text + "” is not a time such as 2026-01-31T09:00:00Z.")
+		}
+	}
+
+	return selection, nil
+}

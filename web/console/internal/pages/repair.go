@@ -1,0 +1,109 @@
+package pages
+
+import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+)
+
+// repairData is the data of the preview of a retry or a drop.
+type repairData struct {
+	jobs.Page
+	Verb string
+	// Plan contains the IDs and revisions of the listed jobs, as the JSON of a jobs.ChangeRequest. The confirmation
+	// sends the plan instead of the filter, so it cannot touch a job that the operator has not seen.
+	Plan string
+	// Finished is the number of ticked jobs that no longer exist.
+	Finished int
+}
+
+// NeedsReview reports whether the operator can confirm the review of a job, which is only possible for a single job.
+func (d *repairData) NeedsReview() bool {
+	return d.Verb == "retry" && len(d.Items) == 1 && d.Items[0].NeedsReview
+}
+
+// previewRepair lists the jobs that a retry or a drop would name. It changes nothing.
+func (c *call) previewRepair() error {
+	data := &repairData{Verb: c.r.PathValue("verb")}
+	if data.Verb != "retry" && data.Verb != "drop" {
+		return notFound("This action does not exist.")
+	}
+
+	filter := c.jobFilter()
+	if !filter.Has("id") && !filter.Has("state") { // An empty selection must not mean all jobs.
+		return badRequest("Tick at least one job.")
+	}
+
+	var err error
+	if data.Page, err = c.listJobs(filter, jobs.MaxBatch, ""); err != nil {
+		return err
+	}
+
+	var request jobs.ChangeRequest
+	for _, job := range data.Items {
+		request.Jobs = append(request.Jobs, job.Ref)
+	}
+
+	plan, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+
+	data.Plan = string(plan)
+	if !filter.Has("state") {
+		data.Finished = max(0, len(c.r.URL.Query()["id"])-data.Total)
+	}
+
+	return c.render("repair", page{Title: capitalize(data.Verb) + " jobs", Active: "jobs", Data: data})
+}
+
+// repairResult is the data of the page that follows a confirmation.
+type repairResult struct {
+	jobs.ChangeResult
+	Verb string
+	// Form lets the operator repeat the same plan after a Problem. A new plan of a redo would repeat its events twice.
+	Form    url.Values
+	Problem *problem
+}
+
+// confirmRepair carries out the plan of a retry, a drop or a redo.
+func (c *call) confirmRepair() error {
+	data := &repairResult{Verb: c.r.PathValue("verb"), Form: c.r.PostForm}
+	request, err := requestOfPlan(data.Verb, data.Form)
+	if err != nil {
+		return err
+	}
+
+	result := page{Title: "Result of the " + data.Verb, Active: "jobs", Data: data}
+	_, err = c.requestAsUser(http.MethodPost, jobsPath+"/"+data.Verb, request, &data.ChangeResult)
+	if errors.As(err, &data.Problem) {
+		result.Status = min(data.Problem.Status, http.StatusInternalServerError) // as in call.fail
+	} else if err != nil {
+		return err
+	}
+
+	return c.render("repaired", result)
+}
+
+// requestOfPlan returns the API's request for a confirmation.
+func requestOfPlan(verb string, form url.Values) (request any, _ error) {
+	reason := strings.TrimSpace(form.Get("reason"))
+	switch verb {
+	case "retry", "drop":
+		request = &jobs.ChangeRequest{Reason: reason, Reviewed: form.Get("reviewed") == "true"}
+	case "redo":
+		request = &jobs.RedoRequest{Reason: reason}
+	default:
+		return nil, notFound("This action does not exist.")
+	}
+
+	if err := json.Unmarshal([]byte(form.Get("plan")), request); err != nil {
+		return nil, badRequest("The form has no plan. Show the preview again. Nothing was changed.")
+	}
+
+	return request, nil
+}
