@@ -128,23 +128,20 @@ nav:
           - guides/disaster-recovery.md
       - Runbooks:
           - runbook/README.md
+          - runbook/failed-work.md
+          - runbook/losses.md
           - runbook/caused-commands-rejected.md
           - runbook/commands-timed-out.md
-          - runbook/key-fails.md
-          - runbook/dead-letters.md
           - runbook/decider-panics.md
           - runbook/disk-full.md
           - runbook/foreign-records.md
           - runbook/gateway.md
-          - runbook/inbound.md
-          - runbook/log-lost.md
           - runbook/torn-transaction.md
           - runbook/missing-keys.md
           - runbook/no-pods.md
           - runbook/not-ready.md
           - runbook/poison-command.md
           - runbook/projection-behind.md
-          - runbook/replay.md
           - runbook/restores-slow.md
           - runbook/store-cold.md
           - runbook/schedule-fails.md
@@ -195,6 +192,7 @@ nav:
           - format/assignment.md
           - format/backup.md
           - format/consumers.md
+          - format/operations.md
           - format/identity.md
           - format/inbound.md
           - format/outbound.md

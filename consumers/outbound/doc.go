@@ -11,7 +11,7 @@
 //
 // The functions must be pure, because they may be called more than once for the same event. If a function fails, panics
 // or does not return, or if the topic rejects its record, the event goes to the dead-letter queue
-// (`cqrsflow dead-letters`). The later events of its stream wait behind it, and all other streams continue.
+// (`cqrsflow jobs`). The later events of its stream wait behind it, and all other streams continue.
 //
 // Outbound topics run in the role "react". Only `cqrsflow dev` and package cqrsflowtest create the topic. While the
 // topic is missing or may not be written, its events wait, and the rest of the application works.

@@ -5,5 +5,5 @@
 // The statements are committed together with the consumer's checkpoint, so every event counts exactly once. Readers use
 // views in the schema <prefix>_views. When the SchemaVersion is raised, a new version is built from the log next to the
 // old one, and the views switch to it without downtime. An event that cannot be applied goes to the dead-letter queue
-// (`cqrsflow dead-letters`), and blocks only its own stream.
+// (`cqrsflow jobs`), and blocks only its own stream.
 package projection

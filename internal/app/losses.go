@@ -62,6 +62,6 @@ func (p *Process) refuseLosses(ctx context.Context) error {
 
 	return fmt.Errorf("%w: the embedded Kafka has lost records, as after a power cut:%s\nTo continue without them, "+
 		"run `cqrsflow recover --data %s`; to delete all data instead, run `cqrsflow dev --reset`. "+
-		"If you have a backup, first read docs/runbook/log-lost.md",
+		"If you have a backup, first read docs/runbook/losses.md",
 		event.ErrCorrupt, &lines, p.Settings.General.Data)
 }

@@ -79,7 +79,7 @@ CqrsflowConsumerWaiting:
   for: 1h
   severity: warning
   summary: '{{ "{{ $value }} events, records or streams of {{ $labels.consumer }} wait for a call or a retry" }}'
-  runbook: projection-behind
+  runbook: failed-work
 # A key can fail in several partitions, each with another stream. The alert names that of the oldest failure.
 CqrsflowKeyFailing:
   expr: >-
@@ -89,13 +89,13 @@ CqrsflowKeyFailing:
   severity: warning
   summary: >-
     {{ "The key {{ $labels.key }} of {{ $labels.consumer }} is failing; the call for {{ $labels.stream }} has failed" }}
-  runbook: key-fails
+  runbook: failed-work
 CqrsflowDeadLetters:
   expr: sum by (namespace, consumer, kind) (cqrsflow_consumer_dead_letters) > 0
   for: 5m
   severity: warning
   summary: '{{ "{{ $labels.consumer }} has dead letters" }}'
-  runbook: dead-letters
+  runbook: failed-work
 CqrsflowForeignRecords:
   expr: sum by (namespace, consumer, kind) (cqrsflow_consumer_foreign_records) > 0
   for: 5m
