@@ -131,9 +131,11 @@ func awaitDeadLetters(t *testing.T, app *cqrsflow.App, consumers ...string) (let
 	t.Helper()
 	admin := processOf(t, app).Consumers()
 	require.EventuallyWithT(t, func(collect *assert.CollectT) {
-		page, err := admin.Jobs(t.Context(), jobs.ListRequest{Filter: jobs.Filter{States: []jobs.State{jobs.Dead}}})
+		page, err := admin.Jobs(t.Context(), jobs.ListRequest{})
 		assert.NoError(collect, err)
-		letters = page.Items
+		letters = slices.DeleteFunc(page.Items, func(job jobs.Job) bool {
+			return job.State != jobs.Dead && job.Source != jobs.SourceCommands // A reactor resends failed commands.
+		})
 
 		var names []string
 		for _, letter := range letters {
@@ -150,11 +152,11 @@ func asOperator(t *testing.T) context.Context {
 	return jobs.WithAuthor(t.Context(), jobs.Author{Claimed: "operator"})
 }
 
-// deadJobsOf returns a request for all dead jobs of a consumer.
-func deadJobsOf(t *testing.T, app *cqrsflow.App, consumer string) jobs.ChangeRequest {
+// allJobsOf returns a request for all jobs of a consumer.
+func allJobsOf(t *testing.T, app *cqrsflow.App, consumer string) jobs.ChangeRequest {
 	t.Helper()
 	request := jobs.ChangeRequest{Reason: "a test"}
-	filter := jobs.Filter{Consumer: consumer, States: []jobs.State{jobs.Dead}}
+	filter := jobs.Filter{Consumer: consumer}
 	require.NoError(t, processOf(t, app).Consumers().EachJob(t.Context(), filter, func(job jobs.Job) {
 		request.Jobs = append(request.Jobs, job.Ref)
 	}))
@@ -163,7 +165,7 @@ func deadJobsOf(t *testing.T, app *cqrsflow.App, consumer string) jobs.ChangeReq
 
 func mustRetry(t *testing.T, app *cqrsflow.App, consumer string) {
 	t.Helper()
-	result, err := processOf(t, app).Consumers().RetryJobs(asOperator(t), deadJobsOf(t, app, consumer))
+	result, err := processOf(t, app).Consumers().RetryJobs(asOperator(t), allJobsOf(t, app, consumer))
 	require.NoError(t, err)
 	require.Empty(t, result.Skipped)
 }

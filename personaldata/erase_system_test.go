@@ -479,7 +479,7 @@ func TestEraseInApplication(t *testing.T) {
 	})
 
 	t.Run("an erasure cannot be dropped, and stays pending after further events", func(t *testing.T) {
-		result, err := processOf(t, s.App).Consumers().DropJobs(asOperator(t), deadJobsOf(t, s.App, "names"))
+		result, err := processOf(t, s.App).Consumers().DropJobs(asOperator(t), allJobsOf(t, s.App, "names"))
 		require.NoError(t, err)
 		require.Len(t, result.Skipped, 1)
 		assert.Equal(t, jobs.ErasureRefusal, result.Skipped[0].Reason)

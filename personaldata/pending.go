@@ -235,17 +235,22 @@ func (s service) isReadModel(name string) bool {
 	return err == nil
 }
 
+var unfinishedStates = []jobs.State{jobs.Waiting, jobs.Blocked, jobs.Dead}
+
 // currentDeadLetters returns the dead letters of the program's consumers of events, except those of retired versions,
 // which nobody can retry.
 func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
-	isOfEvents := map[string]bool{}
+	kinds := map[string]contract.Kind{}
 	for _, consumer := range s.Consumers().Consumers {
-		isOfEvents[consumer.Name()] = consumer.Kind() != contract.Inbound
+		kinds[consumer.Name()] = consumer.Kind()
 	}
 
 	var letters []jobs.Job
-	err := s.Consumers().EachJob(ctx, jobs.Filter{States: []jobs.State{jobs.Dead, jobs.Blocked}}, func(job jobs.Job) {
-		if isOfEvents[job.Consumer] {
+	err := s.Consumers().EachJob(ctx, jobs.Filter{States: unfinishedStates}, func(job jobs.Job) {
+		// Only a subscriber has waiting jobs that have never failed. The others are dead letters that are retried.
+		kind, isInProgram := kinds[job.Consumer]
+		isOrdinary := kind == contract.Subscriber && job.State == jobs.Waiting
+		if isInProgram && kind != contract.Inbound && !isOrdinary {
 			letters = append(letters, job)
 		}
 	})

@@ -243,7 +243,7 @@ func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) 
 		}
 	}
 	for _, sender := range s.effectConsumers(copiesData) {
-		filter := jobs.Filter{Consumer: sender.Name, States: []jobs.State{jobs.Dead, jobs.Blocked}}
+		filter := jobs.Filter{Consumer: sender.Name, States: unfinishedStates}
 		if err := s.Consumers().EachJob(ctx, filter, count); err != nil {
 			return nil, err
 		}

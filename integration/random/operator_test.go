@@ -74,7 +74,7 @@ func (r *run) operate(current status) {
 	}
 
 	r.dropForgeries(f, current)
-	byVerb := map[jobs.Verb][]jobs.Job{}
+	byVerb := map[jobs.Verb][]jobs.Job{jobs.Retry: r.failedCommands(f)}
 	for _, job := range current.dead {
 		if verb, isJustified := r.verbFor(f, job); isJustified {
 			byVerb[verb] = append(byVerb[verb], job)
@@ -84,6 +84,14 @@ func (r *run) operate(current status) {
 	for verb, selected := range byVerb {
 		r.request(r.processes[0], verb, selected...)
 	}
+}
+
+// failedCommands returns the commands that the reactor would send again by itself, but only after a pause.
+func (r *run) failedCommands(f facts) []jobs.Job {
+	waiting, _ := r.listJobs(r.processes[0], "state=waiting&consumer="+bank.Reactor) // the status has such an error
+	return slices.DeleteFunc(waiting, func(job jobs.Job) bool {
+		return job.Source != jobs.SourceCommands || !mayRetry(f, job)
+	})
 }
 
 // verbFor returns how the operator repairs a dead job, and whether the steps explain that job.

@@ -40,13 +40,10 @@ func (r repair) mayHaveDropped() bool { return r.verb == jobs.Drop && r.answer !
 // retryJobs retries one dead job by its ID, or those of a consumer by a plan, which it repeats.
 func (r *run) retryJobs(s step) { r.repairSome(s, jobs.Retry, r.awaitJobs(s, "state=dead", 1)) }
 
-// dropJobs is like retryJobs. Without dead jobs, it drops a waiting one.
+// dropJobs is like retryJobs. It also drops a job that waits for its retry.
 func (r *run) dropJobs(s step) {
-	if dead := r.awaitJobs(s, "state=dead", 1); len(dead) > 0 {
-		r.repairSome(s, jobs.Drop, dead)
-	} else {
-		r.dropWaitingJob(s)
-	}
+	r.repairSome(s, jobs.Drop, r.awaitJobs(s, "state=dead", 1))
+	r.dropWaitingJob(s)
 }
 
 func (r *run) repairSome(s step, verb jobs.Verb, dead []jobs.Job) {
@@ -74,20 +71,22 @@ func byID(job jobs.Job) jobs.Job {
 	return job
 }
 
-// dropWaitingJob drops a job of the paused webhooks, while another operator ends the pause.
+// dropWaitingJob drops a job of a paused consumer, while another operator ends the pause.
 func (r *run) dropWaitingJob(s step) {
 	p := r.processes[s.process]
-	waiting, _ := r.listJobs(p, "state=waiting&consumer="+bank.Webhooks) // a fault can prevent the step
+	waiting, _ := r.listJobs(p, "state=waiting") // a fault can prevent the step
+	waiting = slices.DeleteFunc(waiting, func(job jobs.Job) bool { return job.Attempts == 0 })
 	if len(waiting) == 0 {
 		return
 	}
 
 	r.journal.record(func(f *facts) { f.performed["pause"] = true })
-	named := harness.Object{"consumer": bank.Webhooks}
+	chosen := waiting[s.choice%len(waiting)]
+	named := harness.Object{"consumer": chosen.Consumer}
 	r.post(p.ops+"/consumers/pause", named)
 	r.pause(s.lasts / 2)
 	r.atOnce(s,
-		func(p *process) { r.request(p, jobs.Drop, waiting[0]) },
+		func(p *process) { r.request(p, jobs.Drop, chosen) },
 		func(p *process) { r.post(p.ops+"/consumers/resume", named) })
 }
 

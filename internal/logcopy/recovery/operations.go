@@ -14,7 +14,7 @@ const verb jobs.Verb = "recover"
 
 // LostDropsNote is printed after every loss, because nothing shows whether the operations topic is complete: it may
 // have been truncated, partly mirrored, or created again by `topology apply`.
-const LostDropsNote = "Warning: drops may be lost, and their jobs can then be attempted again. Before you resume a " +
+const LostDropsNote = "Recorded drops may be lost, and their jobs can then be attempted again. Before you resume a " +
 	"consumer, check that `cqrsflow operations` lists its drops."
 
 // record pauses the consumers, and records the recovery. It must precede the step that lets the roles start. The pauses
