@@ -71,7 +71,7 @@ func newCLI(program *app.Program) *cli {
 		Operations: operationsCmd{OpsFlags: newOperatorFlags()},
 		Publish:    subcommand.NewPublish(program),
 		Projection: newProjectionCmd(),
-		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres")},
+		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres", "Operator")},
 		Stream:     newStreamCmd(),
 		Refusals:   refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},
 		Policy:     newPolicyCmd(),
