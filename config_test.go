@@ -18,6 +18,8 @@ var settingsWithoutField = map[string]string{
 	"http.tls.":   "the application serves the App's handler",
 	"server":      "only client commands use it",
 	"ops.url":     "only client commands use it",
+	"by":          "only client commands use it",
+	"user_token":  "only client commands use it",
 }
 
 // fieldsByKey adds the fields of a struct and of its nested structs to fields, by the key of their setting.

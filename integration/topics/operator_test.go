@@ -85,6 +85,7 @@ func TestLostProgressOnDev(t *testing.T) {
 
 	target = dev.Start(t)
 	dropSchema(t, target, "inbound")
+	harness.Exec(t, target.Postgres, "DELETE FROM "+target.Prefix+"_meta.job_queue")
 
 	const lost = "0 waiting records and 1 dead letters before these offsets are lost"
 	servers := harness.Target{Settings: []string{
