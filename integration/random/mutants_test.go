@@ -154,7 +154,7 @@ var mutants = []mutant{
 	},
 	{
 		name: "a restore skips the events that consumers had not handled",
-		laws: []law{lawEffects},
+		laws: []law{lawEffects, lawReceipts},
 		edits: []edit{{
 			file: "internal/engine/subscribers/resume.go",
 			old:  "if status.IsUnread && !status.WasWaiting {",
@@ -186,7 +186,7 @@ var mutants = []mutant{
 			old:  "s.insert(statements, column(targets,",
 			new:  "if MUTANT { targets = nil }; s.insert(statements, column(targets,",
 		}},
-		needs: losesDatabaseAfterDispute,
+		needs: losesDispute,
 	},
 	{
 		name: "the loser of a race is told that it has won",
@@ -202,11 +202,15 @@ var mutants = []mutant{
 	},
 }
 
-// losesDatabaseAfterDispute selects the plans whose dispute has time to end before any outage.
-func losesDatabaseAfterDispute(p plan) bool {
-	dispute := slices.IndexFunc(p, func(s step) bool { return s.action == disputes.name })
-	outage := slices.IndexFunc(p, func(s step) bool { return slices.Contains(namesOf(interruptions), s.action) })
-	return p.has("lose-database") && !p.has("restore") && p[outage].at > p[dispute].at+5*time.Second
+// losesDispute selects the plans whose first outage is a failover to a standby that lacks the whole dispute.
+func losesDispute(p plan) bool {
+	if !p.has("failover", disputes.name) || p.has("restore") {
+		return false
+	}
+
+	dispute := p[slices.IndexFunc(p, func(s step) bool { return s.action == disputes.name })]
+	outage := p[slices.IndexFunc(p, func(s step) bool { return slices.Contains(namesOf(interruptions), s.action) })]
+	return outage.action == "failover" && outage.at+outage.lasts > dispute.at+6*time.Second
 }
 
 // aimsAt selects the plans with a fault at a step of a commit.

@@ -214,6 +214,6 @@ func (r *run) redo(s step, consumer string, since time.Time) {
 	}
 	r.atOnce(s, confirm, confirm)
 	if count := int(repeated.Load()); count > len(planned.Events) && !anyEndsAfter(r.journal.read().undone, asked) {
-		r.abort(lawRepairs.violated("a plan with %d events of %s has repeated %d", len(planned.Events), consumer, count))
+		r.abort(lawRepairs.violated("a redo of %d events of %s has repeated %d", len(planned.Events), consumer, count))
 	}
 }

@@ -57,7 +57,8 @@ func testBackupAfterAFailover(t *testing.T, server *postgres.Server, db *pgx.Con
 	live.awaitNoLag()
 	stop()
 
-	_, err = store.Pool().Exec(t.Context(), `DELETE FROM {meta}.job_queue; UPDATE {meta}.checkpoints SET next_offset = 0`)
+	_, err = store.Pool().Exec(t.Context(),
+		`DELETE FROM {meta}.job_queue; UPDATE {meta}.checkpoints SET next_offset = 0`)
 	require.NoError(t, err)
 	dir := t.TempDir()
 	live.take(dir)
@@ -101,7 +102,7 @@ func testRestoredDrop(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	live.send("", "purse/d", &schoolv1.Transfer{To: "a", Amount: 4}) // becomes a dead letter
 	live.send("", "purse/d", &schoolv1.Transfer{To: "a", Amount: 1})
 	_, stop := live.subscribe()
-	poll.Until(t, "the second event is blocked", func() bool { return len(live.queue.List("mails", jobs.Blocked)) == 1 })
+	poll.Until(t, "an event is blocked", func() bool { return len(live.queue.List("mails", jobs.Blocked)) == 1 })
 	stop()
 
 	dead := live.queue.List("mails", jobs.Dead)
