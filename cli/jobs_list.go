@@ -88,7 +88,7 @@ func (c *jobsListCmd) printPage(w io.Writer, page jobs.Page) {
 }
 
 func printJobs(w io.Writer, listed []jobs.Job) {
-	fmt.Fprintln(w, "ID\tSTATE\tSTREAM OR RECORD\tTYPE\tATTEMPTS\tSINCE\tERROR")
+	fmt.Fprintln(w, "ID\tSTATE\tSTREAM OR RECORD\tTYPE\tFAILURES\tSINCE\tERROR")
 	for _, job := range listed {
 		remark := job.Error
 		if job.Drop != nil {

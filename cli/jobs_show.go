@@ -102,7 +102,7 @@ func printJobFields(w io.Writer, job jobs.Job) {
 		printRow(w, "retry key", job.Key)
 	}
 
-	printRow(w, "attempts", job.Attempts)
+	printRow(w, "failures", fmt.Sprint(job.Attempts, " (a running or interrupted call is not counted)"))
 	if job.DueAt != nil {
 		printRow(w, "next attempt", *job.DueAt)
 	}

@@ -15,6 +15,7 @@ import (
 type operationsCmd struct {
 	subcommand.OpsFlags
 	Consumer string `help:"Only the actions for this consumer."`
+	Stream   string `placeholder:"[TENANT/]AGGREGATE/ID" help:"Only the actions on jobs of this stream."`
 	Limit    int    `default:"50" help:"Number of actions on a page, at most 10000."`
 	Cursor   string `help:"Continue after the page that has printed this value."`
 }
@@ -27,6 +28,15 @@ func (c *operationsCmd) Run(env *subcommand.Env) error {
 
 	var page jobs.ActionPage
 	query := queryOf(map[string]string{"consumer": c.Consumer, "limit": strconv.Itoa(c.Limit), "cursor": c.Cursor})
+	if c.Stream != "" {
+		_, address, err := env.Target(c.Stream)
+		if err != nil {
+			return err
+		}
+
+		query.Set("stream", address.String())
+	}
+
 	if err := api.Call(env.Ctx, http.MethodGet, "/operations", query, nil, &page); err != nil {
 		return err
 	}

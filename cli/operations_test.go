@@ -58,6 +58,12 @@ func TestOperationsHaveAuthors(t *testing.T) {
 		api := subcommand.Client{Base: d.file().Server}
 		require.NoError(t, api.Send(t.Context(), "POST", "/v1/pipeline/jobs/retry", nil, header, []byte(body), nil))
 		assertLatest(t, `on-call \(claimed\) +jobs retry +greet +1 job`)
+		d.expect(t, 0, "operations --stream booking/bad", "jobs retry")
+		d.expect(t, 0, "operations --stream booking/good", "no operations")
+	})
+	t.Run("a command by hand", func(t *testing.T) {
+		d.expect(t, 0, book("other")+" --by on-call --id settled", "accepted")
+		assertLatest(t, `on-call \(claimed\) +publish .* settled`)
 	})
 	t.Run("a logged-in user", func(t *testing.T) {
 		home := logInAsAdmin(t, d)

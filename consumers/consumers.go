@@ -69,7 +69,7 @@ var (
 func Later(cause error) error { return mark(ErrLater, cause) }
 
 // RetryAfter is like [Later], but names the pause, such as that of the header Retry-After (RFC 9110, section 10.2.3).
-// The delay is raised to a second, and limited to a day. If it ends after RetryFor, the attempt after it is the last one.
+// The delay is raised to a second, and limited to a day. If it ends after RetryFor, the input becomes a dead letter.
 // Only subscribers and inbound topics use the delay. It applies to this input, and not to others with the same key.
 func RetryAfter(delay time.Duration, cause error) error {
 	return &delayedError{later: Later(cause), delay: delay}

@@ -28,6 +28,7 @@ func (s *system) requirePausedByLoss(loss string) {
 func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(retrying.name, unavailable)
+	s.must(t, "consumer", "pause", subscriber.name)
 	s.feedTopics("payout")
 	s.awaitCalls(t, retrying, "payout", 1)
 
@@ -39,6 +40,7 @@ func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	})
 	s.requirePausedByLoss("was restored")
 
+	s.mustDrop(t, s.awaitJobs(t, subscriber, jobs.Waiting, 1)[0]) // It had not read the event.
 	s.mustDrop(t, s.awaitJobs(t, retrying, jobs.Waiting, 1)[0])
 	s.must(t, "consumer", "resume", "--all", "--yes")
 	s.feedTopics("later")
@@ -69,10 +71,13 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 
 	s.feed("before")
 	s.awaitDone(t, "before")
+	s.must(t, "consumer", "pause", subscriber.name)
+	s.requestReplay(t, subscriber, longAgo)
 	s.process.Terminate(t)
 	s.Postgres = harness.Database(t, s.serverURL, s.Prefix+"empty")
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
+	assert.Contains(t, s.must(t, "consumer", "list", subscriber.name), "consumer seek", "the jobs of the redo are lost")
 }
 
 func TestADropSurvivesALossOfPostgreSQL(t *testing.T) {

@@ -46,6 +46,7 @@ func (r *run) checkRepairs(f facts) error {
 	return errors.Join(
 		checkSingleWinners(f),
 		checkDropsAreFinal(f, slices.Concat(calls, commands)),
+		checkDropsAreListed(f, dropped),
 		checkDropsWereReported(f, dropped))
 }
 
@@ -91,14 +92,31 @@ func checkDropsAreFinal(f facts, attempts []attempt) error {
 	}
 
 	for _, r := range f.repairs {
-		isBinding := r.verb == jobs.Drop && r.answer == applied && f.stands(r.answered) && !isForged(r.job)
-		if at := latest[workOf(r.job)]; isBinding && at.After(r.answered) {
+		if at := latest[workOf(r.job)]; f.isBindingDrop(r) && at.After(r.answered) {
 			return lawRepairs.violated("%s (%s) was attempted %v after its drop",
 				r.job.ID, workOf(r.job), at.Sub(r.answered))
 		}
 	}
 
 	return nil
+}
+
+// checkDropsAreListed requires that the drops of subscribers and inbound topics stay in the list. A lost drop would
+// otherwise be noticed only if its input happens to be read again.
+func checkDropsAreListed(f facts, dropped []jobs.Job) error {
+	queued := []string{bank.Subscriber, bank.Webhooks, bank.Contacts, bank.Inbound}
+	for _, r := range f.repairs {
+		isListed := slices.ContainsFunc(dropped, func(job jobs.Job) bool { return job.ID == r.job.ID })
+		if f.isBindingDrop(r) && slices.Contains(queued, r.job.Consumer) && !isListed {
+			return lawRepairs.violated("%s is no longer listed as dropped", r.job.ID)
+		}
+	}
+
+	return nil
+}
+
+func (f facts) isBindingDrop(r repair) bool {
+	return r.verb == jobs.Drop && r.answer == applied && f.stands(r.answered) && !isForged(r.job)
 }
 
 // checkDropsWereReported requires that no job is dropped although all its drops were said to have lost.

@@ -113,18 +113,21 @@ func (r Row) After(result Result, now time.Time, retryFor time.Duration) Row {
 
 	r.Attempts++
 	r.Error = Printable(cmp.Or(result.Err.Error(), "an error without a text"))
-	remaining := MaxPause
+	remaining := maxDelay
 	if retryFor > 0 && result.Verdict != Unavailable {
 		remaining = r.Since.Add(retryFor).Sub(now)
 	}
 
-	if result.Verdict != Permanent && remaining > 0 {
-		r.RetryAt = now.Add(r.pause(result.Err, now, remaining))
-		return r
-	}
-
-	if result.Verdict != Permanent {
+	pause := r.pause(result.Err, now, remaining)
+	switch {
+	case result.Verdict == Permanent:
+	case remaining <= 0:
 		r.Error = fmt.Sprintf("gave up after %v: %s", retryFor, r.Error)
+	case pause > remaining: // By then, the other system may have forgotten the idempotency key.
+		r.Error = fmt.Sprintf("gave up, because the requested delay of %v ends after RetryFor: %s", pause, r.Error)
+	default:
+		r.RetryAt = now.Add(pause)
+		return r
 	}
 
 	r.State = Dead

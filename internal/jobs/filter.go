@@ -19,7 +19,7 @@ type Filter struct {
 	Tenant   string  `json:"tenant,omitempty"`
 	// Stream is [TENANT/]AGGREGATE/ID.
 	Stream string `json:"stream,omitempty"`
-	// Error is a part of Job.Error, or a whole Group.Error.
+	// Error is a part of Job.Error in any case, or a whole Group.Error.
 	Error string `json:"error,omitempty"`
 	// From and Before limit Job.Since.
 	From   time.Time `json:"from,omitzero"`
@@ -56,6 +56,7 @@ func (f Filter) Matcher() func(Job) bool {
 		ids[id] = true
 	}
 
+	errorPart := strings.ToLower(f.Error)
 	return func(job Job) bool {
 		switch {
 		case len(ids) > 0 && !ids[job.ID],
@@ -69,12 +70,12 @@ func (f Filter) Matcher() func(Job) bool {
 			return false
 		}
 
-		return strings.Contains(job.Error, f.Error) || errorPattern(job) == f.Error
+		return errorPart == "" || strings.Contains(strings.ToLower(job.Error), errorPart) || errorPattern(job) == f.Error
 	}
 }
 
 // errorPattern returns the error of a job with * for the words that differ between jobs with the same cause: the ID of
-// the stream, and words with digits. A number of three digits stays, because it is usually an HTTP status.
+// the stream, and words with digits that do not look like the code of an error.
 func errorPattern(job Job) string {
 	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_' }
 	stream := string(job.Address().Stream)
@@ -84,7 +85,7 @@ func errorPattern(job Job) string {
 	for word := range strings.FieldsFuncSeq(job.Error, isSeparator) {
 		var separators string
 		separators, rest, _ = strings.Cut(rest, word)
-		if word == stream || (strings.ContainsFunc(word, unicode.IsDigit) && !statusOrVersion.MatchString(word)) {
+		if word == stream || (strings.ContainsFunc(word, unicode.IsDigit) && !errorCode.MatchString(word)) {
 			word = "*"
 		}
 
@@ -95,5 +96,5 @@ func errorPattern(job Job) string {
 	return pattern.String() + rest
 }
 
-// statusOrVersion matches an HTTP status of a failure, and the version in the name of a type.
-var statusOrVersion = regexp.MustCompile(`^([45][0-3]\d|v\d)$`)
+// errorCode matches the HTTP status of a failure, a short code such as R01, and the version in the name of a type.
+var errorCode = regexp.MustCompile(`^([45][0-3]\d|[A-Z]{1,3}\d{1,3}|v\d)$`)

@@ -131,7 +131,7 @@ type Job struct {
 	Paused      bool           `json:"paused,omitempty" doc:"True if the consumer is paused."`
 	Key         string         `json:"key,omitempty" doc:"A subscriber's retry key, or the escaped key of a record."`
 	Cause       event.Position `json:"cause,omitzero" doc:"The event that has caused a reactor's command."`
-	Attempts    int            `json:"attempts" doc:"Number of failed attempts."`
+	Attempts    int            `json:"attempts" doc:"Number of failed attempts, without running and interrupted ones."`
 	Error       string         `json:"error,omitempty" doc:"The error of the last attempt."`
 	Since       time.Time      `json:"since" doc:"When the job entered its state."`
 	DueAt       *time.Time     `json:"dueAt,omitempty" doc:"The earliest time of the next retry."`

@@ -176,8 +176,9 @@ func (l *Ledger) History(id ID) []Action {
 	return history
 }
 
-// Actions returns a page of actions. Errors wrap event.ErrInvalid.
-func (l *Ledger) Actions(request ActionsRequest) (ActionPage, error) {
+// Actions returns a page of actions. If the request has a stream, ofStream contains the IDs of its actions, because the
+// ledger keeps no streams. Errors wrap event.ErrInvalid.
+func (l *Ledger) Actions(request ActionsRequest, ofStream map[string]bool) (ActionPage, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 
@@ -193,7 +194,8 @@ func (l *Ledger) Actions(request ActionsRequest) (ActionPage, error) {
 
 	page := ActionPage{Items: []Action{}}
 	for _, action := range slices.Backward(l.actions[:end]) {
-		if request.Consumer != "" && request.Consumer != action.Consumer {
+		isOtherConsumer := request.Consumer != "" && request.Consumer != action.Consumer
+		if isOtherConsumer || (request.Stream != "" && !ofStream[action.ID]) {
 			continue
 		}
 		if len(page.Items) == cmp.Or(request.Limit, DefaultLimit) {

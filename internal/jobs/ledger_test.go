@@ -97,7 +97,7 @@ func TestARepeatedRecordChangesNothing(t *testing.T) {
 	ledger.Add(op)
 	ledger.Add(op)
 
-	page, err := ledger.Actions(ActionsRequest{})
+	page, err := ledger.Actions(ActionsRequest{}, nil)
 	require.NoError(t, err)
 	assert.Equal(t, []Action{{ID: "1", Verb: Drop, Applied: 1}}, page.Items)
 }

@@ -15,7 +15,7 @@ func TestPagesAndGroupsCoverAllJobs(t *testing.T) {
 	for n := range 25 {
 		all = append(all, Job{
 			Subject: Subject{Log: "order", Stream: "o", Offset: int64(n)},
-			Error:   fmt.Sprintf("order.v1.Pay p-%d: HTTP %d", n, 500+n%2),
+			Error:   fmt.Sprintf("order.v1.Pay p-%d: R01, HTTP %d", n, 500+n%2),
 		})
 	}
 
@@ -38,7 +38,7 @@ func TestPagesAndGroupsCoverAllJobs(t *testing.T) {
 
 	assert.Empty(t, request.Cursor)
 	assert.Equal(t, all, listed)
-	want := []Group{{Error: "order.v1.Pay *: HTTP 500", Count: 13}, {Error: "order.v1.Pay *: HTTP 501", Count: 12}}
+	want := []Group{{Error: "order.v1.Pay *: R01, HTTP 500", Count: 13}, {Error: "order.v1.Pay *: R01, HTTP 501", Count: 12}}
 	require.Equal(t, want, groups)
 	assert.Len(t, slices.DeleteFunc(all, Filter{Error: groups[0].Error}.Matcher()), 12, "a group is a filter")
 }

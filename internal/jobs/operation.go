@@ -110,6 +110,7 @@ type Target struct {
 // ActionsRequest asks for a page of actions. Its fields mean the same as in a ListRequest.
 type ActionsRequest struct {
 	Consumer string `json:"consumer,omitempty"`
+	Stream   string `json:"stream,omitempty"`
 	Limit    int    `json:"limit,omitempty"`
 	Cursor   string `json:"cursor,omitempty"`
 }

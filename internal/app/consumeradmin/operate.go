@@ -51,12 +51,6 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 		return pause, err
 	}
 
-	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is renewed.
-	ledger, err := a.ledger(ctx)
-	if err != nil || (isPaused && !pause.Automatic && !ledger.IsResumed(request.Consumer, pause.Since)) {
-		return pause, err
-	}
-
 	if !slices.Contains(a.Names, request.Consumer) {
 		// During a rolling update, a process of another release may run a consumer that this release lacks.
 		if _, _, err := a.find(ctx, request.Consumer); err != nil {
@@ -66,6 +60,12 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 
 	action := jobs.Action{Verb: "consumer pause", Consumer: request.Consumer, Reason: request.Reason}
 	if err := a.Record(ctx, action); err != nil {
+		return pause, err
+	}
+
+	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is renewed.
+	ledger, err := a.ledger(ctx)
+	if err != nil || (isPaused && !pause.Automatic && !ledger.IsResumed(request.Consumer, pause.Since)) {
 		return pause, err
 	}
 

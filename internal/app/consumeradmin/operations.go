@@ -3,6 +3,7 @@ package consumeradmin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -25,7 +26,21 @@ func (a *Admin) Actions(ctx context.Context, request jobs.ActionsRequest) (jobs.
 		return jobs.ActionPage{}, err
 	}
 
-	return ledger.Actions(request)
+	if request.Stream == "" {
+		return ledger.Actions(request, nil)
+	}
+
+	ofStream := map[string]bool{}
+	isInStream := func(target jobs.Target) bool { return target.StreamName() == request.Stream }
+	err = a.Operations.ReadAfter(ctx, "", func(op jobs.Operation) error {
+		ofStream[op.ID] = slices.ContainsFunc(ledger.Won(op), isInStream)
+		return nil
+	})
+	if err != nil {
+		return jobs.ActionPage{}, err
+	}
+
+	return ledger.Actions(request, ofStream)
 }
 
 // Record records an action with the author of ctx (jobs.WithAuthor). Call it after the checks of a request, and before

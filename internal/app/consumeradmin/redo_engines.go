@@ -1,7 +1,9 @@
 package consumeradmin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,10 +11,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // redoEngine is the part of a redo that differs between subscribers and reactors.
@@ -171,8 +176,8 @@ func (s subscriberRedo) prepare(_ context.Context, op *jobs.Operation) error {
 	return nil
 }
 
-func (s subscriberRedo) apply(ctx context.Context, _ []*event.Envelope) error {
-	if err := s.admin.Queue.Sync(ctx); err != nil {
+func (s subscriberRedo) apply(ctx context.Context, events []*event.Envelope) error {
+	if err := errors.Join(s.admin.Queue.Sync(ctx), s.countInGroup(ctx, events)); err != nil {
 		return errUnfinished(jobs.Redo, err)
 	}
 
@@ -182,6 +187,32 @@ func (s subscriberRedo) apply(ctx context.Context, _ []*event.Envelope) error {
 	}
 	if database != s.database {
 		return fmt.Errorf("%w: PostgreSQL was replaced during the redo; make a new plan", event.ErrUnavailable)
+	}
+
+	return nil
+}
+
+// countInGroup adds new jobs to the summary in the consumer group, so that their loss with PostgreSQL is noticed. A
+// subscriber that runs does that itself.
+func (s subscriberRedo) countInGroup(ctx context.Context, events []*event.Envelope) error {
+	group := s.groupID(contract.EffectVersion)
+	fetched, err := s.admin.Kafka.FetchOffsets(ctx, group)
+	if err := cmp.Or(err, fetched.Error()); groupUnavailable(err) {
+		return fmt.Errorf("%w: read the offsets of %s: %w", event.ErrUnavailable, group, err)
+	}
+
+	offsets := fetched.Offsets()
+	for _, e := range events {
+		offset, _ := offsets.Lookup(topology.TopicsOf(s.admin.Prefix, e.Address().Log()).Events, e.Partition)
+		if state, hasState := topology.ParseSubscriberState(offset.Metadata); hasState {
+			state.AddDeadLetter(e.Offset)
+			offset.Metadata = state.Metadata()
+			offsets[offset.Topic][offset.Partition] = offset
+		}
+	}
+
+	if err := (seek.Log{Client: s.admin.Client}).Commit(ctx, group, offsets); !errors.Is(err, seek.ErrStillRunning) {
+		return err
 	}
 
 	return nil

@@ -140,9 +140,11 @@ func (r *repair) run(ctx context.Context) error {
 		r.skipped[id] = cameFirst(winner)
 	}
 
-	// If the same verb came first, its process may have ended before it could apply the verb.
+	// If the same verb came first, its process may have ended before it could apply the verb. The retry of a command is
+	// not repeated, because its rejection could then be followed by its acceptance.
 	selected = slices.DeleteFunc(selected, func(job jobs.Job) bool {
-		return lost[job.ID] != nil && lost[job.ID].Verb != r.op.Verb
+		sendsCommand := r.op.Verb == jobs.Retry && job.Source == jobs.SourceCommands
+		return lost[job.ID] != nil && (lost[job.ID].Verb != r.op.Verb || sendsCommand)
 	})
 	if len(selected) == 0 {
 		return nil

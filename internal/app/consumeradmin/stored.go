@@ -75,6 +75,10 @@ func (s *Stored) groupID(version int) string {
 func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
 	status := pipelineapi.Consumer{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
 	s.addProgress(ctx, m, &status)
+	if isAfterLoss := m.state.Pauses[s.Name()].Loss != ""; isAfterLoss && m.IsFresh && s.kind == contract.Subscriber {
+		status.Problem = s.findDoubt(ctx)
+	}
+
 	if s.kind.IsReadModel() {
 		setCounts(&status, m.readModelJobs[s.Name()])
 		return status, nil
@@ -223,10 +227,8 @@ func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 			"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
 	}
 
-	cfg := s.Runner
-	cfg.Version = contract.EffectVersion
-	var err error
-	if cfg.Sink, err = s.Store.Prepare(ctx, contract.EffectVersion); err != nil {
+	cfg, err := s.subscriberConfig(ctx)
+	if err != nil {
 		return seek.Plan{}, err
 	}
 
@@ -240,6 +242,30 @@ func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 	}
 
 	return plan, err
+}
+
+func (s *Stored) subscriberConfig(ctx context.Context) (cfg runner.Config, err error) {
+	cfg = s.Runner
+	cfg.Version = contract.EffectVersion
+	cfg.Sink, err = s.Store.Prepare(ctx, contract.EffectVersion)
+	return cfg, err
+}
+
+// findDoubt returns the reason why a paused subscriber needs a seek, so that the operator learns it before the resume.
+func (s *Stored) findDoubt(ctx context.Context) (doubt string) {
+	if s.Store == nil {
+		return ""
+	}
+
+	cfg, err := s.subscriberConfig(ctx)
+	if err == nil {
+		doubt, err = runner.Doubt(ctx, cfg, s.admin.Client)
+	}
+	if err != nil {
+		s.admin.Log.Debug("cannot tell whether a subscriber needs a seek; it reports that when it runs", "error", err)
+	}
+
+	return doubt
 }
 
 // checkErasures returns an error if a seek would make a subscriber that stores personal data skip an erasure. The

@@ -26,7 +26,7 @@ var quoted = regexp.MustCompile(`(?s)(\w+ )?("(?:[^"\\]|\\.)*"?|\B'.*?'\B|` + "`
 var namesSchema = map[string]bool{"column ": true, "constraint ": true, "relation ": true, "table ": true}
 
 // operatorCommands contains the quoted commands of cqrsflow that the reasons of dead letters recommend.
-var operatorCommands = map[string]bool{"`dead-letters drop`": true, "`stream show`": true}
+var operatorCommands = map[string]bool{"`stream show`": true}
 
 // Text returns a message with "…" in place of each quoted value.
 func Text(message string) string {

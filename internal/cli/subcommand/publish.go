@@ -19,6 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -42,7 +44,7 @@ type Publish struct {
 
 // NewPublish returns the publish subcommand with the flags for its settings.
 func NewPublish(program *app.Program) Publish {
-	return Publish{Settings: DecryptingSettings(program, "General", "Kafka", "Postgres", "Principals")}
+	return Publish{Settings: DecryptingSettings(program, "General", "Kafka", "Postgres", "Principals", "Operator")}
 }
 
 // publishResult is the output of the publish subcommand. Its JSON keys match the HTTP API.
@@ -143,6 +145,10 @@ func (c *Publish) Run(env *Env) error {
 	}
 
 	return WithPublisher(env, settings, logs, func(publisher app.Signing) error {
+		if err := recordPublish(env.Ctx, settings, cmd); err != nil {
+			return err
+		}
+
 		if c.Wait <= 0 {
 			receipt, err := publisher.Publish(env.Ctx, cmd, aggregate.Name, "application/json", body)
 			if err != nil {
@@ -173,6 +179,24 @@ func (c *Publish) Run(env *Env) error {
 
 		return c.printOutcome(env, outcome, awaited)
 	})
+}
+
+// recordPublish records a command as an operation if the operator has given a name, because its events name only the
+// principal of the command line. The stream is left out, because not every operator may know it.
+func recordPublish(ctx context.Context, settings *config.Settings, cmd wire.Command) error {
+	if settings.Operator.By == "" || settings.Source("by") == config.FromDev {
+		return nil
+	}
+
+	options, err := settings.Kafka.Options()
+	if err != nil {
+		return err
+	}
+
+	ctx = jobs.WithAuthor(ctx, jobs.Author{Claimed: settings.Operator.By})
+	action := jobs.Action{Verb: "publish", Details: cmd.Type + " with the ID " + cmd.ID}
+	_, err = operations.New(nil, options, settings.General.Prefix).Append(ctx, jobs.Operation{Action: action})
+	return err
 }
 
 // withRetryHint explains how to continue after a wait has failed. outcome is the zero value if the command has no

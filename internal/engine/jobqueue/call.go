@@ -27,7 +27,11 @@ type outage struct {
 	err   error
 	// until is a while after the job's next attempt.
 	until time.Time
+	// hangs is true until the handler has returned. There is no next attempt before that.
+	hangs bool
 }
+
+func (o *outage) lastsAt(now time.Time) bool { return o.hangs || now.Before(o.until) }
 
 // call attempts a job, and sends the results to d.ended.
 func (d *Dispatcher) call(ctx context.Context, job jobs.Row) {
@@ -60,6 +64,9 @@ func (d *Dispatcher) call(ctx context.Context, job jobs.Row) {
 func (d *Dispatcher) addResult(ended callResult) {
 	if !ended.hangs {
 		delete(d.running, ended.job.OrderKey)
+		if last := d.outage.Load(); last != nil && last.hangs && last.input == ended.job.Input {
+			d.outage.Store(nil)
+		}
 	}
 
 	verdict := ended.result.Verdict
@@ -80,16 +87,17 @@ func (d *Dispatcher) addResult(ended callResult) {
 
 	keyChange := d.health.Observe(ended.job, verdict, ended.endedAt)
 	d.attempts = append(d.attempts, attempt{job: after, verdict: verdict, keyChange: keyChange})
-	d.observeOutage(after, ended.result)
+	d.observeOutage(after, ended)
 }
 
-func (d *Dispatcher) observeOutage(after jobs.Row, result jobs.Result) {
+func (d *Dispatcher) observeOutage(after jobs.Row, ended callResult) {
+	result := ended.result
 	hasNoLimit := result.Verdict == jobs.Unavailable || (result.Verdict == jobs.Failed && d.cfg.RetryFor == 0)
 	if hasNoLimit {
 		// Problems are logged, so they must not quote personal data.
 		err := fmt.Errorf("the job %s waits without a limit, while others go on: %w",
 			d.cfg.Shard.idOf(&after), redact.Error(result.Err))
-		d.outage.Store(&outage{input: after.Input, err: err, until: after.RetryAt.Add(2 * stepTimeout)})
+		d.outage.Store(&outage{input: after.Input, err: err, until: after.RetryAt.Add(2 * stepTimeout), hangs: ended.hangs})
 	} else if last := d.outage.Load(); last != nil && last.input == after.Input {
 		d.outage.Store(nil)
 	}

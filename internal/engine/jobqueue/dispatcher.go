@@ -115,7 +115,7 @@ func (d *Dispatcher) Problem() error {
 	if err := d.stepErr.Load(); err != nil {
 		return *err
 	}
-	if last := d.outage.Load(); last != nil && d.HasJobs() && d.queue.Now().Before(last.until) {
+	if last := d.outage.Load(); last != nil && d.HasJobs() && last.lastsAt(d.queue.Now()) {
 		return last.err
 	}
 

@@ -132,7 +132,7 @@ func (s Shard) retry(statements *pgx.Batch, targets []jobs.Target, now time.Time
 }
 
 // drop ignores the revisions, and adds the jobs that are missing, because PostgreSQL may have lost any of their states.
-// A dropped job keeps nothing that can be personal data.
+// A dropped record keeps nothing that can be personal data. The error of an event has been redacted.
 func (s Shard) drop(statements *pgx.Batch, targets []jobs.Target, action jobs.Action, now time.Time) {
 	ids := column(targets, idOfTarget)
 	s.lock(statements)
@@ -140,7 +140,8 @@ func (s Shard) drop(statements *pgx.Batch, targets []jobs.Target, action jobs.Ac
 		return jobs.Row{Subject: target.Subject, State: jobs.Dropped, Since: action.Time, CreatedAt: action.Time}
 	}))
 	s.queue(statements, `UPDATE {meta}.job_queue SET state = 'dropped', is_next = false, throttled = false,
-			needs_review = false, record = NULL, key = '', error = '', since = $2, dropped_by = $3, drop_reason = $4
+			needs_review = false, record = NULL, key = '', error = CASE source WHEN 'events' THEN error ELSE '' END,
+			since = $2, dropped_by = $3, drop_reason = $4
 		WHERE id = ANY ($1)`, ids, action.Time, action.Author.String(), action.Reason)
 	s.queue(statements, restartRetryFor(orderKeysOfIDs), ids, now)
 	s.queue(statements, promote(orderKeysOfIDs), ids)

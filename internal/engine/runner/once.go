@@ -92,9 +92,7 @@ func (w *worker) resumeOnce(ctx context.Context, p Partition, log logRange) (Che
 
 	switch {
 	case point.doubt != "":
-		return stored, fmt.Errorf("%w: %s, so it is not known which events of %s the subscriber has handled; pause "+
-			"it, and decide with `cqrsflow consumer seek %s --to start|end|TIME`",
-			event.ErrCorrupt, point.doubt, p, w.runner.cfg.Name)
+		return stored, fmt.Errorf("%w: %s", event.ErrCorrupt, w.runner.describeDoubt(p, point))
 	case point.isStored:
 		return stored, nil
 	case point.warning != "":
@@ -102,6 +100,11 @@ func (w *worker) resumeOnce(ctx context.Context, p Partition, log logRange) (Che
 	}
 
 	return moveCheckpoint(ctx, w.session, p, point)
+}
+
+func (r *Runner) describeDoubt(p Partition, point resumePoint) string {
+	return fmt.Sprintf("%s, so it is not known which events of %s the subscriber has handled; pause it, and decide "+
+		"with `cqrsflow consumer seek %s --to start|end|TIME`", point.doubt, p, r.cfg.Name)
 }
 
 // findResumePoint compares the checkpoint of a session with the state in the consumer group. It changes nothing.

@@ -37,9 +37,7 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 		return seek.Plan{}, err
 	}
 
-	r.client = client
-	r.kafka = kafka{adm: kadm.NewClient(client)}
-	seekers, err := r.openForSeek(ctx)
+	seekers, err := r.openForSeek(ctx, client)
 	if err != nil {
 		return seek.Plan{}, err
 	}
@@ -83,8 +81,27 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 	return plan, nil
 }
 
+// Doubt returns the problem with which a sink with Config.Once would wait for a seek if it ran, or "".
+func Doubt(ctx context.Context, cfg Config, client *kgo.Client) (string, error) {
+	r, err := New(cfg)
+	if err != nil {
+		return "", err
+	}
+
+	seekers, err := r.openForSeek(ctx, client)
+	for _, s := range seekers {
+		if s.point.doubt != "" {
+			return r.describeDoubt(s.partition, s.point), nil
+		}
+	}
+
+	return "", err
+}
+
 // openForSeek returns all partitions. Their sessions are not started, so they need not be closed.
-func (r *Runner) openForSeek(ctx context.Context) ([]*seeker, error) {
+func (r *Runner) openForSeek(ctx context.Context, client *kgo.Client) ([]*seeker, error) {
+	r.client = client
+	r.kafka = kafka{adm: kadm.NewClient(client)}
 	ends, err := r.kafka.ends(ctx, readCommitted, r.topics...)
 	if err != nil {
 		return nil, err

@@ -103,6 +103,9 @@ func TestTheViewShowsAllStates(t *testing.T) {
 	var rows []string
 	require.NoError(t, f.store.Pool().QueryRow(t.Context(), query).Scan(&rows))
 	assert.Equal(t, []string{"order/a, dropped, test (claimed), a test", "order/b, dead", "order/b, blocked"}, rows)
+
+	_, err := f.store.Pool().Exec(t.Context(), `DELETE FROM {meta}.jobs`)
+	assert.ErrorContains(t, err, "cannot delete from view")
 }
 
 func TestARedoDoesNotRepeatTheRunningCallOfALaterEvent(t *testing.T) {

@@ -25,6 +25,10 @@ import (
 // A checkpoint at the first unread event would repeat all handled events that follow it. The checkpoint is therefore
 // set after the last handled event, and earlier unread events become waiting jobs (docs/adr/0044).
 
+// maxUnreadJobs is how many further unread events of a partition become jobs. The former system may have handled them
+// after the backup, and an operator can drop only jobs.
+const maxUnreadJobs = 10_000
+
 // resumption implements contract.Resumption.
 type resumption struct {
 	*contract.Progress
@@ -47,6 +51,8 @@ type backlog struct {
 	// lastRun is the run after the last handled event, or nil.
 	unreadRuns map[eventKey]eventKey
 	lastRun    *eventRange
+	// unread counts the unread events since the last handled one.
+	unread int
 	// replay spans the unread events of a replay, or is nil. If the partition has events of several former
 	// partitions, other unread events can lie between them. They count as read again, too.
 	replay *eventRange
@@ -95,7 +101,12 @@ func (r *resumption) Plan(e contract.RestoredEvent) bool {
 
 	if status.IsUnread && !status.WasWaiting {
 		b.lastRun = b.lastRun.extend(key)
+		b.unread++
 	} else if isWanted {
+		b.unread = 0
+	}
+
+	if b.unread <= maxUnreadJobs {
 		b.endRun()
 	}
 

@@ -84,9 +84,6 @@ func (s *session) Start(ctx context.Context) (err error) {
 func (s *session) Close() error {
 	if s.dispatcher != nil {
 		s.dispatcher.Stop()
-	}
-
-	if s.backlog.Total() > 0 {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		_ = s.readBacklog(ctx) // a backlog that is too large is safe

@@ -409,3 +409,15 @@ func TestStoredDoubtEndsWithASeek(t *testing.T) {
 	f.seek("0=0")
 	f.awaitEffects("", "a1")
 }
+
+func TestLostJobsAreNoticedBesideAnIntactProgress(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 1)
+	f.must(f.operator.Begin(t.Context()))
+	f.exec(`DROP SCHEMA cqrsflow_meta CASCADE`)
+	f.createTables()
+	f.expectOperator("has lost the table of jobs")
+
+	f.seek("committed")
+	f.must(f.operator.Check(t.Context()))
+}

@@ -95,7 +95,7 @@ func Restore(
 	withoutTenants []string,
 	stamp Stamp,
 ) ([]*Restored, error) {
-	r := &restorer{names: names, withoutTenants: withoutTenants, stamp: stamp}
+	r := &restorer{withoutTenants: withoutTenants, stamp: stamp}
 	err := pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		r.tables = tablesIn(tx, names)
 		if err := r.clear(ctx); err != nil {
@@ -130,7 +130,6 @@ type restorer struct {
 	withoutTenants []string
 	stamp          Stamp
 	restored       []*Restored
-	names          pgschema.Names
 	// current is the last element of restored. batch contains its records that have not been inserted.
 	current    *Restored
 	batch      []jobs.Row

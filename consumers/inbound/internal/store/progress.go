@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -110,19 +111,21 @@ func (s *Store) State(ctx context.Context) (state State, err error) {
 
 func (s *Store) readState(ctx context.Context, t tables) (State, error) {
 	var (
-		state    State
-		topicID  []byte
-		offsets  []int64
-		epochs   []int32
-		newSince *time.Time
-		leased   bool
+		state       State
+		topicID     []byte
+		offsets     []int64
+		epochs      []int32
+		newSince    *time.Time
+		leased      bool
+		hasLostJobs bool
 	)
 	err := t.queryRow(ctx, `SELECT topic_id, offsets, epochs, revision, last_loss, interventions, awaited_topic,
-			new_since, owner, problem, lease_until > now(), now() - verified_at, doubt, replay_ends
+			new_since, owner, problem, lease_until > now(), now() - verified_at, doubt, replay_ends,
+			coalesce(jobs_identity <> (SELECT id FROM {meta}.identity), false)
 		FROM {s}.inbounds WHERE name = $1`, s.name).
 		Scan(&topicID, &offsets, &epochs, &state.Revision, &state.LastLoss, &state.Interventions,
 			&state.FirstStart.Topic, &newSince, &state.Owner, &state.Problem, &leased, &state.Age, &state.Doubt,
-			&state.ReplayEnds)
+			&state.ReplayEnds, &hasLostJobs)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return State{}, nil
 	}
@@ -131,6 +134,9 @@ func (s *Store) readState(ctx context.Context, t tables) (State, error) {
 	state.Positions = fromColumns(offsets, epochs)
 	if newSince != nil {
 		state.FirstStart.NewSince = *newSince
+	}
+	if hasLostJobs {
+		state.Doubt = cmp.Or(state.Doubt, "PostgreSQL has lost the table of jobs, and any waiting or dead records with it")
 	}
 	if !leased {
 		state.Owner = ""
@@ -215,10 +221,11 @@ func (s *Store) lockState(ctx context.Context, t tables) (State, error) {
 func (t tables) writeProgress(ctx context.Context, inbound string, progress Progress) error {
 	offsets, epochs := toColumns(progress.Positions)
 	_, err := t.exec(ctx, `INSERT INTO {s}.inbounds
-			(name, topic_id, offsets, epochs, revision, last_loss, replay_ends)
-		VALUES ($1, $2, $3, $4, $5, $6, $7)
+			(name, topic_id, offsets, epochs, revision, last_loss, replay_ends, jobs_identity)
+		VALUES ($1, $2, $3, $4, $5, $6, $7, (SELECT id FROM {meta}.identity))
 		ON CONFLICT (name) DO UPDATE
-		SET topic_id = $2, offsets = $3, epochs = $4, revision = $5, last_loss = $6, replay_ends = $7`,
+		SET topic_id = $2, offsets = $3, epochs = $4, revision = $5, last_loss = $6, replay_ends = $7,
+			jobs_identity = excluded.jobs_identity`,
 		inbound, progress.TopicID[:], offsets, epochs, progress.Revision, progress.LastLoss, progress.ReplayEnds)
 	return err
 }

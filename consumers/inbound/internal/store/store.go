@@ -56,15 +56,16 @@ func Exists(ctx context.Context, conn *pgx.Conn, names pgschema.Names) (bool, er
 // tables is a transaction whose statements have the placeholder {s} for the schema.
 type tables struct {
 	tx     pgx.Tx
+	names  pgschema.Names
 	schema string
 }
 
 func tablesIn(tx pgx.Tx, names pgschema.Names) tables {
-	return tables{tx: tx, schema: pgx.Identifier{names.Of(schemaSuffix)}.Sanitize()}
+	return tables{tx: tx, names: names, schema: pgx.Identifier{names.Of(schemaSuffix)}.Sanitize()}
 }
 
 func (t tables) expand(statement string) string {
-	return strings.ReplaceAll(statement, "{s}", t.schema)
+	return strings.ReplaceAll(t.names.SQL(statement), "{s}", t.schema)
 }
 
 // exec returns the number of affected rows.

@@ -80,7 +80,7 @@ CREATE TABLE failing_keys (
 CREATE TABLE applied_operation (id text PRIMARY KEY);
 INSERT INTO applied_operation VALUES ('');
 
--- docs/format/sql.md describes this view.
+-- docs/format/sql.md describes this view. The join keeps PostgreSQL from making it updatable, because changes must be recorded.
 CREATE VIEW jobs AS
 SELECT id, consumer,
     CASE WHEN state = 'waiting' AND NOT is_next AND source = 'events'
@@ -89,4 +89,4 @@ SELECT id, consumer,
     tenant, stream, type, input, key, attempts, error, created_at, since,
     CASE WHEN is_next AND isfinite(due_at) THEN due_at END AS due_at,
     needs_review, dropped_by, drop_reason
-FROM job_queue j;
+FROM job_queue j, (SELECT) AS read_only;

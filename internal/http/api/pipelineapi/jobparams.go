@@ -27,7 +27,12 @@ var (
 		apicore.CursorParam,
 	}
 	JobParams     = []apicore.QueryParam{apicore.TextParam("id", "The ID of the job.").AsRequired()}
-	ActionsParams = []apicore.QueryParam{consumerParam, limitParam, apicore.CursorParam}
+	ActionsParams = []apicore.QueryParam{
+		consumerParam,
+		apicore.TextParam("stream", "Only the verbs that have applied to jobs of this stream: [TENANT/]AGGREGATE/ID."),
+		limitParam,
+		apicore.CursorParam,
+	}
 
 	consumerParam = apicore.TextParam("consumer", "The name of a consumer.")
 	limitParam    = apicore.NumberParam("limit", "Maximum number of items.", 1, jobs.MaxLimit, jobs.DefaultLimit)
@@ -52,6 +57,7 @@ func ListRequestOf(params *apicore.Params) (jobs.ListRequest, error) {
 // ActionsRequestOf reads ActionsParams.
 func ActionsRequestOf(params *apicore.Params) (jobs.ActionsRequest, error) {
 	request := jobs.ActionsRequest{
+		Stream:   params.Text("stream"),
 		Consumer: params.Text("consumer"),
 		Limit:    limitOf(params),
 		Cursor:   params.Text("cursor"),

@@ -142,6 +142,12 @@ func (h *Handler) Actions(call *apicore.Call) error {
 		return err
 	}
 
+	if request.Stream != "" {
+		if request.Stream, err = h.visibleStream(v, request.Stream); err != nil {
+			return err
+		}
+	}
+
 	page, err := h.pipeline.Actions(call.Request.Context(), request)
 	if err != nil {
 		return operatorProblem(err)

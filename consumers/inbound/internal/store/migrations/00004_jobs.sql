@@ -8,3 +8,6 @@ END $$;
 -- +goose StatementEnd
 
 DROP TABLE records, waiting_keys, dropped;
+
+-- The ID of the schema that has the jobs before the offsets. That schema can be lost without this one.
+ALTER TABLE inbounds ADD jobs_identity uuid;
