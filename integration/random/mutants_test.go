@@ -204,7 +204,7 @@ var mutants = []mutant{
 
 // losesDispute selects the plans whose first outage is a failover to a standby that lacks the whole dispute.
 func losesDispute(p plan) bool {
-	if !p.has("failover", disputes.name) || p.has("restore") {
+	if !p.has("failover", disputes.name) || p.has("restore") || p.has(tears.name) {
 		return false
 	}
 
