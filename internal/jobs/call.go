@@ -86,8 +86,9 @@ type Result struct {
 const (
 	// ContinuePause is the pause after Continued. It limits the load from a handler that never finishes.
 	ContinuePause = 100 * time.Millisecond
-	// MinPause and MaxPause limit the pause between two attempts, which doubles.
+	// MinPause is the first pause between two attempts.
 	MinPause = time.Second
+	// MaxPause is the limit up to which that pause doubles.
 	MaxPause = 5 * time.Minute
 	// maxDelay limits a pause that a handler asks for, which usually comes from another system.
 	maxDelay = 24 * time.Hour

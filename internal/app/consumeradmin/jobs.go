@@ -110,7 +110,8 @@ func (a *Admin) Job(ctx context.Context, id jobs.ID) (details jobs.Details, err 
 
 	details.Operations = ledger.History(id)
 	if details.Job == nil && len(details.Operations) == 0 {
-		return details, fmt.Errorf("%w: the job %s is done, or has never existed", event.ErrNotFound, id)
+		return details, fmt.Errorf("%w: there is no job %s now: it is done, has not been read, or was lost",
+			event.ErrNotFound, id)
 	}
 	if details.Job != nil && details.Job.Source == jobs.SourceRecords {
 		details.Record, err = a.Queue.Record(ctx, id)

@@ -175,7 +175,7 @@ func (r *repair) selectJobs(ctx context.Context) (selected []jobs.Job, err error
 	filter := jobs.Filter{Consumer: r.op.Consumer, IsVisible: r.request.IsVisible}
 	for id := range r.revisions {
 		filter.IDs = append(filter.IDs, id)
-		r.skipped[id] = "it is done, or has never existed"
+		r.skipped[id] = "there is no such job now: it is done, has not been read, or was lost and may be read again"
 	}
 
 	err = r.admin.EachJob(ctx, filter, func(job jobs.Job) {

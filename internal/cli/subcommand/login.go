@@ -79,7 +79,7 @@ func (l *Login) Save(tokens Tokens) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(temp.Name())
+	defer func() { _ = os.Remove(temp.Name()) }()
 
 	writeErr := json.NewEncoder(temp).Encode(storedTokens{Tokens: tokens, IssuedAt: time.Now()})
 	if err := errors.Join(writeErr, temp.Close()); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -30,7 +31,7 @@ type Queue struct {
 // New creates the operations topic for the default prefix, and returns a Queue that is closed with the test.
 func New(t *testing.T, db pgschema.DB, kafka []kgo.Opt, timeAt func(time.Time) time.Time) Queue {
 	t.Helper()
-	client, err := kgo.NewClient(kafka...)
+	client, err := kafkaclient.New(kafka...)
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 
