@@ -41,8 +41,8 @@ type Spec struct {
 	RetryFor time.Duration
 	// RetryKey names what the handlers depend on for an event, such as the customer whose webhook they call. A key is
 	// failing once three or more events in a row have failed at their first attempts, and these outnumber its recent
-	// successes. Until a call succeeds, the key then gets KeyConcurrency first attempts each second, oldest first, and one
-	// retry after each pause. Each partition decides that by itself.
+	// successes. Until a call succeeds, the key then gets KeyConcurrency first attempts each second, oldest first, and
+	// one retry after each pause. Each partition decides that by itself.
 	// Events with the same key are not ordered, unless they have the same stream.
 	//
 	// RetryKey needs RetryFor, and must be a pure function. The result can have any length. Operators see its first 200

@@ -177,7 +177,8 @@ func (s *system) race(t *testing.T, job jobs.Job) (retry, drop jobs.ChangeResult
 	for verb, result := range map[string]*jobs.ChangeResult{"retry": &retry, "drop": &drop} {
 		operators.Go(func() error {
 			author := jobs.AuthorHeader + ": " + verb + "-team"
-			resp, err := harness.Request(t.Context(), http.MethodPost, s.API+"/v1/pipeline/jobs/"+verb, string(body), author)
+			resp, err := harness.Request(t.Context(), http.MethodPost, s.API+"/v1/pipeline/jobs/"+verb, string(body),
+				author)
 			if err != nil {
 				return err
 			}

@@ -107,7 +107,8 @@ func TestCustomIndex(t *testing.T) {
 		poll.Within(t, harness.Timeout, "the release has the reason", func() bool {
 			return strings.Contains(unfit.Stderr.String(), "it has rejected 4 documents and the active version 0")
 		})
-		assert.Contains(t, s.Must(t, "jobs", "list", "--state", "dead", "--json").Stdout, "failed to parse field [price]")
+		assert.Contains(t, s.Must(t, "jobs", "list", "--state", "dead", "--json").Stdout,
+			"failed to parse field [price]")
 		assert.Equal(t, active, s.activeIndex(t, "stays"))
 		assert.Contains(t, s.get(t, "/v1/stays").String(), "acme/later")
 	})

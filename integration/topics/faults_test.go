@@ -175,7 +175,8 @@ func (s *system) checkResult(w *workload) {
 		var details jobs.Details
 		s.operator().Do(s.t, http.MethodGet, "/v1/pipeline/jobs/show?id="+string(job.ID), "").Decode(s.t, &details)
 		require.NotNil(s.t, details.Record, job.ID)
-		got = append(got, fmt.Sprintf("%d %d %x %x", job.Partition, job.Offset, details.Record.Key, details.Record.Value))
+		got = append(got, fmt.Sprintf("%d %d %x %x", job.Partition, job.Offset, details.Record.Key,
+			details.Record.Value))
 	}
 
 	var want []string

@@ -70,7 +70,8 @@ func (f Filter) Matcher() func(Job) bool {
 			return false
 		}
 
-		return errorPart == "" || strings.Contains(strings.ToLower(job.Error), errorPart) || errorPattern(job) == f.Error
+		return errorPart == "" || strings.Contains(strings.ToLower(job.Error), errorPart) ||
+			errorPattern(job) == f.Error
 	}
 }
 

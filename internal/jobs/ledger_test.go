@@ -83,7 +83,8 @@ func TestExactlyOneVerbWinsInEveryInterleaving(t *testing.T) {
 			}
 
 			require.Len(t, w.told, 1, "a %s job in the order %v", state, order)
-			require.False(t, w.told[0] == Drop && w.calls > 0, "a dropped %s job was called in the order %v", state, order)
+			require.False(t, w.told[0] == Drop && w.calls > 0, "a dropped %s job was called in the order %v", state,
+				order)
 			winners[w.told[0]] = true
 		}
 

@@ -38,7 +38,10 @@ func TestPagesAndGroupsCoverAllJobs(t *testing.T) {
 
 	assert.Empty(t, request.Cursor)
 	assert.Equal(t, all, listed)
-	want := []Group{{Error: "order.v1.Pay *: R01, HTTP 500", Count: 13}, {Error: "order.v1.Pay *: R01, HTTP 501", Count: 12}}
+	want := []Group{
+		{Error: "order.v1.Pay *: R01, HTTP 500", Count: 13},
+		{Error: "order.v1.Pay *: R01, HTTP 501", Count: 12},
+	}
 	require.Equal(t, want, groups)
 	assert.Len(t, slices.DeleteFunc(all, Filter{Error: groups[0].Error}.Matcher()), 12, "a group is a filter")
 }

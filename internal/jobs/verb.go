@@ -54,7 +54,7 @@ type Intent struct {
 }
 
 // ErasureRefusal is the reason why a Forgotten event is not dropped.
-const ErasureRefusal = "an erasure cannot be dropped, because the personal data would remain; fix the cause, and retry it"
+const ErasureRefusal = "an erasure cannot be dropped, because the data would remain; fix the cause, and retry it"
 
 // Refusal returns the reason why the intent must not be recorded for a job, or "".
 func (i Intent) Refusal(job Job) string {

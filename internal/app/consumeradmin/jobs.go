@@ -11,7 +11,8 @@ import (
 
 // JobSource has the jobs of one consumer. It is safe for concurrent use.
 type JobSource interface {
-	// EachJob calls visit for at least the jobs that a filter selects, in any order. Admin sets Job.Paused and Job.Drop.
+	// EachJob calls visit for at least the jobs that a filter selects, in any order. Admin sets Job.Paused and
+	// Job.Drop.
 	EachJob(ctx context.Context, filter jobs.Filter, visit func(jobs.Job)) error
 	// CheckJobs returns the reasons why a retry or a drop cannot apply to some of the jobs, besides those of
 	// jobs.Intent. It changes nothing.

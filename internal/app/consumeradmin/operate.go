@@ -63,7 +63,8 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 		return pause, err
 	}
 
-	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is renewed.
+	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is
+	// renewed.
 	ledger, err := a.ledger(ctx)
 	if err != nil || (isPaused && !pause.Automatic && !ledger.IsResumed(request.Consumer, pause.Since)) {
 		return pause, err

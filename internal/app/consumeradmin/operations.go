@@ -101,7 +101,8 @@ func (a *Admin) decide(ctx context.Context, op jobs.Operation) (map[jobs.ID]*job
 }
 
 func errUnfinished(verb jobs.Verb, cause error) error {
-	return fmt.Errorf("`%s` has been recorded, and may take effect; repeat it with the same plan or IDs: %w", verb, cause)
+	return fmt.Errorf("`%s` has been recorded, and may take effect; repeat it with the same plan or IDs: %w", verb,
+		cause)
 }
 
 // cameFirst is the reason why a verb has lost against another one.

@@ -75,7 +75,7 @@ func (s *Stored) groupID(version int) string {
 func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
 	status := pipelineapi.Consumer{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
 	s.addProgress(ctx, m, &status)
-	if isAfterLoss := m.state.Pauses[s.Name()].Loss != ""; isAfterLoss && m.IsFresh && s.kind == contract.Subscriber {
+	if s.kind == contract.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
 		status.Problem = s.findDoubt(ctx)
 	}
 

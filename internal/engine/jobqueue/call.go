@@ -97,7 +97,10 @@ func (d *Dispatcher) observeOutage(after jobs.Row, ended callResult) {
 		// Problems are logged, so they must not quote personal data.
 		err := fmt.Errorf("the job %s waits without a limit, while others go on: %w",
 			d.cfg.Shard.idOf(&after), redact.Error(result.Err))
-		d.outage.Store(&outage{input: after.Input, err: err, until: after.RetryAt.Add(2 * stepTimeout), hangs: ended.hangs})
+		d.outage.Store(&outage{
+			input: after.Input, err: err, until: after.RetryAt.Add(2 * stepTimeout),
+			hangs: ended.hangs,
+		})
 	} else if last := d.outage.Load(); last != nil && last.input == after.Input {
 		d.outage.Store(nil)
 	}

@@ -28,7 +28,9 @@ func (s Source) EachJob(ctx context.Context, filter jobs.Filter, visit func(jobs
 	args := []any{s.consumer, jobs.Printable(filter.Stream)}
 	if len(filter.IDs) > 0 {
 		condition = `id = ANY ($1)`
-		ownIDs := slices.DeleteFunc(slices.Clone(filter.IDs), func(id jobs.ID) bool { return id.Consumer() != s.consumer })
+		ownIDs := slices.DeleteFunc(slices.Clone(filter.IDs), func(id jobs.ID) bool {
+			return id.Consumer() != s.consumer
+		})
 		args = []any{column(ownIDs, func(id *jobs.ID) string { return string(*id) })}
 	}
 

@@ -20,7 +20,8 @@ const (
 // Stop ends the dispatcher, and waits until its shard can get another owner.
 //
 // In a pause, the calls in progress are not canceled, because the other system would still carry them out. Stop marks
-// their jobs as running instead. Until the calls have ended, these jobs are not attempted, and Summary.HasCalls is true.
+// their jobs as running instead. Until the calls have ended, these jobs are not attempted, and Summary.HasCalls is
+// true.
 func (d *Dispatcher) Stop() {
 	d.cancel()
 	<-d.stopped

@@ -32,8 +32,8 @@ func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
 	isSeek := batch.To.Seek.Number != batch.From.Seek.Number
 	isSameLog := batch.To.TopicID == batch.From.TopicID
 
-	// A dead job stays while its event is read again, because only a retry may have the event handled. The job of a redo
-	// does not depend on the checkpoint, so a failover does not remove it.
+	// A dead job stays while its event is read again, because only a retry may have the event handled. The job of a
+	// redo does not depend on the checkpoint, so a failover does not remove it.
 	s.shard().Discard(statements, `CASE WHEN $3 AND `+jobqueue.IsWaiting+` THEN true
 			WHEN $4 AND read_again THEN false
 			ELSE "offset" < $5 OR "offset" >= CASE WHEN `+jobqueue.IsWaiting+` THEN $6::bigint ELSE $7::bigint END END`,

@@ -26,7 +26,8 @@ func TestAnInsertedCommandDoesNotChangeTheIDOfTheNextOne(t *testing.T) {
 
 		var paid sourceEvent
 		paid.Envelope = event.Envelope{
-			Aggregate: "order", Stream: "o-1", Version: 1, Type: "order.v1.OrderPaid", ContentType: codec.ContentTypeProtobuf,
+			Aggregate: "order", Stream: "o-1", Version: 1, Type: "order.v1.OrderPaid",
+			ContentType: codec.ContentTypeProtobuf,
 		}
 		derived, err := r.deriveCommands(&paid)
 		require.NoError(t, err)

@@ -162,7 +162,8 @@ func (s *Subscriber) logFailure(job jobs.Row, verdict jobs.Verdict) {
 		return
 	}
 
-	log := s.Log.With("consumer", s.Name, "job", jobs.NewID(s.Name, job.Input), "stream", job.Stream, "error", job.Error)
+	log := s.Log.With("consumer", s.Name, "job", jobs.NewID(s.Name, job.Input), "stream", job.Stream, "error",
+		job.Error)
 	if job.State == jobs.Dead {
 		log.Error("a subscriber has failed; the event's stream is dead-lettered")
 	} else if job.Attempts == 1 {

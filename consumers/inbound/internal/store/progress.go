@@ -136,7 +136,8 @@ func (s *Store) readState(ctx context.Context, t tables) (State, error) {
 		state.FirstStart.NewSince = *newSince
 	}
 	if hasLostJobs {
-		state.Doubt = cmp.Or(state.Doubt, "PostgreSQL has lost the table of jobs, and any waiting or dead records with it")
+		state.Doubt = cmp.Or(state.Doubt,
+			"PostgreSQL has lost the table of jobs, and any waiting or dead records with it")
 	}
 	if !leased {
 		state.Owner = ""
