@@ -142,10 +142,11 @@ func remarkOn(status pipelineapi.Consumer) string {
 		return strings.TrimSuffix(describePause(*status.Pause)+"; "+status.Problem, "; ")
 	case status.State == pipelineapi.StateStopped:
 		return "no process runs it"
-	case status.Problem == "" && len(status.FailingKeys) > 0:
+	case len(status.FailingKeys) > 0:
 		key := status.FailingKeys[0]
-		return fmt.Sprintf("the key %s is failing; the call for %s has failed: %s",
+		remark := fmt.Sprintf("the key %s is failing; the call for %s has failed: %s",
 			key.Key, event.StreamKey(key.Stream).In(key.Aggregate), key.Reason)
+		return strings.TrimSuffix(remark+"; "+status.Problem, "; ")
 	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(contract.Deadline):
 		return "the waiting streams are due; the log has the rejections of their commands"
 	case status.Problem == "" && status.Waiting+status.DeadLettered > 0 && status.Kind != string(contract.Schedule):

@@ -196,7 +196,7 @@ func readAxe(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv("CQRSFLOW_AXE")
 	if path == "" {
-		t.Log("accessibility is not checked: CQRSFLOW_AXE is not set to the file axe.min.js of the npm package axe-core")
+		t.Log("accessibility is not checked: CQRSFLOW_AXE is not set to axe.min.js of the npm package axe-core")
 		return ""
 	}
 
