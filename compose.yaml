@@ -82,6 +82,8 @@ services:
     environment:
       discovery.type: single-node
       xpack.security.enabled: "false"
+      # Otherwise, no index gets a shard on a machine whose disk is 90 % full.
+      cluster.routing.allocation.disk.threshold_enabled: "false"
       ES_JAVA_OPTS: -Xms512m -Xmx512m
     # No volume: the indexes are rebuilt. Without CQRSFLOW_ELASTICSEARCH_URL, full-text search uses PostgreSQL.
     healthcheck:
