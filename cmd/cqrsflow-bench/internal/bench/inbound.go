@@ -151,11 +151,13 @@ func (b *inboundBench) throughTopic(ctx context.Context) (time.Duration, error) 
 	}
 
 	b.written += int64(b.count)
-	schema := pgx.Identifier{pgschema.Names{Prefix: b.env.prefix}.Of("inbound")}.Sanitize()
+	schemas := pgschema.Names{Prefix: b.env.prefix}
+	inbounds := pgx.Identifier{schemas.Of("inbound"), "inbounds"}.Sanitize()
+	jobs := pgx.Identifier{schemas.Of("meta"), "jobs"}.Sanitize()
 	err := poll(ctx, func() (bool, error) {
 		var read, stored int64
-		err := b.db.Store.Pool().QueryRow(ctx, `SELECT coalesce(sum(next), 0), (SELECT count(*) FROM `+schema+`.records)
-			FROM `+schema+`.inbounds, unnest(offsets) AS next`).Scan(&read, &stored)
+		err := b.db.Store.Pool().QueryRow(ctx, `SELECT coalesce(sum(next), 0), (SELECT count(*) FROM `+jobs+`)
+			FROM `+inbounds+`, unnest(offsets) AS next`).Scan(&read, &stored)
 		if err == nil && stored > 0 {
 			err = fmt.Errorf("%d records were not accepted", stored)
 		}

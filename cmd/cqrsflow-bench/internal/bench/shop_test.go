@@ -47,7 +47,7 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 	}
 
 	t.Log("\n", &text)
-	assert.Equal(t, 27, r.Contenders[0].AtEnd.Partitions, "two logs, the experiments, and two shared topics")
+	assert.Equal(t, 28, r.Contenders[0].AtEnd.Partitions, "two logs, the experiments, and three shared topics")
 	busy := r.Contenders[0].Loads[0]
 	idle := r.Contenders[0].Loads[1]
 	busy.KafkaRequests -= idle.KafkaRequests * (1/busy.Rate - 1.0/20)
