@@ -22,6 +22,8 @@ type Bulk struct {
 type Item struct {
 	ID      event.StreamKey
 	Version int64
+
+	start, end int // the position of the document in the body
 }
 
 // Bytes returns the size of the request.
@@ -35,16 +37,17 @@ func (b *Bulk) Add(id event.StreamKey, version int64, document []byte) {
 	b.buf = append(b.buf, `","version":`...)
 	b.buf = strconv.AppendInt(b.buf, version, 10)
 	b.buf = append(b.buf, `,"version_type":"external_gte"}}`+"\n"...)
+	b.items = append(b.items, Item{ID: id, Version: version, start: len(b.buf), end: len(b.buf) + len(document)})
 	b.buf = append(b.buf, document...)
 	b.buf = append(b.buf, '\n')
-	b.items = append(b.items, Item{ID: id, Version: version})
 }
 
 // Failure is a document of a bulk request that the index did not accept.
 type Failure struct {
 	Item
-	Status int
-	Error  *ItemError
+	Document []byte // a copy of what was sent
+	Status   int
+	Error    *ItemError
 }
 
 // MayBeInvalid reports whether the content of the document may have caused the failure.
@@ -85,6 +88,7 @@ func (b *Bulk) Send(ctx context.Context, client *Client, index string) ([]Failur
 		// A conflict is not a failure: the index contains a newer version.
 		if result := item.Index; result.Error != nil && result.Status != http.StatusConflict {
 			result.Item = sent.items[i]
+			result.Document = bytes.Clone(sent.buf[result.start:result.end])
 			failures = append(failures, result)
 		}
 	}

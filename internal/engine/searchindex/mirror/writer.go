@@ -179,20 +179,29 @@ func (w *writer) addRows(ctx context.Context, addresses []event.Address) error {
 	return nil
 }
 
-// flush sends the request, and replaces the rejected documents with tombstones. That removes their former data. It also
-// proves that the documents were at fault: an index that is blocked or misconfigured rejects the tombstones, too.
+// flush sends the request, and replaces the rejected documents with tombstones, which removes their former data.
 func (w *writer) flush(ctx context.Context) error {
-	failures, err := w.bulk.Send(ctx, w.index.Client, w.status.name)
+	failures, err := w.send(ctx)
 	if err != nil {
+		return err
+	}
+
+	if err := w.replaceWithTombstones(ctx, failures); err != nil {
+		return err
+	}
+
+	// The index works, but it may have been repaired only after the first request. A document is at fault only if it
+	// is rejected again.
+	for _, failure := range failures {
+		w.bulk.Add(failure.ID, failure.Version, failure.Document)
+	}
+
+	if failures, err = w.send(ctx); err != nil {
 		return err
 	}
 
 	hasPersonalData := slices.ContainsFunc(w.index.lists(), func(l *listing.List) bool { return l.Type.Personal })
 	for _, failure := range failures {
-		if !failure.MayBeInvalid() {
-			return w.refusal(failure)
-		}
-
 		reason := failure.Error
 		if hasPersonalData {
 			reason = reason.WithoutValues()
@@ -200,10 +209,32 @@ func (w *writer) flush(ctx context.Context) error {
 
 		address := failure.ID.In(w.index.List.Type.Log())
 		w.reject(address, fmt.Errorf("the search index rejected the document: %w", reason))
-		w.bulk.Add(failure.ID, failure.Version, []byte(elastic.Rejected))
 	}
 
-	failures, err = w.bulk.Send(ctx, w.index.Client, w.status.name)
+	return nil
+}
+
+// send sends the request unless it is empty, and returns the documents that may be invalid. Any other failure is an
+// error.
+func (w *writer) send(ctx context.Context) ([]elastic.Failure, error) {
+	failures, err := w.bulk.Send(ctx, w.index.Client, w.status.name)
+	for _, failure := range failures {
+		if !failure.MayBeInvalid() {
+			return nil, w.refusal(failure)
+		}
+	}
+
+	return failures, err
+}
+
+// replaceWithTombstones returns an error if the index is blocked or misconfigured, because such an index rejects
+// tombstones, too.
+func (w *writer) replaceWithTombstones(ctx context.Context, rejected []elastic.Failure) error {
+	for _, document := range rejected {
+		w.bulk.Add(document.ID, document.Version, []byte(elastic.Rejected))
+	}
+
+	failures, err := w.send(ctx)
 	if len(failures) > 0 {
 		return w.refusal(failures[0])
 	}
