@@ -26,15 +26,24 @@ func (v *Versions) recordSources(ctx context.Context, version int) error {
 
 // renewMirrors requests a new version of each pgmodel.Mirror of this read model.
 func (v *Versions) renewMirrors(ctx context.Context, tx pgx.Tx, newVersion int) error {
+	// Two sources of a mirror can switch at the same time. The lock needs its own statement, because a statement that
+	// has waited for a lock does not see the versions that the other switch has committed.
+	rows, _ := tx.Query(ctx, v.store.SQL(`SELECT consumer FROM {meta}.consumers
+		WHERE consumer IN (SELECT consumer FROM {meta}.versions WHERE $1 = ANY(sources) AND state <> 'retired')
+		ORDER BY consumer FOR UPDATE`), v.model.Name())
+	mirrors, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return err
+	}
+
 	// m is the mirror's active version. It has no sources if an earlier release has built it.
-	rows, _ := tx.Query(ctx, v.store.SQL(`SELECT p.consumer, coalesce(
+	rows, _ = tx.Query(ctx, v.store.SQL(`SELECT p.consumer, coalesce(
 			m.own_schema_version + (SELECT sum(schema_version)::bigint FROM {meta}.versions
 				WHERE consumer = ANY(m.sources) AND state = 'active'),
 			m.schema_version)
 		FROM {meta}.consumers p
 		JOIN {meta}.versions m ON m.consumer = p.consumer AND m.version = p.active_version
-		WHERE p.consumer IN (SELECT consumer FROM {meta}.versions WHERE $1 = ANY(sources) AND state <> 'retired')
-		ORDER BY p.consumer FOR UPDATE OF p`), v.model.Name())
+		WHERE p.consumer = ANY($1)`), mirrors)
 	type renewal struct {
 		Mirror        string
 		SchemaVersion int
