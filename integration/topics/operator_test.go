@@ -50,7 +50,7 @@ func TestSubcommandsOnDev(t *testing.T) {
 	target.Must(t, "inbound", "produce", "openings", "--key", "ada", "{}")
 	awaitOutput(t, target, "credits inbound running 0 0 0 1", "consumer", "list")
 	assert.Equal(t, 1, target.Jobs().Apply(t, "retry", "--consumer", "credits"))
-	awaitOutput(t, target, "attempts 2", "jobs", "show", id)
+	awaitOutput(t, target, "failures 2", "jobs", "show", id)
 	assert.Equal(t, 1, target.Jobs().Apply(t, "drop", "--consumer", "credits"))
 	awaitOutput(t, target, "no jobs", "jobs", "list", "--state", "dead")
 
