@@ -246,11 +246,16 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 
 		for name, metadata := range action {
 			status := http.StatusOK
+			var rejection int
+			if s.reject != nil && !isTombstone(string(lines[i+1])) {
+				rejection = s.reject(metadata.ID)
+			}
+
 			switch {
 			case idx == nil:
 				status = http.StatusNotFound
-			case s.reject != nil && !isTombstone(string(lines[i+1])) && s.reject(metadata.ID) != 0:
-				status = s.reject(metadata.ID)
+			case rejection != 0:
+				status = rejection
 			case metadata.Type != "external_gte" || metadata.Version < idx.versions[metadata.ID]:
 				status = http.StatusConflict
 			}

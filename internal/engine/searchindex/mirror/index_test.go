@@ -139,6 +139,20 @@ func TestRefusedDocuments(t *testing.T) {
 	}
 }
 
+// An operator removes a wrong setting just after the index has rejected a document because of it.
+func TestIndexIsRepairedDuringABatch(t *testing.T) {
+	t.Parallel()
+	s, server := open(t)
+	statuses := map[string]int{"b": http.StatusBadRequest}
+	server.Reject(func(id string) int {
+		defer delete(statuses, id)
+		return statuses[id]
+	})
+
+	s.Apply(s.Event("a", 1, blue("ada")), s.Event("b", 1, blue("bea")))
+	assert.Contains(t, documents(t, server)["b"], `"customer":"bea"`)
+}
+
 // applied applies events to the index, and reports whether it does not have to wait for the rows.
 func applied(t *testing.T, s *searchtest.Side, events ...event.Recorded) bool {
 	t.Helper()
