@@ -106,7 +106,7 @@ func TestRebuildUnderLoad(t *testing.T) {
 		}
 	}
 
-	const projections = 7
+	const projections = 8
 	if len(requested) != projections {
 		t.Errorf("got %d rebuilds, want %d: %s", len(requested), projections, again)
 	}
