@@ -203,6 +203,9 @@ type testEnv struct {
 	partitions int32
 	dir        string
 	typ        *aggregates.Type
+
+	// snapshotsOnlyWithCommands prevents separate transactions for snapshots, which depend on timing.
+	snapshotsOnlyWithCommands bool
 }
 
 func newTestEnv(t testing.TB, partitions int32, opts ...kfake.Opt) *testEnv {
@@ -272,6 +275,8 @@ func (l *testEnv) startProcessor(change ...func(*Config)) (p *Processor, stop fu
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
+	l.prepare(p)
 
 	return p, l.run(p)
 }
@@ -414,4 +419,11 @@ func (l *testEnv) events() map[event.StreamID][]event.Envelope {
 	}
 
 	return out
+}
+
+// prepare adjusts a processor before it runs.
+func (l *testEnv) prepare(p *Processor) {
+	if l.snapshotsOnlyWithCommands {
+		p.rebuilding <- struct{}{} // see worker.nextRound
+	}
 }

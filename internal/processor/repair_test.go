@@ -56,6 +56,7 @@ func (e *tearEnv) abortIn(topics ...string) <-chan error {
 func (e *tearEnv) runUntilTorn(plan tear.Plan, change ...func(*Config)) {
 	p, err := NewProcessor(e.config(change...))
 	require.NoError(e.t, err)
+	e.prepare(p)
 
 	ctx, cancel := context.WithCancel(e.context(time.Minute))
 	defer cancel()
@@ -113,6 +114,7 @@ func (c tearCase) String() string {
 // run tears the second of three transactions. The third one depends on the second, and begins at once.
 func (c tearCase) run(t *testing.T) {
 	e := newTearEnv(t, newTestEnv(t, 1), c.options...)
+	e.snapshotsOnlyWithCommands = true
 	failing := commandWithID("w", "panic", "dead")
 	failing.Cause = wire.Cause{Reactor: "credits", Event: event.Position{Aggregate: "account"}, Count: 1}
 	for _, id := range []string{"in-1", "in-2", "in-3"} {
