@@ -102,13 +102,13 @@ func Await(t testing.TB, done <-chan error) {
 func (i *Injector) Observe(frame []byte) {
 	switch req := parse(frame).(type) {
 	case *kmsg.AddPartitionsToTxnRequest:
-		var partitions kadm.TopicsSet
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		partitions := i.registered[req.TransactionalID] // A transaction can send several such requests.
 		for _, topic := range req.Topics {
 			partitions.Add(topic.Topic, topic.Partitions...)
 		}
 
-		i.mu.Lock()
-		defer i.mu.Unlock()
 		i.registered[req.TransactionalID] = partitions
 	case *kmsg.InitProducerIDRequest: // aborts the open transaction
 		if req.TransactionalID != nil {
