@@ -3,7 +3,7 @@
 #   make image VERSION=dev
 #   docker compose up --detach
 #   docker compose run --rm smoke
-#   docker compose run --rm smoke user create ada@example.org --name Ada --roles admin --ops-url http://identity:9080
+#   docker compose run --rm smoke user create ada@example.org --name Ada --roles admin --by ada --ops-url http://identity:9080
 #   docker compose cp identity:/data/outbox .        # the mails that users get
 #
 # The console is at http://localhost:8080/console, the API's documentation at http://localhost:8080/docs.

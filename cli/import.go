@@ -28,7 +28,7 @@ type importCmd struct {
 }
 
 func newImportCmd() importCmd {
-	return importCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres", "Principals")}
+	return importCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres", "Principals", "Operator")}
 }
 
 func (c *importCmd) Run(env *subcommand.Env) error {
@@ -46,6 +46,11 @@ func (c *importCmd) Run(env *subcommand.Env) error {
 	defer bar.Abandon()
 
 	publish := func(publisher app.Signing) error {
+		details := fmt.Sprintf("%s with %d commands", c.Name, len(commands))
+		if err := subcommand.Record(env.Ctx, settings, "import", details); err != nil {
+			return err
+		}
+
 		report, err := importer.Run(env.Ctx, publisher, env.Program.Types, commands, bar.Add)
 		if err == nil {
 			bar.Done()

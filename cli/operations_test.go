@@ -35,14 +35,17 @@ func TestOperationsHaveAuthors(t *testing.T) {
 	}
 
 	t.Run("the shared token needs a name", func(t *testing.T) {
+		before := d.expect(t, 0, "operations", "")
 		for _, line := range []string{
 			"jobs retry " + id, "consumer pause greet", "projection rebuild bookings", "projection cancel bookings",
 			"projection rollback bookings", "projection drop bookings --version 1",
+			"user create eve@example.org --name Eve", "personal-data erase good --yes",
 		} {
 			d.expect(t, 1, line, "--by", "CQRSFLOW_OPS_URL="+d.file().Ops, "CQRSFLOW_TOKEN="+d.file().Token)
 		}
 
-		assertLatest(t, "no operations")
+		d.expect(t, 2, book("unnamed"), "--by", "CQRSFLOW_TOKEN="+d.file().Token)
+		assert.Equal(t, before, d.expect(t, 0, "operations", ""))
 	})
 	t.Run("a failure is recorded", func(t *testing.T) {
 		d.expect(t, 1, "projection cancel bookings", "")
@@ -64,6 +67,18 @@ func TestOperationsHaveAuthors(t *testing.T) {
 	t.Run("a command by hand", func(t *testing.T) {
 		d.expect(t, 0, book("other")+" --by on-call --id settled", "accepted")
 		assertLatest(t, `on-call \(claimed\) +publish .* settled`)
+	})
+	t.Run("users and personal data", func(t *testing.T) {
+		for _, line := range []string{
+			"user create eve@example.org --name Eve", "user roles eve@example.org clerk",
+			"user lock eve@example.org --reason stolen", "user unlock eve@example.org",
+			"user forget eve@example.org --yes", "personal-data erase other --yes", "personal-data rotate",
+		} {
+			d.expect(t, 0, line+" --by support", "")
+			assertLatest(t, `support \(claimed\) +`+strings.Join(strings.Fields(line)[:2], " "))
+		}
+
+		assert.NotContains(t, d.expect(t, 0, "operations", ""), "eve@")
 	})
 	t.Run("a logged-in user", func(t *testing.T) {
 		home := logInAsAdmin(t, d)

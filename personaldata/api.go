@@ -14,6 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
 
@@ -45,7 +47,7 @@ func (s service) operations() []pipelineapi.Operation {
 		"wait":    aboutWait,
 	}
 
-	erase := newOperation(s, s.erase, apidoc.Operation{
+	erase := newOperation(s, s.recordAndErase, apidoc.Operation{
 		Method:  http.MethodPost,
 		Path:    erasePath,
 		ID:      "erasePersonalData",
@@ -75,6 +77,25 @@ func (s service) operations() []pipelineapi.Operation {
 		Problems: []string{apicore.CodeBehind},
 	})
 	return []pipelineapi.Operation{erase, preview, export}
+}
+
+// recordAndErase records who has requested an erasure. The record leaves the target out, because it is kept forever,
+// and a caller may have entered an e-mail address instead of an ID.
+func (s service) recordAndErase(ctx context.Context, target erasure.Target, wait time.Duration) (Receipt, error) {
+	if err := s.authorize(ctx, personal.EraseAction, target); err != nil {
+		return Receipt{}, err
+	}
+
+	action := jobs.Action{Verb: "personal-data erase", Author: jobs.AuthorOf(ctx)}
+	if err := action.Check(); err != nil {
+		return Receipt{}, apicore.Malformed(jobs.AuthorHeader, apicore.ValidationMessage(err))
+	}
+
+	if err := s.Consumers().Record(ctx, action); err != nil {
+		return Receipt{}, err
+	}
+
+	return s.erase(ctx, target, wait)
 }
 
 // newOperation returns an operation that parses its parameters and calls run, which checks the caller's permission.

@@ -1,6 +1,8 @@
 package personaldata
 
-import "github.com/cqrsflow/cqrsflow/internal/app"
+import (
+	"github.com/cqrsflow/cqrsflow/internal/app"
+)
 
 // personalDataCmd groups the subcommands for personal data.
 type personalDataCmd struct {
@@ -22,9 +24,9 @@ func subcommands(program *app.Program) []app.Command {
 			Erase:       eraseCmd{apiFlags: newAPIFlags()},
 			Export:      exportCmd{apiFlags: newAPIFlags()},
 			Status:      statusCmd{newKeyStoreFlags(program)},
-			Rotate:      rotateCmd{newKeyStoreFlags(program)},
-			DeclareLost: declareLostCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka")},
-			ImportKeys:  importKeysCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka")},
+			Rotate:      rotateCmd{newKeyStoreFlags(program, "Kafka", "Operator")},
+			DeclareLost: declareLostCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka", "Operator")},
+			ImportKeys:  importKeysCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka", "Operator")},
 		},
 	}}
 }

@@ -22,7 +22,9 @@ type apiFlags struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newAPIFlags() apiFlags { return apiFlags{Settings: subcommand.NewSettings("General", "Client")} }
+func newAPIFlags() apiFlags {
+	return apiFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
+}
 
 // call sends a request, and decodes the response into result.
 func (f *apiFlags) call(env *subcommand.Env, method, path string, query url.Values, result any) error {

@@ -45,6 +45,10 @@ func (c *importKeysCmd) Run(env *subcommand.Env) (err error) {
 	}
 	defer store.Close()
 
+	if err := subcommand.Record(env.Ctx, settings, "personal-data import-keys", ""); err != nil {
+		return err
+	}
+
 	system := app.BackupSystem{Program: env.Program, Settings: settings, Client: client}
 	imported, err := keybackup.Import(env.Ctx, system, store, c.File, c.OtherSystem)
 	if err != nil {

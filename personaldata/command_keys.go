@@ -98,7 +98,11 @@ func printStatus(w io.Writer, status keystore.Status) {
 type rotateCmd struct{ keyStoreFlags }
 
 func (c *rotateCmd) Run(env *subcommand.Env) error {
-	return c.withStore(env, "rotate", func(_ *config.Settings, store *keystore.Store) error {
+	return c.withStore(env, "rotate", func(settings *config.Settings, store *keystore.Store) error {
+		if err := subcommand.Record(env.Ctx, settings, "personal-data rotate", ""); err != nil {
+			return err
+		}
+
 		bar := progress.New(env.Stderr).Bar("rotating", 0)
 		defer bar.Abandon()
 

@@ -48,7 +48,7 @@ func (c *declareLostCmd) Run(env *subcommand.Env) error {
 
 		result := lostKeys{Result: found}
 		if c.Confirm != 0 {
-			if result.Declared, err = c.declare(env, store, found); err != nil {
+			if result.Declared, err = c.declare(env, settings, store, found); err != nil {
 				return explainCancellation(err)
 			}
 		}
@@ -105,19 +105,28 @@ func (c *declareLostCmd) find(
 }
 
 // declare checks the confirmation, and records the keys as lost.
-func (c *declareLostCmd) declare(env *subcommand.Env, store *keystore.Store, found keyscan.Result) (int64, error) {
+func (c *declareLostCmd) declare(
+	env *subcommand.Env, settings *config.Settings, store *keystore.Store, found keyscan.Result,
+) (int64, error) {
 	switch {
 	case c.Confirm != found.Missing:
 		return 0, fmt.Errorf("--confirm is %d, but there are %d such keys; nothing was changed: run the command "+
 			"without --confirm to see them", c.Confirm, found.Missing)
-	case c.WrappingKey != "":
-		return store.DeclareWrappingKeyLost(env.Ctx, c.WrappingKey)
-	case found.Missing == found.Needed && !c.All:
+	case c.WrappingKey == "" && found.Missing == found.Needed && !c.All:
 		return 0, errors.New("PostgreSQL has none of the keys that the events need, so it is probably the wrong " +
 			"database; nothing was changed: if all personal data is really lost, add --all")
-	default:
-		return store.DeclareLost(env.Ctx, found.Listed)
 	}
+
+	details := fmt.Sprintf("%d keys", found.Missing)
+	if err := subcommand.Record(env.Ctx, settings, "personal-data declare-lost", details); err != nil {
+		return 0, err
+	}
+
+	if c.WrappingKey != "" {
+		return store.DeclareWrappingKeyLost(env.Ctx, c.WrappingKey)
+	}
+
+	return store.DeclareLost(env.Ctx, found.Listed)
 }
 
 func (c *declareLostCmd) print(w io.Writer, result lostKeys) {

@@ -128,7 +128,8 @@ func (t *Topology) usedTopics(usage Usage) (allTopics, writtenTopics []string) {
 	}
 
 	allTopics = append(allTopics, OperationsTopic(t.cfg.Prefix))
-	if usage.Reacts || usage.Projects || usage.Operates { // their operations ports accept the actions of operators
+	acceptsOperators := usage.Reacts || usage.Projects || usage.Operates || usage.Publishes
+	if acceptsOperators {
 		writtenTopics = append(writtenTopics, OperationsTopic(t.cfg.Prefix))
 	}
 

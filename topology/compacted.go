@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
 // SchemasTopic returns the name of the topic in which every release of the application records its schemas
@@ -56,6 +59,43 @@ func (t *Topology) EnsureConsumersTopic(ctx context.Context) error {
 // EnsureOperationsTopic is like EnsureConsumersTopic, for the operations topic.
 func (t *Topology) EnsureOperationsTopic(ctx context.Context) error {
 	return t.ensureCompacted(ctx, OperationsTopic(t.cfg.Prefix), t.CheckOperationsTopic(ctx))
+}
+
+// planOperationsTopic plans the creation of a missing operations topic, unless the system has run before. In that case,
+// an empty topic would hide the loss of the recorded drops, so only a recovery creates it.
+func (t *Topology) planOperationsTopic(ctx context.Context, plan *Plan) error {
+	checkErr := t.CheckOperationsTopic(ctx)
+	if !errors.Is(checkErr, ErrNotApplied) {
+		return checkErr
+	}
+
+	hasRun, err := t.hasRecordedSchemas(ctx)
+	if err != nil {
+		return err
+	}
+
+	topic := OperationsTopic(t.cfg.Prefix)
+	if !hasRun {
+		return t.planCompacted(plan, topic, checkErr)
+	}
+
+	message := topic + " has been lost with the recorded drops of jobs; run `cqrsflow recover`"
+	plan.Problems = append(plan.Problems, Finding{Level: Problem, Topic: topic, Message: message})
+	return nil
+}
+
+func (t *Topology) hasRecordedSchemas(ctx context.Context) (bool, error) {
+	topic := SchemasTopic(t.cfg.Prefix)
+	_, err := t.requireTopic(ctx, topic)
+	if errors.Is(err, ErrNotApplied) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	ends, err := partitionlog.Ends(ctx, kadm.NewClient(t.client), 0, topic)
+	return ends[topic] > 0, err
 }
 
 // ensureCompacted applies the change of planCompacted.

@@ -49,7 +49,7 @@ func (t *Topology) PlanSharedTopics(ctx context.Context, plan *Plan) error {
 		return err
 	}
 
-	if err := t.planCompacted(plan, OperationsTopic(t.cfg.Prefix), t.CheckOperationsTopic(ctx)); err != nil {
+	if err := t.planOperationsTopic(ctx, plan); err != nil {
 		return err
 	}
 

@@ -29,7 +29,7 @@ type userCmd struct {
 // newUserCmd returns the "user" subcommands, with their shared flags initialized.
 func newUserCmd() userCmd {
 	opsFlags := func() subcommand.OpsFlags {
-		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client")}
+		return subcommand.OpsFlags{Settings: subcommand.NewSettings("General", "Client", "Operator")}
 	}
 	userFlags := func() oneUserFlags { return oneUserFlags{OpsFlags: opsFlags()} }
 	return userCmd{

@@ -258,6 +258,7 @@ func (p *process) newMailer() (mailer mail.Mailer, err error) {
 func (p *process) serveIdentity(context.Context) (err error) {
 	serviceConfig := p.identityConfig
 	serviceConfig.Accounts = p.db
+	serviceConfig.Recorder = p.Consumers()
 	serviceConfig.Commands = p.As(identity.ServiceName)
 	if p.Policies != nil {
 		serviceConfig.Access = p.Policies

@@ -86,11 +86,16 @@ func testRepeatedDrop(t *testing.T, s *system) {
 		assert.Equal(t, first[c].ID, s.awaitJobs(t, c, jobs.Dropped, 1)[0].ID)
 	})
 
-	s.functions.behave("twice", succeed)
+	s.finishDeadJobs(t, "twice", 1)
+}
+
+// finishDeadJobs lets the dead jobs of a stream succeed, and expects a total number of effects from each consumer.
+func (s *system) finishDeadJobs(t *testing.T, stream string, effects int) {
+	s.functions.behave(stream, succeed)
 	s.retryDeadLetters(t)
 	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		s.awaitIdle(t, c)
-		s.awaitEffects(t, c, "twice", 1)
+		s.awaitEffects(t, c, stream, effects)
 	})
 }
 
@@ -109,12 +114,7 @@ func testLateDrop(t *testing.T, s *system) {
 		assert.Contains(t, late.Stdout+late.Stderr, "it is done")
 	})
 
-	s.functions.behave("late", succeed)
-	s.retryDeadLetters(t)
-	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
-		s.awaitIdle(t, c)
-		s.awaitEffects(t, c, "late", 2)
-	})
+	s.finishDeadJobs(t, "late", 2)
 }
 
 func testPlan(t *testing.T, s *system) {

@@ -30,7 +30,7 @@ type experimentCmd struct {
 
 func newExperimentCmd() experimentCmd {
 	change := func() experimentChange {
-		return experimentChange{Settings: subcommand.NewSettings("General", "Kafka", "Principals")}
+		return experimentChange{Settings: subcommand.NewSettings("General", "Kafka", "Principals", "Operator")}
 	}
 	query := func() experimentQuery { return experimentQuery{Settings: subcommand.NewSettings("General", "Client")} }
 	return experimentCmd{

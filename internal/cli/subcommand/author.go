@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 )
 
 // LocalUser returns the name of the operating system's user. It is the default author in a local `cqrsflow dev`.
@@ -31,6 +32,28 @@ func WithAuthor(ctx context.Context, verb jobs.Verb, by string) (context.Context
 	}
 
 	return jobs.WithAuthor(ctx, action.Author), nil
+}
+
+// Record records the action of a subcommand that changes a system directly. Call it after the checks, and before the
+// first change. The details are kept forever, so they must not contain personal data.
+func Record(ctx context.Context, settings *config.Settings, verb jobs.Verb, details string) error {
+	ctx, err := WithAuthor(ctx, verb, settings.Operator.By)
+	if err != nil {
+		return err
+	}
+
+	if err := settings.RequireKeys(string(verb), "kafka.brokers"); err != nil {
+		return UsageError{Err: err}
+	}
+
+	options, err := settings.Kafka.Options()
+	if err != nil {
+		return err
+	}
+
+	action := jobs.Action{Verb: verb, Details: details}
+	_, err = operations.New(nil, options, settings.General.Prefix).Append(ctx, jobs.Operation{Action: action})
+	return err
 }
 
 // UserAPI returns a client for the HTTP API that acts as a user: with the setting user_token, or else with the login

@@ -71,5 +71,6 @@ func (s *Settings) withLocalSecrets(env *Env, started *config.Settings) (*config
 
 	fallback["kafka.brokers"] = started.Kafka.Brokers[0]
 	fallback["postgres.url"] = started.Postgres.URL
+	fallback["by"] = LocalUser()
 	return s.load(env, false /* useDevDefaults */, fallback)
 }

@@ -19,8 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -145,7 +143,9 @@ func (c *Publish) Run(env *Env) error {
 	}
 
 	return WithPublisher(env, settings, logs, func(publisher app.Signing) error {
-		if err := recordPublish(env.Ctx, settings, cmd); err != nil {
+		// The events name only the principal of the command line. The record leaves the stream out, because a backup
+		// that excludes the stream keeps all such records.
+		if err := Record(env.Ctx, settings, "publish", cmd.Type+" with the ID "+cmd.ID); err != nil {
 			return err
 		}
 
@@ -179,24 +179,6 @@ func (c *Publish) Run(env *Env) error {
 
 		return c.printOutcome(env, outcome, awaited)
 	})
-}
-
-// recordPublish records a command as an operation if the operator has given a name, because its events name only the
-// principal of the command line. The stream is left out, because not every operator may know it.
-func recordPublish(ctx context.Context, settings *config.Settings, cmd wire.Command) error {
-	if settings.Operator.By == "" || settings.Source("by") == config.FromDev {
-		return nil
-	}
-
-	options, err := settings.Kafka.Options()
-	if err != nil {
-		return err
-	}
-
-	ctx = jobs.WithAuthor(ctx, jobs.Author{Claimed: settings.Operator.By})
-	action := jobs.Action{Verb: "publish", Details: cmd.Type + " with the ID " + cmd.ID}
-	_, err = operations.New(nil, options, settings.General.Prefix).Append(ctx, jobs.Operation{Action: action})
-	return err
 }
 
 // withRetryHint explains how to continue after a wait has failed. outcome is the zero value if the command has no

@@ -13,7 +13,7 @@ import (
 const verb jobs.Verb = "recover"
 
 // LostDropsNote is printed after every loss, because nothing shows whether the operations topic is complete: it may
-// have been truncated, partly mirrored, or created again by `topology apply`.
+// have been truncated, or partly mirrored.
 const LostDropsNote = "Recorded drops may be lost, and their jobs can then be attempted again. Before you resume a " +
 	"consumer, check that `cqrsflow operations` lists its drops."
 

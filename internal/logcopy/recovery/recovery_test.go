@@ -4,6 +4,7 @@ package recovery_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -25,6 +26,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -116,9 +118,16 @@ func TestRecoverFromTheLossOfTheOperations(t *testing.T) {
 	s := newSystem(t)
 	ctx := t.Context()
 	topics := s.Program.Topology(s.Client, s.Settings)
-	require.NoError(t, topics.EnsureOperationsTopic(ctx))
-	_, err := kadm.NewClient(s.Client).DeleteTopic(ctx, topology.OperationsTopic(""))
+	_, err := deployment.ApplyTopology(ctx, s.Settings, topics, nil)
 	require.NoError(t, err)
+	schema := &kgo.Record{Topic: topology.SchemasTopic(""), Key: []byte("any")}
+	require.NoError(t, s.Client.ProduceSync(ctx, schema).FirstErr())
+	_, err = kadm.NewClient(s.Client).DeleteTopic(ctx, topology.OperationsTopic(""))
+	require.NoError(t, err)
+
+	plan, err := deployment.ApplyTopology(ctx, s.Settings, topics, nil)
+	require.NoError(t, err)
+	assert.Contains(t, fmt.Sprint(plan.Problems), "cqrsflow recover")
 
 	_, err = recovery.Recover(ctx, s.Settings, s.Program, s.Client)
 	require.ErrorContains(t, err, "needs an author")

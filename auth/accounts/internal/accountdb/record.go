@@ -17,7 +17,7 @@ import (
 type actorKey struct{}
 
 // WithActor returns a context whose changes are attributed to actor in the audit table. The actor is a user's ID, or
-// "operator".
+// the name that an operator has claimed.
 func WithActor(ctx context.Context, actor string) context.Context {
 	return context.WithValue(ctx, actorKey{}, actor)
 }

@@ -1,8 +1,9 @@
 package identity
 
 import (
+	"context"
+	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,9 +11,9 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/accountdb"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -36,7 +37,6 @@ func (s *Service) Operator() http.Handler {
 		{method: http.MethodPost, path: "/users/{id}/reset-factor", handle: s.resetFactor},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r = r.WithContext(accountdb.WithActor(r.Context(), "operator"))
 		s.serveRoute(w, r, matchRoute(routes, r))
 	})
 }
@@ -208,18 +208,25 @@ func (s *Service) createUser(c *call) error {
 		return err
 	}
 
-	id, existed, err := s.CreateUser(c.ctx, registration)
-	switch {
-	case err != nil:
+	var id string
+	err := s.perform(c, "user create", describeRoles(registration.Roles), func(ctx context.Context) (err error) {
+		var existed bool
+		id, existed, err = s.CreateUser(ctx, registration)
+		if err == nil && existed {
+			return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
+				"The address belongs to user "+id+".")
+		}
+
 		return err
-	case existed:
-		return newProblem(http.StatusConflict, codeEmailClaimed, "E-mail address claimed",
-			"The address belongs to user "+id+".")
+	})
+	if err != nil {
+		return err
 	}
 
-	s.logAdminAction(c, "created", id, "roles", registration.Roles)
 	return c.writeJSON(http.StatusCreated, map[string]string{"id": id})
 }
+
+func describeRoles(roles []string) string { return fmt.Sprintf("with the roles %v", roles) }
 
 // setRoles handles POST /v1/users/{id}/roles. The roles apply immediately, also in existing sessions.
 func (s *Service) setRoles(c *call) error {
@@ -239,7 +246,7 @@ func (s *Service) setRoles(c *call) error {
 		return err
 	}
 
-	if err := s.administer(c, "roles set", &userv1.SetRoles{Roles: in.Roles}, "roles", in.Roles); err != nil {
+	if err := s.administer(c, "user roles", describeRoles(in.Roles), &userv1.SetRoles{Roles: in.Roles}); err != nil {
 		return err
 	}
 
@@ -261,7 +268,7 @@ func (s *Service) lockUser(c *call) error {
 		})
 	}
 
-	return s.administer(c, "locked", &userv1.LockUser{Reason: in.Reason}, "reason", in.Reason)
+	return s.administer(c, verbLock, in.Reason, &userv1.LockUser{Reason: in.Reason})
 }
 
 // maxWordLength is the maximum length, in bytes, of a word such as the reason for a lock.
@@ -274,32 +281,20 @@ func isWord(s string) bool {
 
 // unlockUser handles POST /v1/users/{id}/unlock. It also clears failed attempts.
 func (s *Service) unlockUser(c *call) error {
-	return s.administer(c, "unlocked", &userv1.UnlockUser{})
+	return s.administer(c, "user unlock", "", &userv1.UnlockUser{})
 }
 
-// administer runs a command on the user in the request path, logs the action, and writes the response.
-func (s *Service) administer(c *call, action string, command proto.Message, logArgs ...any) error {
-	id := c.r.PathValue("id")
-	if event.CheckStreamID(id) != nil {
-		return userNotFound()
+// administer runs a command on the user in the request path, and writes the response.
+func (s *Service) administer(c *call, verb jobs.Verb, details string, command proto.Message) error {
+	err := s.performOnUser(c, verb, details, func(ctx context.Context, id string) error {
+		_, err := s.cfg.Accounts.Users.Do(ctx, id, command)
+		return err
+	})
+	if err != nil {
+		return err
 	}
 
-	if _, err := s.cfg.Accounts.Users.Do(c.ctx, id, command); err != nil {
-		return adminError(err)
-	}
-
-	s.logAdminAction(c, action, id, logArgs...)
 	return c.writeNoContent()
-}
-
-// logAdminAction logs an administrative action, the affected user, and the administrator or operator.
-func (s *Service) logAdminAction(c *call, action, user string, logArgs ...any) {
-	actor := []any{"by", "operator"}
-	if c.caller != nil {
-		actor = []any{"by", c.caller.User, "session", c.caller.Session}
-	}
-
-	s.cfg.Logger.Info("user administered", slices.Concat([]any{"what", action, "user", user}, actor, logArgs)...)
 }
 
 // adminError converts the rejection user_not_found to a 404 response. Only administrators may learn that a user does

@@ -9,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/planted"
@@ -67,10 +70,7 @@ func TestCustomRoles(t *testing.T) {
 		t.Errorf("the available roles are %v", roles)
 	}
 
-	if log := f.log.String(); !strings.Contains(log, `"what":"roles set","user":"`+id+`","by":"`) ||
-		!strings.Contains(log, `"roles":["warehouse"]`) {
-		t.Error("the log does not show who gave the user which roles")
-	}
+	assert.Regexp(t, `user:\S+ user roles `+id+` with the roles \[warehouse\]`, f.recorded.String())
 }
 
 // Administrators can list users, set their roles, and lock and unlock them. Other callers cannot.
@@ -142,9 +142,7 @@ func TestAdministration(t *testing.T) {
 		admin.post("/v1/users/"+who+"/forget", object{}).expect(404, "not_found")
 	}
 
-	if log := f.log.String(); !strings.Contains(log, `"what":"locked","user":"`+id+`","by":"`) {
-		t.Error("the log does not show who locked the user")
-	}
+	assert.Regexp(t, `user:\S+ user lock `+id, f.recorded.String())
 }
 
 // Administrators who lose the role or the account can no longer administer anything, even with a token that contains
@@ -258,6 +256,7 @@ func TestOperator(t *testing.T) {
 	post := func(path, body string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set(jobs.AuthorHeader, "support")
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		return w
@@ -299,6 +298,7 @@ func TestOperatorsResetTheSecondFactor(t *testing.T) {
 	f.nextMail(f.notices)
 	reset := func(user string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodPost, "/users/"+user+"/reset-factor", strings.NewReader("{}"))
+		r.Header.Set(jobs.AuthorHeader, "support")
 		w := httptest.NewRecorder()
 		f.services[0].Operator().ServeHTTP(w, r)
 		return w
@@ -325,7 +325,5 @@ func TestOperatorsResetTheSecondFactor(t *testing.T) {
 		t.Errorf("an unknown user: %d %s", w.Code, w.Body)
 	}
 
-	if log := f.log.String(); !strings.Contains(log, `"what":"second factor reset","user":"`+id+`","by":"operator"`) {
-		t.Error("the log does not show that an operator did it")
-	}
+	assert.Equal(t, "support (claimed) user reset-factor "+id+"\n", f.recorded.String())
 }

@@ -54,6 +54,7 @@ type Config struct {
 	Accounts *accountdb.Store
 	// Commands publishes the IDs and roles of users to Kafka.
 	Commands  Commands
+	Recorder  Recorder
 	Passwords Passwords
 	Mailer    mail.Mailer
 
@@ -123,6 +124,7 @@ func (c *Config) validate() error {
 	for name, missing := range map[string]bool{
 		"Accounts":     c.Accounts == nil,
 		"Commands":     c.Commands == nil,
+		"Recorder":     c.Recorder == nil,
 		"Passwords":    c.Passwords == nil,
 		"Mailer":       c.Mailer == nil,
 		"Issuer":       c.Issuer == nil,

@@ -7,7 +7,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/mail"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/totp"
-	"github.com/cqrsflow/cqrsflow/event"
 	userv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/accounts/user/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -98,18 +97,18 @@ func (s *Service) removeTotp(c *call) error {
 // resetFactor lets operators help users who have lost the second factor and the recovery codes, and who therefore
 // cannot log in to remove the factor. It removes the factor and ends all sessions of the user.
 func (s *Service) resetFactor(c *call) error {
-	id := c.r.PathValue("id")
-	if event.CheckStreamID(id) != nil {
-		return userNotFound()
-	}
+	err := s.performOnUser(c, "user reset-factor", "", func(ctx context.Context, id string) error {
+		row, err := s.cfg.Accounts.Users.Do(ctx, id, &userv1.RemoveTotp{})
+		if err == nil {
+			s.notifyOwner(row.State, mail.SecondFactorRemoved)
+		}
 
-	row, err := s.cfg.Accounts.Users.Do(c.ctx, id, &userv1.RemoveTotp{})
+		return err
+	})
 	if err != nil {
-		return adminError(err)
+		return err
 	}
 
-	s.logAdminAction(c, "second factor reset", id)
-	s.notifyOwner(row.State, mail.SecondFactorRemoved)
 	return c.writeNoContent()
 }
 

@@ -73,6 +73,7 @@ type fixture struct {
 	pool     *pgxpool.Pool
 	kafka    *fakeKafka
 	log      *logBuffer
+	recorded recorder
 	// notices receives the mails that notify owners of changes. mails receives all other mails.
 	mails, notices chan mail.Message
 	verifier       *token.Verifier
@@ -224,6 +225,7 @@ func newFixture(t *testing.T, o options) *fixture {
 		cfg := identity.Config{
 			Accounts:  accountdb.New(pool, "", f.now),
 			Commands:  f.kafka,
+			Recorder:  &f.recorded,
 			Mailer:    f,
 			Issuer:    issuer,
 			Verifier:  f.verifier,

@@ -21,17 +21,15 @@ type Receipt struct {
 
 // forgetUser handles POST /v1/users/{id}/forget.
 func (s *Service) forgetUser(c *call) error {
-	id := c.r.PathValue("id")
-	if event.CheckStreamID(id) != nil {
-		return userNotFound()
-	}
-
-	receipt, err := s.Forget(c.ctx, id)
+	var receipt Receipt
+	err := s.performOnUser(c, "user forget", "", func(ctx context.Context, id string) (err error) {
+		receipt, err = s.Forget(ctx, id)
+		return err
+	})
 	if err != nil {
-		return adminError(err)
+		return err
 	}
 
-	s.logAdminAction(c, "forgotten", id)
 	return c.writeJSON(http.StatusOK, receipt)
 }
 

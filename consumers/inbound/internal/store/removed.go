@@ -38,7 +38,8 @@ func (s *Store) Removed(ctx context.Context, declared []string) (removed []Remov
 func (s *Store) Forget(ctx context.Context) (forgotten bool, err error) {
 	err = s.transact(ctx, "delete the state", func(t tables) error {
 		deleted, err := t.exec(ctx, `DELETE FROM {s}.inbounds WHERE name = $1 AND lease_until <= now()`, s.name)
-		if forgotten = deleted > 0; !forgotten {
+		forgotten = deleted > 0
+		if !forgotten {
 			return err
 		}
 

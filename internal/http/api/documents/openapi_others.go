@@ -52,7 +52,8 @@ func (d *Builder) addExternalOperation(external *apidoc.Operation) error {
 		})
 	}
 
-	if external.Tag == "pipeline" && external.Method == http.MethodPost {
+	isForOperators := external.Tag == "pipeline" || external.Tag == "personal data"
+	if isForOperators && external.Method == http.MethodPost {
 		op.Parameters = append(op.Parameters, authorParam)
 	}
 

@@ -91,7 +91,7 @@ type Consumer struct {
 	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
 	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
 	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss."`
-	FirstUnread  string               `json:"firstUnread,omitempty" doc:"The position of the first event that a paused consumer has yet to read in the partition of the requested stream."`
+	FirstUnread  string               `json:"firstUnread,omitempty" doc:"Where a paused consumer continues in the stream's partition."`
 	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
 	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
 	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`

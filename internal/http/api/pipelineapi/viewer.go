@@ -81,11 +81,12 @@ func (v viewer) disclosedJob(job jobs.Job) jobs.Job {
 	return job
 }
 
-// disclosedAction removes the texts and the numbers from an action that may also concern jobs that are not visible.
-// Other actions, such as a pause, are already part of the status.
+// disclosedAction removes the texts and the numbers from an action that may also concern jobs, streams or users that
+// are not visible. The other actions on a consumer, such as a pause, are already part of the status.
 func (v viewer) disclosedAction(action jobs.Action) jobs.Action {
 	namesJobs := slices.Contains([]jobs.Verb{jobs.Retry, jobs.Drop, jobs.Redo}, action.Verb)
-	if !namesJobs || v.seesAllStreams || v.isOwn(action.Author) {
+	isInStatus := action.Consumer != "" && !namesJobs
+	if isInStatus || v.seesAllStreams || v.isOwn(action.Author) {
 		return action
 	}
 
