@@ -64,6 +64,16 @@ func startKafka(t *testing.T) []string {
 func TestBenchmarksWithChildProcesses(t *testing.T) {
 	servers := append(startKafka(t), "CQRSFLOW_POSTGRES_URL="+pgtest.URL(t))
 
+	t.Run("queries", func(t *testing.T) {
+		code, out, errs := run(t, servers, "queries", "--orders=200", "--rounds=1", "--clients=2", "--turn=10ms",
+			"--json")
+		require.Zero(t, code, errs)
+		var report bench.QueriesReport
+		require.NoError(t, json.Unmarshal([]byte(out), &report))
+		require.Len(t, report.Results, 13)
+		assert.Equal(t, "gateway", report.Results[2].Server)
+		assert.Positive(t, report.Results[2].Ratio)
+	})
 	t.Run("pipeline", func(t *testing.T) {
 		code, out, errs := run(t, servers, "pipeline", "--orders=1500", "--rounds=1", "--json")
 		require.Zero(t, code, errs)

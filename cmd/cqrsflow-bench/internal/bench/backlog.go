@@ -28,14 +28,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// paymentDelay is the number of orders that are placed between an order of a backlog and its payment.
-const paymentDelay = 1000
-
 // backlog is a commands topic in which each order is placed and paid.
 type backlog struct {
 	*sandbox
 	names  pgschema.Names
 	orders int
+	// paymentDelay is the number of orders that are placed between an order and its payment.
+	paymentDelay int
 	// lastOrders contains the last order of each partition.
 	lastOrders []string
 	// processes are the running processes, by name.
@@ -50,7 +49,7 @@ type resultTables struct {
 	isOrderEvent string
 }
 
-func publishBacklog(ctx context.Context, s *sandbox, orders int) (*backlog, error) {
+func publishBacklog(ctx context.Context, s *sandbox, orders, paymentDelay int) (*backlog, error) {
 	s.env.topics = topology.TopicsOf(s.env.prefix, orderType.Name)
 	counts, err := s.env.partitionCounts(ctx)
 	if err != nil {
@@ -59,11 +58,12 @@ func publishBacklog(ctx context.Context, s *sandbox, orders int) (*backlog, erro
 
 	partitions := counts[s.env.topics.Commands]
 	b := &backlog{
-		sandbox:    s,
-		names:      pgschema.Names{Prefix: s.env.prefix},
-		orders:     orders,
-		lastOrders: make([]string, partitions),
-		processes:  map[string]*process{},
+		sandbox:      s,
+		names:        pgschema.Names{Prefix: s.env.prefix},
+		orders:       orders,
+		paymentDelay: paymentDelay,
+		lastOrders:   make([]string, partitions),
+		processes:    map[string]*process{},
 	}
 	load := &traffic{environment: s.env, Commands: Commands{Run: s.Run, Count: b.commands(), Partitions: partitions}}
 	load.source = b.source()
@@ -91,7 +91,7 @@ func (b *backlog) source() func() (wire.Command, proto.Message) {
 
 	var placed, paid int
 	return func() (wire.Command, proto.Message) {
-		if placed == b.orders || placed > paid+paymentDelay {
+		if placed == b.orders || placed > paid+b.paymentDelay {
 			paid++
 			return commandFor(paid, &orderv1.PayOrder{})
 		}

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"slices"
@@ -35,6 +37,8 @@ type childFlags struct {
 // process is a running child process.
 type process struct {
 	cmd *exec.Cmd
+	// url is the address of a role's HTTP server.
+	url string
 	// stop asks the process to end.
 	stop     context.CancelFunc
 	ended    chan struct{}
@@ -100,11 +104,13 @@ func (s *sandbox) startRole(ctx context.Context, role string) (*process, error) 
 		return nil, err
 	}
 
-	if !bufio.NewScanner(output).Scan() {
+	lines := bufio.NewScanner(output)
+	if !lines.Scan() {
 		child.close()
 		return nil, fmt.Errorf("the process %s has ended before it was ready", role)
 	}
 
+	child.url = lines.Text()
 	return child, nil
 }
 
@@ -121,7 +127,7 @@ func (p *process) kill() {
 	p.close()
 }
 
-// runChild runs the role in f.Child, until a signal arrives or the parent ends. It prints a line when it is ready.
+// runChild runs the role in f.Child, until a signal arrives or the parent ends. It prints its URL when it is ready.
 func (f *childFlags) runChild(env *subcommand.Env, settings *config.Settings, parts ...cqrsflow.Part) error {
 	var spec childSpec
 	if err := json.Unmarshal([]byte(f.Child), &spec); err != nil {
@@ -134,7 +140,7 @@ func (f *childFlags) runChild(env *subcommand.Env, settings *config.Settings, pa
 	}
 
 	cfg.Logger = newLogger(env.Stderr).With("role", spec.Role)
-	application, err := cqrsflow.New(cfg, parts...)
+	application, err := spec.newServer(env.Ctx, cfg, parts)
 	if err != nil {
 		return err
 	}
@@ -145,6 +151,9 @@ func (f *childFlags) runChild(env *subcommand.Env, settings *config.Settings, pa
 	}
 	defer stopProfile()
 
+	server := httptest.NewServer(application)
+	defer server.Close()
+
 	ctx, cancel := context.WithCancel(env.Ctx)
 	defer cancel()
 	go func() { // ends with the process
@@ -153,10 +162,28 @@ func (f *childFlags) runChild(env *subcommand.Env, settings *config.Settings, pa
 	}()
 	go func() {
 		if application.Ready(ctx) == nil {
-			fmt.Fprintln(env.Stdout, "ready")
+			fmt.Fprintln(env.Stdout, server.URL)
 		}
 	}()
 	return application.Run(ctx)
+}
+
+// childServer is what a child process runs. *cqrsflow.App describes the methods.
+type childServer interface {
+	http.Handler
+	Ready(context.Context) error
+	Run(context.Context) error
+}
+
+func (s childSpec) newServer(ctx context.Context, cfg cqrsflow.Config, parts []cqrsflow.Part) (childServer, error) {
+	switch s.Role {
+	case peerRun:
+		return newQueryPeer(ctx, cfg)
+	case gatewayRole:
+		return newGateway(cfg, parts)
+	default:
+		return cqrsflow.New(cfg, parts...)
+	}
 }
 
 // config returns the configuration of the child's application. All other settings come from the environment variables

@@ -21,6 +21,7 @@ type benchCmd struct {
 	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a table of events with an outbox."`
 	Pipeline benchPipelineCmd `cmd:"" help:"Measure a backlog from the commands topic to the list and the history, and a rebuild of both."`
+	Queries  benchQueriesCmd  `cmd:"" help:"Measure queries of a list over HTTP, against a pgx handler on the same rows."`
 	YCSB     benchYCSBCmd     `cmd:"" name:"ycsb" help:"Measure YCSB-T: transfers between two accounts, from Kafka to Kafka, with one kill."`
 	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
 	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
@@ -35,6 +36,7 @@ func Grammar(program *app.Program) any {
 	searchServers := subcommand.SettingsOf(program.Schema, "General", "elasticsearch", "Postgres")
 	return &benchCmd{
 		Pipeline: benchPipelineCmd{Settings: allServers},
+		Queries:  benchQueriesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		YCSB:     benchYCSBCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 		Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},

@@ -42,10 +42,15 @@ type orderGenerator struct{ *rand.Rand }
 var words = strings.Fields("amber birch cedar delta ember fjord grove harbor indigo juniper kelp linen maple north " +
 	"olive pine quartz river slate timber")
 
+// customers is the number of customers who place the orders.
+const customers = 20_000
+
+func customerID(number int) string { return fmt.Sprintf("c-%05d", number) }
+
 // place returns an order of one to three lines, 110 bytes on average.
 func (c orderGenerator) place() *orderv1.PlaceOrder {
 	word := func() string { return words[c.IntN(len(words))] }
-	o := &orderv1.PlaceOrder{Customer: fmt.Sprintf("c-%05d", c.IntN(20_000))}
+	o := &orderv1.PlaceOrder{Customer: customerID(c.IntN(customers))}
 	for i := range 1 + c.IntN(3) {
 		o.Lines = append(o.Lines, &orderv1.Line{
 			Sku:      fmt.Sprintf("sku-%d-%04d", i, c.IntN(10_000)),

@@ -84,11 +84,12 @@ func ratiosToPeer(runs []PipelineRun) map[string]float64 {
 // benchPipelineCmd is the subcommand "pipeline".
 type benchPipelineCmd struct {
 	childFlags
-	Orders   int                 `default:"300000" help:"Number of orders. Each has two commands."`
-	Rounds   int                 `default:"2" help:"How often each side is measured. Every second round has the reverse order."`
-	Search   bool                `help:"Also project the orders into Elasticsearch."`
-	Peer     string              `placeholder:"COMMAND" help:"A program to compare with, and its arguments. It gets four more: the brokers, a JDBC URL with the password, the commands topic, and its number of partitions. It must fill the tables peer.events and peer.orders."`
-	Settings subcommand.Settings `embed:""`
+	Orders       int                 `default:"300000" help:"Number of orders. Each has two commands."`
+	PaymentDelay uint32              `default:"1000" help:"Number of orders between an order and its payment. With 100000, each row is written twice."`
+	Rounds       int                 `default:"2" help:"How often each side is measured. Every second round has the reverse order."`
+	Search       bool                `help:"Also project the orders into Elasticsearch."`
+	Peer         string              `placeholder:"COMMAND" help:"A program to compare with, and its arguments. It gets four more: the brokers, a JDBC URL with the password, the commands topic, and its number of partitions. It must fill the tables peer.events and peer.orders."`
+	Settings     subcommand.Settings `embed:""`
 }
 
 func (c *benchPipelineCmd) Run(env *subcommand.Env) error {
@@ -123,7 +124,7 @@ func (c *benchPipelineCmd) Run(env *subcommand.Env) error {
 func (c *benchPipelineCmd) compare(ctx context.Context, on servers) (*PipelineReport, error) {
 	report := &PipelineReport{
 		Bench:  "pipeline",
-		Inputs: map[string]any{"orders": c.Orders, "rounds": c.Rounds, "search": c.Search},
+		Inputs: map[string]any{"orders": c.Orders, "rounds": c.Rounds, "search": c.Search, "apart": c.PaymentDelay},
 	}
 	sides := []func(context.Context, *backlog) ([]PipelineRun, error){c.measureOurs}
 	if c.Peer != "" {
@@ -133,7 +134,7 @@ func (c *benchPipelineCmd) compare(ctx context.Context, on servers) (*PipelineRe
 	for range c.Rounds {
 		for _, measure := range sides {
 			err := on.inSandbox(ctx, func(ctx context.Context, s *sandbox) error {
-				published, err := publishBacklog(ctx, s, c.Orders)
+				published, err := publishBacklog(ctx, s, c.Orders, int(c.PaymentDelay))
 				if err != nil {
 					return err
 				}

@@ -1,0 +1,155 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// queryLoad sends queries to the running processes of a backlog.
+type queryLoad struct {
+	*backlog
+	provider *identityProvider
+	rounds   int
+	turn     time.Duration
+}
+
+// compare measures a query on its servers in turns, after one round for warming up.
+func (l queryLoad) compare(ctx context.Context, q benchQuery) (results []QueryResult, err error) {
+	if err := l.checkAgreement(ctx, q); err != nil {
+		return nil, err
+	}
+
+	turns := map[string][]QueryResult{}
+	order := slices.Clone(q.servers)
+	for round := range l.rounds + 1 {
+		for _, server := range order {
+			turn, err := l.measureTurn(ctx, q, server)
+			if err != nil {
+				return nil, err
+			}
+			if round > 0 {
+				turns[server] = append(turns[server], turn)
+			}
+		}
+
+		l.Progress(q.name, round, l.rounds)
+		slices.Reverse(order)
+	}
+
+	for _, server := range q.servers {
+		results = append(results, medianOfTurns(turns[server], turns[peerRun]))
+	}
+
+	return results, nil
+}
+
+func medianOfTurns(turns, ofPeer []QueryResult) QueryResult {
+	var rates, ratios, program, postgres []float64
+	for round, turn := range turns {
+		rates = append(rates, turn.Rate)
+		program = append(program, turn.ProgramCPU)
+		postgres = append(postgres, turn.PostgresCPU)
+		if ofPeer != nil {
+			ratios = append(ratios, turn.Rate/ofPeer[round].Rate)
+		}
+	}
+
+	return QueryResult{
+		Query: turns[0].Query, Server: turns[0].Server, Rate: median(rates), Ratio: median(ratios),
+		ProgramCPU: median(program), PostgresCPU: median(postgres),
+	}
+}
+
+// checkAgreement returns an error unless all servers respond with the same streams and the same total.
+func (l queryLoad) checkAgreement(ctx context.Context, q benchQuery) error {
+	type response struct {
+		ID    string
+		Items []struct{ ID string }
+		Total int
+	}
+
+	path := q.path()
+	responses := make([]response, len(q.servers))
+	for i, server := range q.servers {
+		header, err := l.headerFor(server, 0)
+		if err != nil {
+			return err
+		}
+
+		var body bytes.Buffer
+		if err := download(ctx, l.processes[server].url+path, header, &body); err != nil {
+			return err
+		}
+
+		if err := json.Unmarshal(body.Bytes(), &responses[i]); err != nil {
+			return err
+		}
+		if !reflect.DeepEqual(responses[0], responses[i]) {
+			return fmt.Errorf("%s responds with %v, but %s with %v", q.servers[0], responses[0], server, responses[i])
+		}
+	}
+
+	return nil
+}
+
+func (l queryLoad) measureTurn(ctx context.Context, q benchQuery, server string) (QueryResult, error) {
+	var responses atomic.Int64
+	before := readUsage(l.processes)
+	began := time.Now()
+	err := Each(ctx, q.clients, func(ctx context.Context, caller int) error {
+		header, err := l.headerFor(server, caller)
+		for isFirst := true; err == nil && (isFirst || time.Since(began) < l.turn); isFirst = false {
+			err = download(ctx, l.processes[server].url+q.path(), header, io.Discard)
+			responses.Add(1)
+		}
+
+		return err
+	})
+	if err != nil {
+		return QueryResult{}, err
+	}
+
+	perSecond := float64(responses.Load()) / time.Since(began).Seconds()
+	cpu := readUsage(l.processes).perCommand(before, int(responses.Load()))
+	return QueryResult{
+		Query: q.name, Server: server, Rate: perSecond, ProgramCPU: cpu[server], PostgresCPU: cpu["postgres"],
+	}, nil
+}
+
+func (l queryLoad) headerFor(server string, caller int) (http.Header, error) {
+	if server == gatewayRole {
+		return l.provider.logIn(caller)
+	}
+
+	return http.Header{}, nil
+}
+
+// download copies the body of a response to w. A status other than 200 is an error.
+func download(ctx context.Context, url string, header http.Header, w io.Writer) error {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+
+	r.Header = header
+	response, err := client.Do(r)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", url, response.Status)
+	}
+
+	_, err = io.Copy(w, response.Body)
+	return err
+}
