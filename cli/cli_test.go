@@ -364,7 +364,7 @@ func TestTopology(t *testing.T) {
 func processing(t *testing.T) []string {
 	t.Helper()
 	addr := brokers(t)
-	environ := []string{"CQRSFLOW_KAFKA_BROKERS=" + addr}
+	environ := []string{"CQRSFLOW_KAFKA_BROKERS=" + addr, "CQRSFLOW_BY=on-call"}
 	if code, out, errs := runCLI(t, "", environ, "topology", "apply", "--replication", "1", "--partitions",
 		"2"); code != 0 {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)

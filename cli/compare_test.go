@@ -19,7 +19,7 @@ import (
 // A comparison of two shipping prices on real purchases, as a table, as JSON, as a page, and as an exit code.
 func TestCompare(t *testing.T) {
 	address := brokers(t)
-	kafka := []string{"CQRSFLOW_KAFKA_BROKERS=" + address}
+	kafka := []string{"CQRSFLOW_KAFKA_BROKERS=" + address, "CQRSFLOW_BY=on-call"}
 	if code, out, errs := runCLI(t, "", kafka, "topology", "apply", "--replication", "1", "--partitions",
 		"3"); code != 0 {
 		t.Fatal(out, errs)

@@ -94,7 +94,7 @@ func enforcesPolicies(d *running) {
 	}
 
 	if code, out, _ := runCLI(t, "", nil, "publish", "order/o-2", "place", body("ada"), "--kafka-brokers",
-		d.file().Kafka); code != 1 ||
+		d.file().Kafka, "--by", "on-call"); code != 1 ||
 		!strings.Contains(out, "permission_denied: anonymous may not do order.v1.PlaceOrder") {
 		t.Errorf("without a key: %d, %s", code, out)
 	}

@@ -71,7 +71,7 @@ func readJobContent(env *subcommand.Env, api subcommand.Pipeline, job jobs.Job) 
 
 func (s shownJob) print(w io.Writer) {
 	if s.Job == nil {
-		printRow(w, "state", "done")
+		printRow(w, "state", "not listed: it is done, has not been read, or was lost")
 	} else {
 		printJobFields(w, *s.Job)
 	}

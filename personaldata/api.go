@@ -88,7 +88,7 @@ func (s service) recordAndErase(ctx context.Context, target erasure.Target, wait
 
 	action := jobs.Action{Verb: "personal-data erase", Author: jobs.AuthorOf(ctx)}
 	if err := action.Check(); err != nil {
-		return Receipt{}, apicore.Malformed(jobs.AuthorHeader, apicore.ValidationMessage(err))
+		return Receipt{}, apicore.NewProblem(apicore.CodeMalformed, apicore.ValidationMessage(err))
 	}
 
 	if err := s.Consumers().Record(ctx, action); err != nil {

@@ -516,7 +516,7 @@ func TestEraseInApplication(t *testing.T) {
 			{"erase --stream stay/cli --yes --json", `"status": "complete"`, nil},
 			{"export cli --json", `"streams": []`, new(subcommand.Failed)},
 		} {
-			args := step.args + " --tenant acme --token t --server " + server.URL
+			args := step.args + " --tenant acme --token t --by support --server " + server.URL
 			output, err := runPersonalData(t.Context(), t, parts, args)
 			assert.Contains(t, output, step.output, step.args)
 			if step.err == nil {

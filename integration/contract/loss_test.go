@@ -80,6 +80,36 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 	assert.Contains(t, s.must(t, "consumer", "list", subscriber.name), "consumer seek", "the jobs of the redo are lost")
 }
 
+func TestTheCallsThatASeekWouldRepeatCanBeDropped(t *testing.T) {
+	s := newSystem(t)
+	s.feedTopics("paid")
+	s.awaitEffects(t, subscriber, "paid", 1)
+	s.awaitIdle(t, subscriber)
+	s.functions.behave("paid", deadLetter)
+	s.feedTopics("paid")
+	unpaid := s.awaitDeadJob(t, subscriber)
+
+	s.process.Terminate(t)
+	s.functions.behave("paid", succeed)
+	harness.Exec(t, s.Postgres, "DROP SCHEMA first_meta, first_inbound CASCADE")
+	s.start()
+	s.requirePausedByLoss("PostgreSQL was lost")
+	for range 2 {
+		s.must(t, "consumer", "seek", subscriber.name, "--to", "start", "--yes")
+	}
+
+	for _, job := range s.awaitJobs(t, subscriber, jobs.Waiting, 2) {
+		if job.ID != unpaid.ID {
+			s.mustDrop(t, job)
+		}
+	}
+
+	s.must(t, "consumer", "resume", subscriber.name, "--yes")
+	s.awaitEffects(t, subscriber, "paid", 2)
+	s.awaitIdle(t, subscriber)
+	s.requireCalls(t, subscriber, "paid", 3)
+}
+
 func TestADropSurvivesALossOfPostgreSQL(t *testing.T) {
 	s := newSystem(t)
 	queued := []consumer{subscriber, retrying, inbound}

@@ -159,7 +159,7 @@ func (c Counts) Total() int { return c.Waiting + c.Blocked + c.Dead }
 
 // Details is a job with its history.
 type Details struct {
-	Job        *Job     `json:"job,omitempty" doc:"Absent if the job is done."`
+	Job        *Job     `json:"job,omitempty" doc:"Absent if the job is done or was lost."`
 	Operations []Action `json:"operations" doc:"The verbs that have applied to it, oldest first." nullable:"false"`
 	Record     *Record  `json:"record,omitempty" doc:"The copy of an inbound topic's record."`
 }

@@ -76,6 +76,10 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 				"resumed: %v.", err)
 			break
 		}
+
+		if err := r.storeAsJobs(ctx, s); err != nil {
+			plan.Note("Warning: some events of %s are not jobs yet, and cannot be dropped: %v.", s.partition, err)
+		}
 	}
 
 	return plan, nil

@@ -120,6 +120,10 @@ func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position 
 		return err
 	}
 
+	if position.Doubt == "" { // These events have not been handled yet.
+		move.Repeats = max(0, move.Repeats-countBetween(position.Waiting, to, position.Latest))
+	}
+
 	if move.Skips, err = l.countEvents(ctx, plan, position, position.Earliest, to); err != nil {
 		return err
 	}

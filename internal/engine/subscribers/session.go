@@ -159,7 +159,10 @@ func (s *session) Apply(ctx context.Context, batch *runner.Batch) error {
 
 	s.backlog.Waiting += len(batch.Events)
 	s.next.Store(batch.To.Next)
-	s.dispatcher.Wake()
+	if s.dispatcher != nil { // A seek stores jobs without starting the session.
+		s.dispatcher.Wake()
+	}
+
 	return nil
 }
 
