@@ -5,32 +5,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/balance"
 )
 
 // balancer returns the strategy by which the consumer group assigns partitions to its members.
 func (c Config) balancer() kgo.GroupBalancer {
 	if c.Ordered {
-		return singleMemberBalancer{kgo.CooperativeStickyBalancer()}
+		return balance.With(singleMemberBalancer{})
 	}
 
-	return kgo.CooperativeStickyBalancer()
+	return balance.Spread()
 }
 
-// singleMemberBalancer assigns all partitions to one member, and the other members stand by. It uses the protocol of
-// the embedded balancer, so that a rolling update can change from one balancer to the other.
-type singleMemberBalancer struct{ kgo.GroupBalancer }
-
-// MemberBalancer implements kgo.GroupBalancer.
-func (s singleMemberBalancer) MemberBalancer(
-	members []kmsg.JoinGroupResponseMember,
-) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
-	b, err := kgo.NewConsumerBalancer(s, members)
-	if err != nil {
-		return nil, nil, err
-	}
-
-	return b, b.MemberTopics(), nil
-}
+// singleMemberBalancer assigns all partitions to one member, and the other members stand by.
+type singleMemberBalancer struct{}
 
 // Balance implements kgo.ConsumerBalancerBalance. The member with the most partitions keeps them. A hash of the member
 // ID breaks ties, so that different projections run in different processes.
