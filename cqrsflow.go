@@ -121,10 +121,16 @@ func ListVersion(n int) AggregateOption {
 // Events, earlier states and commands still need a login there. A policy must also permit the action, such as
 // "tickets.read", to the anonymous principal; otherwise these callers get 401. Hide private fields with [decider.View].
 //
+// personalFields names the fields with personal data that everybody may see, such as "author.name". [New] returns an
+// error if the list has another one. It tries a view on sample states, so it can miss a copy that has a rare condition.
+//
 // With [Tenants], a caller without a login selects any tenant with the parameter "tenant". If the aggregate has no
 // list, [New] returns an error.
-func PublicList() AggregateOption {
-	return AggregateOption{func(p *program.Part) { p.Options.Public = true }}
+func PublicList(personalFields ...string) AggregateOption {
+	return AggregateOption{func(p *program.Part) {
+		p.Options.Public = true
+		p.Options.PublicFields = personalFields
+	}}
 }
 
 // Deadline sends a command to a stream when the time in a field of its state is reached, for example to let an unpaid

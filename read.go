@@ -85,6 +85,9 @@ func (r Reader[S]) Events(
 // List iterates over the streams in the aggregate's [List] that match all filters (such as [query.Equal]) and
 // [query.Search], in the order of [query.Sort]. It fetches one page at a time, so you can stop whenever you have
 // enough. An error ends the iteration. For an aggregate with a [decider.View], use [ListViews].
+//
+// For a search without [query.Sort], PostgreSQL ranks only the newest 10,000 matches. If there are more, the iteration
+// ends with [event.ErrInvalid] after these.
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
 	return ListViews[S](ctx, r, options...)
 }
@@ -102,7 +105,7 @@ func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Co
 		return query.Counts{}, fmt.Errorf("count %s: %w", read.typ.Plural, wire.OneCategory(err))
 	}
 
-	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets}, nil
+	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets, Bounded: found.Bounded}, nil
 }
 
 // Tenants returns the tenants that have streams in the aggregate's [List], sorted. A job for all tenants passes each of
@@ -144,6 +147,11 @@ func ListViews[V, S proto.Message](
 		}
 
 		rows, err := decodeRows(found.Items, prototype)
+		if err == nil && found.Bounded && found.Cursor == "" {
+			err = fmt.Errorf("%w: only the newest %d matches are ranked; add query.Sort to get all of them",
+				event.ErrInvalid, readstore.MaxExamined)
+		}
+
 		return rows, found.Cursor, err
 	})
 }

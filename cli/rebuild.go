@@ -261,6 +261,10 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 					result.Projection, result.Version)
 			}
 
+			if version.NewDeadLetters > 0 {
+				return pgstore.ExplainNewDeadLetters(result.Projection, version.NewDeadLetters)
+			}
+
 			bars[i].Set(version.Done, version.Total)
 			if version.State == rebuild.Building {
 				pending++

@@ -15,7 +15,8 @@ var (
 	ErrDenied = errors.New("permission denied")
 	// ErrBehind means that the read model did not reach the positions of [After] in time. A read waits until the
 	// context's deadline, but for at most 60 seconds. Without a deadline, it waits for 10 seconds. Try again later.
-	// If the stream has dead letters in the history, the error lasts until an operator has handled them.
+	// If the stream has dead letters in the history, the error lasts until an operator has handled them. A read also
+	// waits like this while its read model is first filled, as after a loss of PostgreSQL.
 	ErrBehind = errors.New("projection behind")
 	// ErrNotYet means that the stream exists, but not at the requested version or time.
 	ErrNotYet = errors.New("the stream had not reached that version or time")
@@ -39,8 +40,10 @@ type Counts struct {
 	// More reports whether the number of matching streams is greater than Total.
 	More bool
 	// Facets contains up to ten values of each field passed to [Facets], by field name. The most frequent value comes
-	// first. PostgreSQL counts the values of at most 100,000 streams.
+	// first.
 	Facets map[string][]Facet
+	// Bounded reports whether Facets covers only the newest 10,000 matching streams.
+	Bounded bool
 }
 
 // Facet is a value of a field, as text, and the number of streams that have the value. Empty strings and strings of

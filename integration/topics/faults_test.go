@@ -305,6 +305,7 @@ type announcement struct {
 func (s *system) restore(backup string) announcement {
 	out := s.Must(s.t, "restore", backup).Stdout
 	s.t.Log(out)
+	s.ResumeAfterLoss(s.t)
 	number := func(pattern string) int {
 		match := regexp.MustCompile(pattern).FindStringSubmatch(out)
 		if match == nil {

@@ -32,6 +32,8 @@ type ProjectionVersion struct {
 	Group      string `json:"group"`
 	GroupState string `json:"groupState"`
 	Members    int    `json:"members"`
+	// NewDeadLetters is the number of dead letters that keep the version from becoming active.
+	NewDeadLetters int `json:"newDeadLetters,omitempty"`
 	// Began is when this version was requested.
 	Began time.Time `json:"beganAt"`
 	// Switched is when this version became active, or nil if it has not.
@@ -105,6 +107,12 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]Projectio
 		}
 		if !version.Switched.IsZero() {
 			item.Switched = new(version.Switched.UTC())
+		}
+
+		if version.State == rebuild.Building {
+			if item.NewDeadLetters, err = a.Store.NewDeadLetters(ctx, item.Projection); err != nil {
+				return nil, err
+			}
 		}
 
 		list = append(list, item)

@@ -125,6 +125,10 @@ func (m Model) Indexes() map[string]string {
 
 	for _, field := range m.List.Fields {
 		addIndex(m.List.FieldIndex(field))
+		if definition := m.List.ColumnIndex(field); definition != "" {
+			addIndex(definition)
+		}
+
 		if field.IgnoreCase && !field.Repeated { // a hash index, so that values of any length fit
 			addIndex("states USING hash ((" + listing.Caseless(field.UntruncatedSQL()) + "))")
 		}

@@ -224,12 +224,13 @@ func checkPlans(t *testing.T, typ *aggregates.Type, tenant string, total int) {
 			filter.Cursor = first.Cursor
 			_, err = rows.List(ctx, filter)
 			must(t, err)
-			if first.Total != 3*len(relations) || len(traced.all) != 4 {
-				t.Fatalf("%s: got a total of %d and %d statements, want %d, and a facet, a total and two pages",
+			if first.Total != 3*len(relations) || len(traced.all) != 2 {
+				t.Fatalf("%s: got a total of %d and %d statements, want %d, and one for each page",
 					scope, first.Total, len(traced.all), 3*len(relations))
 			}
 
-			for _, statement := range traced.all {
+			scans := []int{2, 1} // The first page reads its rows again for the counts.
+			for page, statement := range traced.all {
 				var plans []struct {
 					Plan planNode
 					Time float64 `json:"Execution Time"`
@@ -239,7 +240,7 @@ func checkPlans(t *testing.T, typ *aggregates.Type, tenant string, total int) {
 
 				read := plans[0].Plan.rowsRead()
 				t.Logf("%s by %s: %d of %d rows in %.2f ms", scope, sort, read, total, plans[0].Time)
-				if limit := 2 * first.Total; read > limit {
+				if limit := 2 * scans[page] * first.Total; read > limit {
 					t.Errorf("%s by %s: read %d rows, want at most %d: %s", scope, sort, read, limit, statement.SQL)
 				}
 			}

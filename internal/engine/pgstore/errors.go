@@ -16,6 +16,8 @@ import (
 const (
 	codeUndefinedTable         = "42P01"
 	codeInvalidTableDefinition = "42P16"
+	codeDependentObjects       = "2BP01"
+	codeUndefinedColumn        = "42703"
 	codeLockNotAvailable       = "55P03"
 	codeRaiseException         = "P0001"
 )

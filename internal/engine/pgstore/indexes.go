@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // Index implements rebuild.Store. It creates the indexes of an Indexed read model that are missing or invalid. Readers
@@ -32,6 +33,12 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 			return fmt.Errorf("indexes of %s: %w", schema, err)
 		}
 
+		if !pgschema.Pooled(conn) { // A concurrent build waits for other transactions, and blocks nobody meanwhile.
+			if _, err := conn.Exec(ctx, "SET lock_timeout = 0"); err != nil {
+				return err
+			}
+		}
+
 		definitions := model.Indexes()
 		for _, name := range slices.Sorted(maps.Keys(definitions)) {
 			if err := v.ensureIndex(ctx, conn, version, parseIndex(schema, name, definitions[name])); err != nil {
@@ -39,8 +46,28 @@ func (v *Versions) Index(ctx context.Context, version int) error {
 			}
 		}
 
-		return nil
+		return analyzeNewExpressions(ctx, conn, schema)
 	})
+}
+
+// analyzeNewExpressions analyzes the large tables that have an index on an expression without statistics. Autovacuum
+// would wait until a tenth of the rows have changed, and until then, PostgreSQL would guess the number of matches.
+func analyzeNewExpressions(ctx context.Context, conn *pgx.Conn, schema string) error {
+	var tables string
+	err := conn.QueryRow(ctx, `SELECT coalesce(string_agg(DISTINCT indrelid::regclass::text, ', '), '')
+		FROM pg_index JOIN pg_class c ON c.oid = indexrelid
+		WHERE relnamespace = to_regnamespace(quote_ident($1)) AND indexprs IS NOT NULL AND indpred IS NULL
+			AND pg_table_size(indrelid) > $2
+			AND NOT EXISTS (SELECT FROM pg_stats WHERE schemaname = $1 AND tablename = relname)`,
+		schema, smallTableBytes).Scan(&tables)
+	if err == nil && tables != "" {
+		_, err = conn.Exec(ctx, pgschema.LiftTimeouts+"; ANALYZE "+tables)
+	}
+	if err != nil {
+		return fmt.Errorf("analyze the tables of %s: %w", schema, err)
+	}
+
+	return nil
 }
 
 // awaitIndexBuilds waits until the server builds no index in a schema. A process that is killed loses its lock, but the
@@ -72,16 +99,17 @@ func (v *Versions) ensureIndex(ctx context.Context, conn *pgx.Conn, version int,
 		return err
 	}
 
+	isConcurrent, err := v.needsConcurrentBuild(ctx, conn, version, wanted)
+	if err != nil {
+		return err
+	}
+
 	if exists { // a concurrent build was interrupted, and queries do not use its result
 		if _, err := conn.Exec(ctx, "DROP INDEX CONCURRENTLY "+wanted.qualifiedName()); err != nil {
 			return err
 		}
 	}
 
-	isConcurrent, err := v.needsConcurrentBuild(ctx, conn, version, wanted)
-	if err != nil {
-		return err
-	}
 	if isConcurrent {
 		v.store.log.Info("an index is being created; it waits for all older transactions in the database",
 			"consumer", v.model.Name(), "version", version, "index", wanted.name)
@@ -97,10 +125,12 @@ const smallTableBytes = 256 << 10
 // needsConcurrentBuild reports whether the table's writers must continue while an index is created. A concurrent build
 // reads the table twice, and waits for all older transactions in the database. So it is not used for a version without
 // readers, or for a small table. PostgreSQL does not support it for a partitioned table, whose own size is 0.
+// Behind a pooler, it is not used if the database has a timeout, which can be lifted only inside a transaction there.
 func (v *Versions) needsConcurrentBuild(ctx context.Context, conn *pgx.Conn, version int, wanted index) (bool, error) {
 	var isNeeded bool
 	err := conn.QueryRow(ctx, v.store.SQL(`SELECT EXISTS (SELECT FROM {meta}.consumers
-		WHERE consumer = $1 AND active_version = $2 AND pg_table_size(to_regclass($3)) > $4)`),
+		WHERE consumer = $1 AND active_version = $2 AND pg_table_size(to_regclass($3)) > $4)
+		AND NOT `+pgschema.HasTimeout),
 		v.model.Name(), version, wanted.qualifiedTable(), smallTableBytes).Scan(&isNeeded)
 	return isNeeded, err
 }
@@ -127,14 +157,15 @@ func (x index) qualifiedTable() string { return quote(x.schema) + "." + x.table 
 
 // create creates the index while the table's writers wait.
 func (x index) create(ctx context.Context, conn *pgx.Conn) error {
-	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, setSearchPath, x.schema); err != nil {
-			return err
-		}
+	return pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: "BEGIN; " + pgschema.LiftTimeouts},
+		func(tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, setSearchPath, x.schema); err != nil {
+				return err
+			}
 
-		_, err := tx.Exec(ctx, "CREATE INDEX "+quote(x.name)+" ON "+x.table+x.clauses)
-		return err
-	})
+			_, err := tx.Exec(ctx, "CREATE INDEX "+quote(x.name)+" ON "+x.table+x.clauses)
+			return err
+		})
 }
 
 // createConcurrently creates the index while the table's writers continue. A failure can leave an invalid index.

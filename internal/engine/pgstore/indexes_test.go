@@ -30,14 +30,16 @@ type indexFixture struct {
 	writer   pgx.Tx
 }
 
-func newIndexFixture(t *testing.T) *indexFixture {
+func newIndexFixture(t *testing.T) *indexFixture { return newIndexFixtureAt(t, "") }
+
+func newIndexFixtureAt(t *testing.T, urlParameters string) *indexFixture {
 	t.Parallel()
 	model := pgmodel.FromSpec(projection.Spec{
 		Name: "numbers", SchemaVersion: 1,
 		Migrations: fstest.MapFS{"00001_numbers.sql": {Data: []byte(numbersMigration)}},
 		Indexes:    map[string]string{"doubled": "numbers(twice(n)) WHERE n > 0"},
 	})
-	cfg := pgstore.Config{URL: pgtest.URL(t), Logger: slog.New(slog.DiscardHandler)}
+	cfg := pgstore.Config{URL: pgtest.URL(t) + urlParameters, Logger: slog.New(slog.DiscardHandler)}
 	require.NoError(t, pgstore.Migrate(t.Context(), cfg, model))
 	store, err := pgstore.Open(t.Context(), cfg)
 	require.NoError(t, err)
@@ -86,6 +88,22 @@ func TestANewIndexStopsNoWriter(t *testing.T) {
 	require.NoError(t, f.writer.Commit(t.Context()))
 	require.NoError(t, <-done)
 	require.Contains(t, f.validDefinition(), "(cqrsflow_numbers_v1.twice(n)) WHERE (n > 0)")
+}
+
+func TestAnIndexOutlastsTheTimeoutsOfTheDatabase(t *testing.T) {
+	for name, parameters := range map[string]string{"direct": "", "pooled": "&default_query_exec_mode=cache_describe"} {
+		t.Run(name, func(t *testing.T) {
+			f := newIndexFixtureAt(t, parameters)
+			pgtest.Exec(t, f.store.Pool(), `DO $$ BEGIN
+				EXECUTE format('ALTER DATABASE %I SET statement_timeout = 2000', current_database()); END $$`)
+			done := f.startIndexing()
+			f.awaitSession(isBlockedBuild + ` AND query_start < now() - interval '2.5s'`)
+
+			require.NoError(t, f.writer.Commit(t.Context()))
+			require.NoError(t, <-done)
+			require.Contains(t, f.validDefinition(), "twice(n)")
+		})
+	}
 }
 
 func TestAnInvalidIndexIsReplaced(t *testing.T) {

@@ -230,13 +230,13 @@ func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, batch *runner.Batch)
 }
 
 // setTransactionOptions is the first statement of a transaction. It sets synchronous_commit, and disables sequential
-// scans.
+// scans. It also lifts the database's limit for statements, which would cancel a large batch at each attempt.
 //
 // A connection caches the plans of prepared statements. A plan from the time when a table was nearly empty would use a
 // sequential scan. While the table fills, that plan would compare each key of a batch with every row, and would stay in
 // use for a minute or more.
 const setTransactionOptions = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
-	set_config('synchronous_commit', $1::text, true)`
+	set_config('synchronous_commit', $1::text, true), set_config('statement_timeout', '0', true)`
 
 // setSearchPath sets the search path to the version's schema, for the read model. It comes after the sink's own
 // statements, so that they always have the same search path. Otherwise, PostgreSQL would plan them again.

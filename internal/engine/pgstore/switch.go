@@ -26,6 +26,10 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 		return isActive, err
 	}
 
+	if err := v.checkDeadLetters(ctx); err != nil { // This check blocks no writers. The second one is exact.
+		return false, err
+	}
+
 	err = pgx.BeginFunc(ctx, v.store.pool, func(tx pgx.Tx) error {
 		// Use a short timeout for the lock. If the lock is taken, another process is probably switching, and blocks the
 		// old version's writers. Waiting for that process would block the writers a second time, without a break.
@@ -62,6 +66,10 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 		}
 		if !caughtUp {
 			return errBehind
+		}
+
+		if err := v.checkDeadLetters(ctx); err != nil {
+			return err
 		}
 
 		if m, ok := v.model.(pgmodel.Retained); ok {
@@ -141,7 +149,10 @@ func (v *Versions) activate(ctx context.Context, tx pgx.Tx, oldVersion, newVersi
 			`UPDATE {meta}.versions SET state = 'active', switched_at = now() WHERE consumer = $1 AND version = $2`,
 			[]any{v.model.Name(), newVersion},
 		},
-		{`UPDATE {meta}.consumers SET active_version = $2 WHERE consumer = $1`, []any{v.model.Name(), newVersion}},
+		{
+			`UPDATE {meta}.consumers SET active_version = $2, filled_version = $2 WHERE consumer = $1`,
+			[]any{v.model.Name(), newVersion},
+		},
 	}
 	for _, statement := range statements {
 		if _, err := tx.Exec(ctx, v.store.SQL(statement.sql), statement.args...); err != nil {
@@ -216,26 +227,6 @@ func (s catalog) createViews(ctx context.Context, tx pgx.Tx, model pgmodel.ReadM
 	}
 
 	return nil
-}
-
-// replaceView creates or replaces the view with the quoted name. If the columns are the same, the view is replaced in
-// place, which keeps its privileges and the views that are based on it. Otherwise it is dropped and created again.
-func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
-	definition := "VIEW " + name + " AS " + query
-	err := pgx.BeginFunc(ctx, tx, func(savepoint pgx.Tx) error {
-		_, err := savepoint.Exec(ctx, "CREATE OR REPLACE "+definition)
-		return err
-	})
-	if pgerror.Code(err) != codeInvalidTableDefinition { // this code means that the columns differ
-		return err
-	}
-
-	if _, err := tx.Exec(ctx, "DROP VIEW "+name); err != nil {
-		return err
-	}
-
-	_, err = tx.Exec(ctx, "CREATE "+definition)
-	return err
 }
 
 // computedColumns returns the columns that the views contain in addition to those of the tables.

@@ -37,6 +37,7 @@ func (s *Store) Versions(m pgmodel.ReadModel) (*Versions, error) {
 // schema. It is empty if Store.Withdraw has disabled the projection, if a required table is missing, or if the
 // version is active and a view is missing. An interrupted migration can leave tables without views.
 const versionColumns = `version, schema_version, state, began_at, coalesce(switched_at, '0001-01-01 00:00:00Z'),
+	EXISTS (SELECT FROM {meta}.consumers p WHERE p.consumer = v.consumer AND filled_version = v.version),
 	CASE WHEN (SELECT withdrawn FROM {meta}.consumers p WHERE p.consumer = v.consumer)
 			OR EXISTS (SELECT FROM unnest($2::text[]) AS t
 				WHERE to_regclass(format('%I.%I', $3 || '_v' || v.version, t)) IS NULL)
@@ -192,9 +193,11 @@ func (s catalog) lock(
 	return s.versionsOf(ctx, tx, model)
 }
 
-// setLockTimeout limits how long each further statement of the transaction waits for a lock.
+// setLockTimeout limits how long each further statement of the transaction waits for a lock. It lifts the
+// database's limit for statements, because a switch may have to copy many rows.
 func setLockTimeout(ctx context.Context, tx pgx.Tx, timeout time.Duration) error {
-	_, err := tx.Exec(ctx, `SELECT set_config('lock_timeout', $1::text, true)`, fmt.Sprint(timeout.Milliseconds()))
+	const sql = `SELECT set_config('lock_timeout', $1::text, true), set_config('statement_timeout', '0', true)`
+	_, err := tx.Exec(ctx, sql, fmt.Sprint(timeout.Milliseconds()))
 	return err
 }
 
@@ -222,6 +225,10 @@ var progressTables = []string{"checkpoints", "dead_letters", "dropped"}
 
 // deleteProgress deletes a version's checkpoints and jobs, and blocks its writers until the transaction ends.
 func (s catalog) deleteProgress(ctx context.Context, tx pgx.Tx, projection string, version int) error {
+	if err := s.markEmpty(ctx, tx, projection, version); err != nil {
+		return err
+	}
+
 	if _, err := tx.Exec(ctx, blockWriters, s.Of(projection), version); err != nil {
 		return err
 	}

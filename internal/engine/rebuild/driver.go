@@ -63,6 +63,8 @@ type versionRunner struct {
 	stop context.CancelFunc
 	// storageID is the version's StorageID. It is empty until the storage exists.
 	storageID string
+	// fillTargets is used only by the goroutine of Run.
+	fillTargets fixedEnds
 	// isIndexed reports whether Store.Index has succeeded for the version.
 	isIndexed atomic.Bool
 	// indexError is the error of the last attempt to index the version, or nil.
@@ -207,7 +209,12 @@ func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched,
 		return false, false
 	}
 
-	running.SetExactCheckpoints(version.State == Building)
+	running.SetExactCheckpoints(!version.IsFilled)
+	if err := d.markIfFilled(ctx, version, running); err != nil {
+		d.recordError(ctx, fmt.Sprintf("cannot check the progress of version %d", version.Number), err)
+		return false, false
+	}
+
 	if err := running.indexError.Load(); err != nil {
 		d.recordError(ctx, fmt.Sprintf("cannot index version %d", version.Number), *err)
 		return false, false
@@ -359,7 +366,7 @@ func (d *Driver) ensureRunner(ctx context.Context, version Version) (*versionRun
 	}
 
 	serving, stop := context.WithCancel(ctx)
-	created.SetExactCheckpoints(version.State == Building) // before its first batch
+	created.SetExactCheckpoints(!version.IsFilled) // before its first batch
 	d.goroutines.Go(func() {
 		defer stop()
 		err := created.Run(serving)
@@ -370,7 +377,7 @@ func (d *Driver) ensureRunner(ctx context.Context, version Version) (*versionRun
 			d.fail(err)
 		}
 	})
-	started := &versionRunner{Runner: created, stop: stop, storageID: version.StorageID}
+	started := &versionRunner{Runner: created, stop: stop, storageID: version.StorageID, fillTargets: fixedEnds{}}
 	indexer := indexer{driver: d, version: version.Number, running: started}
 	d.goroutines.Go(func() { indexer.run(serving) })
 

@@ -15,14 +15,12 @@ type indexer struct {
 	driver  *Driver
 	version int
 	running *versionRunner
-	// targets contains the log's ends at the first check. They do not move, so that a version that always lags under
-	// load still gets its indexes.
-	targets map[runner.Partition]int64
+	targets fixedEnds
 }
 
 // run returns when the indexes exist, or when ctx ends.
 func (x *indexer) run(ctx context.Context) {
-	x.targets = map[runner.Partition]int64{}
+	x.targets = fixedEnds{}
 	for backoff.Sleep(ctx, x.driver.cfg.PollInterval) == nil {
 		isIndexed, err := x.indexIfCaughtUp(ctx)
 		if err != nil {
@@ -44,21 +42,11 @@ func (x *indexer) indexIfCaughtUp(ctx context.Context) (isIndexed bool, err erro
 		return false, nil
 	}
 
-	ends, err := x.targetEnds(ctx)
-	if err != nil {
+	if isReached, err := x.driver.hasReached(ctx, x.version, x.targets, x.maxLag()); err != nil || !isReached {
 		return false, err
 	}
 
-	store := x.driver.cfg.Store
-	checkpoints, err := store.Checkpoints(ctx, x.version)
-	if err != nil {
-		return false, err
-	}
-	if !CaughtUp(ends, nil, checkpoints, x.maxLag()) {
-		return false, nil
-	}
-
-	if err := store.Index(ctx, x.version); err != nil {
+	if err := x.driver.cfg.Store.Index(ctx, x.version); err != nil {
 		return false, err
 	}
 
@@ -73,22 +61,4 @@ func (x *indexer) maxLag() int64 {
 	}
 
 	return 0
-}
-
-// targetEnds returns the log's ends, limited to the targets. It reads them each time, because records can expire.
-func (x *indexer) targetEnds(ctx context.Context) ([]runner.End, error) {
-	ends, err := x.driver.ends(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	for i, end := range ends {
-		if _, isKnown := x.targets[end.Partition]; !isKnown {
-			x.targets[end.Partition] = end.End
-		}
-
-		ends[i].End = min(end.End, x.targets[end.Partition])
-	}
-
-	return ends, nil
 }

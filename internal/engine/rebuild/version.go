@@ -35,6 +35,8 @@ type Version struct {
 	State         State
 	// Began is when the version was requested. Switched is when it became active, or zero if it has not.
 	Began, Switched time.Time
+	// IsFilled is true for an active version that has caught up with the log at least once.
+	IsFilled bool
 	// StorageID identifies the version's tables or indexes. It changes when they are recreated, and is empty if any is
 	// missing.
 	StorageID string
@@ -95,10 +97,13 @@ type Store interface {
 	// Index creates the missing objects that only the readers of a version need, such as indexes. Each process calls it
 	// once all partitions have caught up with the log, so the objects may already exist.
 	Index(ctx context.Context, version int) error
+	// MarkFilled sets Version.IsFilled, if the version is active.
+	MarkFilled(ctx context.Context, version int) error
 	// Checkpoints returns how far a version has processed its partitions.
 	Checkpoints(ctx context.Context, version int) ([]Checkpoint, error)
 	// Switch makes the version that is being built the active version if it has caught up, and reports whether it is
-	// active now. ends returns the log's ends. Switch may be called concurrently by several processes.
+	// active now. ends returns the log's ends. Switch may be called concurrently by several processes. It fails
+	// while the version has dead letters that the active version lacks.
 	Switch(ctx context.Context, version int, ends Ends) (bool, error)
 }
 

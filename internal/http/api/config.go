@@ -86,6 +86,8 @@ type Config struct {
 	Progress map[string]readstore.Progress
 	// Guard detects that progress was lost during a query. See queryservice.Config.
 	Guard func() (confirm func(context.Context) error)
+	// IsFilling is that of queryservice.Config.
+	IsFilling func(readstore.Model) bool
 	// WaitFor maps each value of the header Cqrs-Wait-For to read models. The default values are sql, history and, if a
 	// list can be searched, search. A read model without an entry in Progress is reported as behind.
 	WaitFor map[string][]string
@@ -121,6 +123,7 @@ func (c *Config) ReadPostgres(pool pgschema.DB, waiter *readstore.Waiter, cipher
 	c.DeadLetters = history
 	c.Connections = int(pool.Config().MaxConns)
 	c.Guard = waiter.Guard
+	c.IsFilling = waiter.IsFilling
 	c.Live.Watch = waiter.Watch
 	c.Live.Runs = c.Connections / 4
 
@@ -240,6 +243,7 @@ func (c *Config) newQueryService() *queryservice.Service {
 		CustomQueries: c.CustomQueries,
 		Progress:      c.Progress,
 		Guard:         c.Guard,
+		IsFilling:     c.IsFilling,
 		Connections:   c.Connections,
 		HasLogin:      c.Authenticate != nil,
 		Logger:        c.Logger,

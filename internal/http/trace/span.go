@@ -40,6 +40,10 @@ func (t *Context) Begin(tracer oteltrace.Tracer, r *http.Request, service string
 // End ends a request's span with the status of the response. The span is named after the route, not after the path,
 // because tracing tools group spans by name. pattern is empty if there is no route.
 func End(span tracing.Span, method, pattern string, status int) {
+	if span == (tracing.Span{}) {
+		return
+	}
+
 	if pattern != "" {
 		span.Rename(method + " " + pattern)
 		span.Set(attribute.String("http.route", pattern))

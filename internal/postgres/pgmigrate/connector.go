@@ -44,7 +44,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 		return pooledConn{conn, c.path}, nil
 	}
 
-	if _, err := conn.Conn().Exec(ctx, "SET "+c.path); err != nil {
+	if _, err := conn.Conn().Exec(ctx, "SET "+c.path+"; "+pgschema.LiftSessionTimeouts); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 
@@ -66,7 +66,7 @@ func (c pooledConn) BeginTx(ctx context.Context, options driver.TxOptions) (driv
 		return nil, err
 	}
 
-	if _, err := c.Conn.Conn().Exec(ctx, "SET LOCAL "+c.path); err != nil {
+	if _, err := c.Conn.Conn().Exec(ctx, "SET LOCAL "+c.path+"; "+pgschema.LiftTimeouts); err != nil {
 		return nil, errors.Join(err, tx.Rollback())
 	}
 

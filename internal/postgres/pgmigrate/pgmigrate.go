@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/pressly/goose/v3"
-
 	"github.com/pressly/goose/v3/database"
 
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -62,6 +61,13 @@ func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock
 			return pgschema.Unreachable(cfg, err)
 		}
 		defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+
+		if !pgschema.Pooled(conn) {
+			if _, err := conn.Exec(ctx, pgschema.LiftSessionTimeouts); err != nil {
+				return err
+			}
+		}
+
 		return f(lock, conn)
 	})
 }

@@ -125,7 +125,7 @@ func WithLock(ctx context.Context, cfg *pgxpool.Config, name string, f func(lock
 // tryWithLock calls f if the lock is free. If locked is true, err is the result of f.
 func tryWithLock(ctx context.Context, conn *pgx.Conn, name string, f func(lock pgx.Tx) error) (locked bool, err error) {
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{
-		BeginQuery: "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = 0",
+		BeginQuery: "BEGIN ISOLATION LEVEL READ COMMITTED; " + LiftTimeouts,
 	})
 	if err != nil {
 		return false, err

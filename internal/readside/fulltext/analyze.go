@@ -19,16 +19,19 @@ const maxTerm = 64
 // Token is a word of a text: its term, and where it begins and ends in the text, in bytes. A term has no spaces,
 // quotes, backslashes or control characters, so it needs no escaping in SQL or JSON.
 type Token struct {
-	Term       string
+	Term string
+	// Parts are further terms under which the word is found: "l" and "oreal" for "L'Oréal". Most words have none.
+	Parts      []string
 	Start, End int
 }
 
 // Tokens appends the words of a text to dst, and returns the extended slice.
 //
-// A word is a run of letters, digits and their marks. An apostrophe inside a word is dropped, except that it separates
-// a French or Italian article from its noun. In scripts that are written without spaces (Chinese, Japanese, Thai, Lao,
-// Khmer, Burmese), every character is a word, and a search for several adjacent characters is a phrase search. Every
-// pictograph is a word, too. Full Unicode text segmentation (UAX #29) would need a dictionary, for little gain.
+// A word is a run of letters, digits and their marks. An apostrophe inside a word is dropped. A French or Italian
+// article and its noun are also the Parts of their word. In scripts that are written without spaces (Chinese, Japanese,
+// Thai, Lao, Khmer, Burmese), every character is a word, and a search for several adjacent characters is a phrase
+// search. Every pictograph is a word, too. Full Unicode text segmentation (UAX #29) would need a dictionary, for little
+// gain.
 //
 // Terms ignore case, compatibility forms (NFKC, UAX #15) and the marks that writers may leave out (see isOptionalMark),
 // so "Ｍüller" and "muller" are the same term.
@@ -78,7 +81,12 @@ func segment(dst []Token, text string) []Token {
 	flush := func() {
 		if start >= 0 {
 			if term := normalize(text[start:end], ascii); term != "" {
-				dst = append(dst, Token{Term: term, Start: start, End: end})
+				token := Token{Term: term, Start: start, End: end}
+				if !ascii {
+					token.Parts = splitElisions(text[start:end])
+				}
+
+				dst = append(dst, token)
 			}
 
 			start = -1
@@ -131,7 +139,7 @@ func segment(dst []Token, text string) []Token {
 			}
 
 			next, _ := utf8.DecodeRuneInString(text[i+size:])
-			if classify(next) != word || isElision(text[start:i]) {
+			if classify(next) != word {
 				flush()
 				continue
 			}
@@ -181,6 +189,32 @@ var elisions = map[string]bool{
 
 // isElision reports whether s is one of the elisions. "lorsqu" is the longest of them.
 func isElision(s string) bool { return len(s) <= len("lorsqu") && elisions[strings.ToLower(s)] }
+
+// splitElisions returns the terms of the elisions at the beginning of a word, and of its rest. It returns nil if the
+// word has no elision.
+func splitElisions(text string) (parts []string) {
+	const maxElisions, isASCII = 2, false
+	for range maxElisions {
+		i := strings.IndexFunc(text, func(r rune) bool { return classify(r) == apostrophe })
+		if i < 0 || !isElision(text[:i]) {
+			break
+		}
+
+		_, size := utf8.DecodeRuneInString(text[i:])
+		parts = append(parts, strings.ToLower(text[:i]))
+		text = text[i+size:]
+	}
+
+	if parts == nil {
+		return nil
+	}
+
+	if rest := normalize(text, isASCII); rest != "" {
+		parts = append(parts, rest)
+	}
+
+	return parts
+}
 
 // class is the role of a character in the segmentation of a text.
 type class int

@@ -15,7 +15,7 @@ func TestTerms(t *testing.T) {
 		"Blue Shirt, XL!":            "blue|shirt|xl",
 		"AB-12/c":                    "ab|12|c",
 		"O'Brien’s 'quoted' dogs' '": "obriens|quoted|dogs",
-		"L'Écume des jours, qu’elle, dell'Arte": "l|ecume|des|jours|qu|elle|dell|arte",
+		"L'Écume des jours, qu’elle, dell'Arte": "lecume|des|jours|quelle|dellarte",
 		"rock'n'roll, aujourd'hui":              "rocknroll|aujourdhui",
 		"11.77":                                 "11|77",
 		"Straße İstanbul ÅNGSTRÖM":              "strasse|istanbul|angstrom",

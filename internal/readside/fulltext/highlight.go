@@ -61,7 +61,7 @@ func (w *Word) mark(tokens []Token, marked []bool) {
 		for i, token := range tokens {
 			for j, term := range w.Terms {
 				isLast := j == len(w.Terms)-1
-				if token.Term == term || (isLast && strings.HasPrefix(token.Term, term)) {
+				if token.has(term) || (isLast && token.hasPrefix(term)) {
 					marked[i] = true
 				}
 			}
@@ -71,15 +71,21 @@ func (w *Word) mark(tokens []Token, marked []bool) {
 	}
 
 	// The terms of a word that is not a prefix must be next to each other.
-	hasTerm := func(token Token, term string) bool { return token.Term == term }
 	length := len(w.Terms)
 	for start := 0; start+length <= len(tokens); start++ {
-		if slices.EqualFunc(tokens[start:start+length], w.Terms, hasTerm) {
+		if slices.EqualFunc(tokens[start:start+length], w.Terms, Token.has) {
 			for i := range length {
 				marked[start+i] = true
 			}
 		}
 	}
+}
+
+func (t Token) has(term string) bool { return t.Term == term || slices.Contains(t.Parts, term) }
+
+func (t Token) hasPrefix(prefix string) bool {
+	begins := func(term string) bool { return strings.HasPrefix(term, prefix) }
+	return begins(t.Term) || slices.ContainsFunc(t.Parts, begins)
 }
 
 // passage returns the byte range of a text to show. A short text is shown completely. The passage of a long text begins

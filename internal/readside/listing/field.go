@@ -73,10 +73,12 @@ func kindOf(field protoreflect.FieldDescriptor) (Kind, bool) {
 	return Integer, true
 }
 
-// PrefixLength is the number of leading characters of a text that are indexed and sorted by. It is a string, because it
-// is inserted into SQL. The length is limited because PostgreSQL rejects index entries of more than 2,704 bytes, and
-// because a cursor contains the text.
-const PrefixLength = "100"
+// PrefixLength is the number of leading characters of a text by which rows are sorted. The length is limited because
+// PostgreSQL rejects entries of more than 2,704 bytes in a B-tree, and because a cursor contains the text.
+const PrefixLength = 100
+
+// Prefix returns the SQL expression for the first PrefixLength characters of a text.
+func Prefix(text string) string { return "left(" + text + ", " + strconv.Itoa(PrefixLength) + ")" }
 
 // text returns the SQL expression that reads the field as text from the column state. It is NULL if the field is unset.
 func (f Field) text() string {
@@ -97,9 +99,7 @@ func (f Field) text() string {
 // SQL returns the expression that reads the field's value from the column state, exactly as the field's index defines
 // it. cast is the SQL type to which the text form of a value must be cast for a comparison.
 //
-// Unset fields are missing in the JSON, and count as the type's zero value. An index requires immutable expressions, so
-// times are compared as texts. The trailing Z is removed, so that a time with a fraction of a second sorts after the
-// same time without a fraction.
+// Unset fields are missing in the JSON, and count as the type's zero value. An unset time is NULL.
 func (f Field) SQL() (expression, cast string) {
 	switch f.Kind {
 	case Bool:
@@ -122,10 +122,18 @@ func (f Field) SQL() (expression, cast string) {
 	case Float: // JSON contains NaN and the infinities as texts, which the cast accepts
 		return "coalesce((" + f.text() + ")::double precision, 0)", "double precision"
 	case Time:
-		return "rtrim(" + f.UntruncatedSQL() + `, 'Z') COLLATE "C"`, "text"
+		return timeSQL(f.text()), "timestamptz"
 	}
 
-	return "left(" + f.UntruncatedSQL() + ", " + PrefixLength + ")", "text"
+	return Prefix(f.UntruncatedSQL()), "text"
+}
+
+// timeSQL converts a time in UTC from RFC 3339, and truncates it to microseconds. An index cannot use a cast, because
+// the result of a cast can depend on the settings of the session.
+func timeSQL(text string) string {
+	return fmt.Sprintf(`timezone(interval '0', make_timestamp(substr(%[1]s, 1, 4)::int, substr(%[1]s, 6, 2)::int, `+
+		`substr(%[1]s, 9, 2)::int, substr(%[1]s, 12, 2)::int, substr(%[1]s, 15, 2)::int, `+
+		`rtrim(substr(%[1]s, 18, 9), 'Z')::float8))`, text)
 }
 
 // amountSQL converts the text of an amount to a number. An aggregate may record any text, so only texts that look like
@@ -170,25 +178,17 @@ func (f Field) UntruncatedSQL() string {
 	return "coalesce(" + f.text() + ", '" + unset + "')"
 }
 
-// columns returns the columns that the SQL view has for the field.
+// columns returns the columns that the SQL view has for the field. A condition on a column can use an index
+// only if the index has exactly the same expression (see List.ColumnIndex).
 func (f Field) columns() []string {
 	if f.Repeated {
-		cast := "text"
-		if f.Kind == Integer {
-			cast = "numeric"
-		}
-
-		return []string{
-			fmt.Sprintf("ARRAY(SELECT jsonb_array_elements_text(%s)::%s) AS %s", f.Elements(), cast, f.Column),
-		}
+		return []string{f.Elements() + " AS " + f.Column}
 	}
 
 	value, _ := f.SQL()
 	switch f.Kind {
 	case Text, Enum:
 		value = f.UntruncatedSQL()
-	case Time:
-		value = "(" + f.text() + ")::timestamptz"
 	case Money:
 		currency := "state->'" + strings.ReplaceAll(f.Name, ".", "'->'") + "'->>'currency'"
 		return []string{value + " AS " + f.Column, fmt.Sprintf("coalesce(%s, '') AS %s_currency", currency, f.Column)}
@@ -220,7 +220,7 @@ func (f Field) Word(number string) string {
 	return ""
 }
 
-// FormatTime formats a time as the text that SQL compares.
+// FormatTime formats a time as a text that sorts in the order of time.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999999999") }
 
 // Param is a request parameter that filters rows by an exact value, a minimum or a maximum.

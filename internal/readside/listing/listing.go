@@ -52,6 +52,8 @@ type Options struct {
 	Deadlines []string
 	// Public declares that the list is meant for callers without a login.
 	Public bool
+	// PublicFields are the fields with personal data that these callers may see.
+	PublicFields []string
 	// Version is the argument of cqrsflow.ListVersion. Nil means 1.
 	Version *int
 }
@@ -60,7 +62,9 @@ var (
 	// reservedParams are the parameters that every list has.
 	reservedParams = []string{"q", "sort", "limit", "cursor", "facets", "id", "version"}
 	// standardColumns are the columns that the SQL view of every list has.
-	standardColumns = []string{"id", "version", "state", "created_at", "updated_at", "words", "bytes", "tenant"}
+	standardColumns = []string{
+		"id", "version", "state", "created_at", "updated_at", "words", "bytes", "tenant", "schema_version",
+	}
 )
 
 // New returns the list of an aggregate type. Errors wrap event.ErrConfig.
@@ -85,6 +89,10 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 
 	if err := list.addDeadlines(options.Deadlines); err != nil {
 		return nil, fmt.Errorf("%w: %w", event.ErrConfig, err)
+	}
+
+	if err := list.checkPublicFields(options.PublicFields); err != nil {
+		return nil, fmt.Errorf("%w: the public list of %s: %w", event.ErrConfig, typ.Plural, err)
 	}
 
 	return list, nil
@@ -199,9 +207,9 @@ func (l *List) Field(name string) (Field, error) {
 	return l.Fields[i], nil
 }
 
-// Columns returns the columns that the SQL view has for the fields, as in a SELECT.
+// Columns returns the columns that the SQL view has in addition to its table, as in a SELECT.
 func (l *List) Columns() []string {
-	var columns []string
+	columns := []string{fmt.Sprintf("%d::bigint AS schema_version", l.SchemaVersion())}
 	for _, field := range l.Fields {
 		columns = append(columns, field.columns()...)
 	}

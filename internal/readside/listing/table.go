@@ -6,7 +6,7 @@ import (
 )
 
 // layoutVersion is the version of the table layout in package states. Raise it when the tables change.
-const layoutVersion = 11
+const layoutVersion = 12
 
 // maxVersion is the highest List.Version.
 const maxVersion = 999
@@ -28,6 +28,21 @@ func (l *List) FieldIndex(f Field) string {
 
 	expression, _ := f.SQL()
 	return l.SortIndex(expression)
+}
+
+// ColumnIndex returns the definition of the index for a field's column in the SQL view, or "" if FieldIndex serves that
+// column. FieldIndex has only the beginning of a text, and the number of an enum value instead of its word.
+func (l *List) ColumnIndex(f Field) string {
+	switch {
+	case f.Repeated:
+		return ""
+	case f.Kind == Text: // Unlike a B-tree, a radix tree accepts texts of any length.
+		return "states USING spgist ((" + f.UntruncatedSQL() + "))"
+	case f.Kind == Enum:
+		return l.LookupIndex(f.UntruncatedSQL())
+	default:
+		return ""
+	}
 }
 
 // SortIndex returns the definition of the index that orders a tenant's rows by an SQL expression.

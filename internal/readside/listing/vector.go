@@ -17,7 +17,7 @@ import (
 const (
 	positionBits        = 14
 	maxPosition         = 1<<positionBits - 1
-	maxPositionsPerTerm = 256
+	maxPositionsPerTerm = 255
 )
 
 // occurrence is a term at a position of a tsvector.
@@ -36,24 +36,56 @@ func (l *List) occurrences(id event.StreamID, view proto.Message) []occurrence {
 	const usualCount, overheadBytes = 16, 10
 	found := make([]occurrence, 0, usualCount)
 	var position, size int
+	add := func(token fulltext.Token, position, rank int) {
+		size += (1 + len(token.Parts)) * (len(token.Term) + overheadBytes)
+		if size > maxBytes {
+			return
+		}
+
+		found = append(found, occurrence{term: token.Term, position: position, rank: rank})
+		for _, part := range token.Parts {
+			found = append(found, occurrence{term: part, position: position, rank: rank})
+		}
+	}
 	l.Words(id, inMessage(view), func(rank int, terms []fulltext.Token) {
+		if len(terms) == 1 && position > sparePositions {
+			add(terms[0], maxPosition, Ranks-1) // a position has only one rank
+			return
+		}
+
 		for _, token := range terms {
-			size += len(token.Term) + overheadBytes
-			if size > maxBytes {
-				return
-			}
-
-			position = min(position+1, maxPosition)
-			if position == maxPosition {
-				rank = Ranks - 1 // all further terms share this position, which has only one rank
-			}
-
-			found = append(found, occurrence{term: token.Term, position: position, rank: rank})
+			position++
+			add(token, position, rank)
 		}
 
 		position++
 	})
+	continueFrequentTerms(found)
 	return found
+}
+
+// sparePositions is the position after which all texts of one word share maxPosition. These texts contain no phrases.
+// All other texts need at most three positions for two words, so maxWords fit.
+const sparePositions = maxPosition - maxWords*3/2 - 10
+
+// continuation separates a term from the number of its continuation. No term contains it.
+const continuation = " "
+
+// continueFrequentTerms renames the occurrences that exceed maxPositionsPerTerm: "the" continues as "the 1", "the 2"
+// and so on. PostgreSQL would otherwise drop their positions, and miss their phrases (see Query).
+func continueFrequentTerms(all []occurrence) {
+	if len(all) <= maxPositionsPerTerm {
+		return
+	}
+
+	counts := map[string]int{}
+	for i, o := range all {
+		if number := counts[o.term] / maxPositionsPerTerm; number > 0 {
+			all[i].term += continuation + strconv.Itoa(number)
+		}
+
+		counts[o.term]++
+	}
 }
 
 // rankLabels contains the letter by which a tsvector marks each rank.
@@ -91,7 +123,7 @@ func (l *List) BinaryVector(id event.StreamID, view proto.Message) []byte {
 			end++
 		}
 
-		vector = appendTerm(vector, rest[:min(end, maxPositionsPerTerm)])
+		vector = appendTerm(vector, rest[:end])
 		termCount++
 		rest = rest[end:]
 	}

@@ -1,6 +1,7 @@
 package listing
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -163,7 +164,11 @@ func Query(words []fulltext.Word) string {
 				query.WriteString(" <-> ") // "is followed by"
 			}
 
-			writeLexeme(&query, term)
+			if isPhrase := !word.Prefix && len(word.Terms) > 1; isPhrase {
+				fmt.Fprintf(&query, "('%[1]s' | '%[1]s%[2]s':*)", term, continuation)
+			} else {
+				writeLexeme(&query, term)
+			}
 		}
 
 		if word.Prefix {

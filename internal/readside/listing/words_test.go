@@ -40,7 +40,7 @@ func TestVector(t *testing.T) {
 	}
 
 	long := all.Vector("o-1", &orderv1.OrderState{Customer: strings.Repeat("word ", 2*maxWords)})
-	if n := strings.Count(long, "'word'"); n != maxWords-2 {
+	if n := strings.Count(long, "'word"); n != maxWords-2 {
 		t.Errorf("%d words of a long text", n)
 	}
 
@@ -58,8 +58,8 @@ func TestVector(t *testing.T) {
 func TestQuery(t *testing.T) {
 	for q, want := range map[string]string{
 		"printer":               "('printer':*)",
-		`"on fire" Prin`:        "('on' <-> 'fire') & ('prin':*)",
-		"AB-12 x ":              "('ab' <-> '12') & ('x':*)",
+		`"on fire" Prin`:        "(('on' | 'on ':*) <-> ('fire' | 'fire ':*)) & ('prin':*)",
+		"AB-12 x ":              "(('ab' | 'ab ':*) <-> ('12' | '12 ':*)) & ('x':*)",
 		"x AB-12":               "('x') & ('ab' & '12':*)",
 		"&":                     "",
 		"& !":                   "",

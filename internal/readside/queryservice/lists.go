@@ -153,6 +153,7 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		return readstore.Found{}, err
 	}
 
+	found.Filling = read.isFilling
 	found.Items, err = s.refoldAll(ctx, list, found.Items)
 	if err != nil {
 		return readstore.Found{}, err

@@ -60,6 +60,8 @@ type Config struct {
 	// Guard detects that progress was lost during a query, as readstore.Waiter.Guard does. If it is nil, progress is
 	// assumed to be durable.
 	Guard func() (confirm func(context.Context) error)
+	// IsFilling is readstore.Waiter.IsFilling. If it is nil, all read models are assumed to be filled.
+	IsFilling func(readstore.Model) bool
 	// Connections is the size of the PostgreSQL pool. A caller may use a quarter of the pool, and a tenant at most
 	// half. Zero means no limits.
 	Connections int
@@ -137,6 +139,8 @@ type Observer interface {
 	Reached(positions []event.Position)
 	// Stale is called if the result lacks events because a stream is dead-lettered.
 	Stale()
+	// Filling is called if the read model is still being filled. A query without an Observer waits instead.
+	Filling()
 }
 
 // LiveRun is one run of a live query.

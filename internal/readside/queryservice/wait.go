@@ -12,7 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/query"
 )
 
 const (
@@ -39,6 +41,8 @@ type ActiveRead struct {
 	release context.CancelFunc
 	// confirm is nil if the query has no positions, or has already been confirmed.
 	confirm func() error
+	// isFilling is true if the read model was not filled when the query began.
+	isFilling bool
 }
 
 // Confirm returns event.ErrUnavailable if the data that has been read may lack the request's positions, because
@@ -86,7 +90,11 @@ func (s *Service) BeginRead(
 		return nil, nil, err
 	}
 
-	read := &ActiveRead{release: release}
+	read := &ActiveRead{release: release, isFilling: s.isFilling(model)}
+	if read.isFilling && req.Observer != nil {
+		req.Observer.Filling()
+	}
+
 	if confirm != nil {
 		read.confirm = func() error { return confirm(ctx) }
 	}
@@ -163,6 +171,12 @@ func (s *Service) waitForPositions(ctx context.Context, req Request, model reads
 		return nil, fmt.Errorf("no progress of read model %s is configured", model.Name)
 	}
 
+	if tracker, ok := progress.(readstore.Tracker); ok && len(req.After) == 0 { // Most queries need no timer.
+		if applied, isKnown := tracker.Applied(); isKnown && !s.isFilling(model) {
+			return applied, nil
+		}
+	}
+
 	timeout := min(cmp.Or(req.Timeout, DefaultWait), MaxWait)
 	tenant := principal.Tenant(ctx)
 	isCounted := tenant != "" && len(req.After) > 0 && req.Live == nil && !isExemptFromQuota(ctx)
@@ -181,7 +195,32 @@ func (s *Service) waitForPositions(ctx context.Context, req Request, model reads
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return progress.Wait(ctx, req.After)
+	reached, err := progress.Wait(ctx, req.After)
+	if err != nil || req.Observer != nil {
+		return reached, err
+	}
+
+	return reached, s.awaitFilled(ctx, model)
+}
+
+func (s *Service) isFilling(model readstore.Model) bool {
+	return s.cfg.IsFilling != nil && s.cfg.IsFilling(model)
+}
+
+// awaitFilled is for callers that cannot be told that a result is incomplete.
+func (s *Service) awaitFilled(ctx context.Context, model readstore.Model) error {
+	const pollInterval = 50 * time.Millisecond
+	for s.isFilling(model) {
+		err := backoff.Sleep(ctx, pollInterval)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return fmt.Errorf("%w: the read model %s is still being filled", query.ErrBehind, model.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	return nil
 }
 
 // checkPositions rejects positions that can never be reached, because waiting for them would only time out.

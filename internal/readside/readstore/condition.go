@@ -3,6 +3,7 @@ package readstore
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,63 +42,99 @@ func (c Condition) add(clause *where) {
 	}
 }
 
+// needsOwnPlan reports whether PostgreSQL can only guess the number of matches without knowing the Values.
+func (c Condition) needsOwnPlan() bool { return c.Compare != "=" || c.Field.Repeated }
+
 // addComparison adds the condition, but ignores All and Negated. It uses the same expression as the field's index.
 func (c Condition) addComparison(clause *where) {
 	field := c.Field
-	texts := make([]string, len(c.Values))
-	for i, value := range c.Values {
-		t, isTime := value.(time.Time)
-		switch {
-		case field.Repeated:
-			texts[i] = "[" + field.Element(fmt.Sprint(value)) + "]"
-		case isTime:
-			texts[i] = listing.FormatTime(t)
-		case field.Kind == listing.Enum:
-			texts[i] = fmt.Sprint(field.Number(fmt.Sprint(value)))
-		default:
-			texts[i] = fmt.Sprint(value)
-		}
-	}
-
 	if field.IgnoreCase {
 		c.addCaseless(clause)
 		return
 	}
 
 	if field.Repeated {
-		clause.add(field.Elements()+" @> ANY (?::text[]::jsonb[])", texts)
+		arrays := make([]string, len(c.Values))
+		for i, value := range c.Values {
+			arrays[i] = "[" + field.Element(fmt.Sprint(value)) + "]"
+		}
+
+		clause.add(field.Elements()+" @> ANY (?::text[]::jsonb[])", arrays)
 		return
 	}
 
-	// Use IN instead of "= ANY (array)". PostgreSQL treats IN with one value as =, and then reads the rows from the
-	// index in sorted order. With an array, it would have to sort them.
+	if words := c.enumWords(); words != nil {
+		clause.add(c.comparison(field.UntruncatedSQL(), words))
+		return
+	}
+
+	column, cast := field.SQL()
+	operands := make([]string, len(c.Values))
+	for i, value := range c.Values {
+		operands[i] = c.operand(clause, value, cast)
+	}
+
+	if field.Kind == listing.Float {
+		clause.add(column + " <> 'NaN'") // PostgreSQL treats NaN as greater than all numbers
+	}
+
+	isLong := func(value any) bool { return len(fmt.Sprint(value)) >= listing.PrefixLength }
+	if field.Kind == listing.Text && (c.Compare != "=" || slices.ContainsFunc(c.Values, isLong)) {
+		// The index contains only the beginning of the text, so the full text must be compared, too.
+		clause.add(c.comparison(field.UntruncatedSQL(), operands))
+		for i, operand := range operands {
+			operands[i] = listing.Prefix(operand)
+		}
+	}
+
+	clause.add(c.comparison(column, operands))
+}
+
+// enumWords returns the words of the Values in SQL, if the condition is that an enum equals defined values. Words are
+// compared faster than numbers, because the rows contain words.
+func (c Condition) enumWords() (words []string) {
+	if c.Field.Kind != listing.Enum || c.Compare != "=" {
+		return nil
+	}
+
+	for _, value := range c.Values {
+		word := c.Field.Word(fmt.Sprint(value)) // a name from the schema, which needs no escaping
+		if word == "" {
+			return nil
+		}
+
+		words = append(words, "'"+word+"'")
+	}
+
+	return words
+}
+
+// operand returns a value in SQL. Enums and bools are constants, so that a rare value and a frequent one each have
+// their own cached plan.
+func (c Condition) operand(clause *where, value any, cast string) string {
+	if c.Field.Kind == listing.Enum {
+		return strconv.Itoa(int(c.Field.Number(fmt.Sprint(value))))
+	}
+
+	switch value := value.(type) {
+	case bool:
+		return strconv.FormatBool(value)
+	case time.Time:
+		return clause.arg(value.Truncate(time.Microsecond)) + "::timestamptz"
+	default:
+		return clause.arg(fmt.Sprint(value)) + "::text::" + cast
+	}
+}
+
+// comparison uses IN instead of "= ANY (array)". PostgreSQL treats IN with one value as =, and then reads the rows from
+// the index in sorted order. With an array, it would have to sort them.
+func (c Condition) comparison(column string, operands []string) string {
 	operator := c.Compare
 	if operator == "=" {
 		operator = "IN"
 	}
 
-	args := make([]any, len(texts))
-	for i, text := range texts {
-		args[i] = text
-	}
-
-	compare := func(column, placeholder string) {
-		placeholders := slices.Repeat([]string{placeholder}, len(args))
-		clause.add(fmt.Sprintf("%s %s (%s)", column, operator, strings.Join(placeholders, ", ")), args...)
-	}
-	column, cast := field.SQL()
-	switch field.Kind {
-	case listing.Text:
-		// The index contains only the beginning of the text. Compare that first, and the full text below.
-		compare(column, "left(?, "+listing.PrefixLength+")")
-		column = field.UntruncatedSQL()
-	case listing.Float:
-		clause.add(column + " <> 'NaN'") // PostgreSQL treats NaN as greater than all numbers
-	case listing.Time:
-		clause.add(column+" > ?", "") // unset times sort before all others
-	}
-
-	compare(column, "?::text::"+cast)
+	return column + " " + operator + " (" + strings.Join(operands, ", ") + ")"
 }
 
 // addCaseless adds the condition for a text that ignores case. An index supports this condition only if the field is

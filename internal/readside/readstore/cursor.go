@@ -77,10 +77,16 @@ type sortKey struct {
 	column string
 	// cast is the SQL type to which a cursor's text is cast. It is empty if the rows are sorted by ID alone.
 	cast string
+	// isNullable is true if the column can be NULL, which sorts first. A cursor then has the empty key.
+	isNullable bool
 }
 
 // isValid reports whether PostgreSQL accepts a text from a cursor as a value of this key.
 func (k sortKey) isValid(text string) bool {
+	if k.isNullable && text == "" {
+		return true
+	}
+
 	switch k.cast {
 	case "timestamptz":
 		t, err := time.Parse(time.RFC3339Nano, text)
@@ -165,19 +171,53 @@ func (o order) orderBy(id string) string {
 	return o.key.column + dir + ", " + id + dir
 }
 
-// addAfterCursor adds the condition that selects the rows after the cursor.
-func (o order) addAfterCursor(c cursor, id string, w *where) {
-	op := ">"
+// after returns the condition that selects the rows after the cursor, and adds its arguments to w.
+func (o order) after(c cursor, id string, w *where) string {
+	op := " > "
 	if o.desc {
-		op = "<"
+		op = " < "
 	}
 
 	if o.key.cast == "" {
-		w.add(id+" "+op+" ?", c.ID)
-		return
+		return id + op + w.arg(c.ID)
 	}
 
-	w.add(fmt.Sprintf("(%s, %s) %s (?::text::%s, ?)", o.key.column, id, op, o.key.cast), c.Key, c.ID)
+	return fmt.Sprintf("(%s, %s)%s(%s::text::%s, %s)", o.key.column, id, op, w.arg(c.Key), o.key.cast, w.arg(c.ID))
+}
+
+// ranges returns the conditions for the ranges of the index that follow a cursor, in order. c is nil on the first page.
+// A nullable key has two ranges, because NULL comes first in a list, but last in the index that SQL clients share.
+func (o order) ranges(c *cursor, w *where) []string {
+	if !o.key.isNullable {
+		if c == nil {
+			return []string{"true"}
+		}
+
+		return []string{o.after(*c, "id", w)}
+	}
+
+	unset := o.key.column + " IS NULL"
+	set := o.key.column + " IS NOT NULL"
+	var current string
+	switch {
+	case c == nil:
+	case c.Key == "":
+		unset += " AND " + order{desc: o.desc}.after(*c, "id", w)
+		current = unset
+	default:
+		set = o.after(*c, "id", w)
+		current = set
+	}
+
+	ranges := []string{unset, set}
+	if o.desc {
+		slices.Reverse(ranges)
+	}
+	if ranges[1] == current {
+		return ranges[1:]
+	}
+
+	return ranges
 }
 
 // where collects the conditions of an SQL WHERE clause, and their arguments. In a condition, each ? stands for the next
@@ -199,7 +239,7 @@ func (w *where) add(condition string, args ...any) {
 // arg adds an argument and returns its placeholder.
 func (w *where) arg(a any) string {
 	w.args = append(w.args, a)
-	return fmt.Sprintf("$%d", len(w.args))
+	return "$" + strconv.Itoa(len(w.args))
 }
 
 // String returns the WHERE clause, or "" if there are no conditions.
@@ -300,7 +340,7 @@ func (l Latest[T]) Page(ctx context.Context, pool pgschema.DB, cursorText string
 			return Page[T]{}, err
 		}
 
-		sortOrder.addAfterCursor(c, l.ID, &clause)
+		clause.add(sortOrder.after(c, l.ID, &clause))
 	}
 
 	limitArg := clause.arg(limit + 1)

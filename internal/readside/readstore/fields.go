@@ -25,51 +25,13 @@ func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
 		return nil
 	}
 
-	rows, _ := s.pool.Query(ctx, s.otherSchema)
-	versions, err := pgx.CollectRows(rows, pgx.RowTo[int])
+	var otherVersion int
+	err := s.pool.QueryRow(ctx, "SELECT coalesce(("+s.otherSchema+"), 0)").Scan(&otherVersion)
 	if err != nil {
 		return s.wrapError(StoreError(ctx, "read the active version", err))
 	}
 
-	return s.checkVersion(ctx, filter, versions)
-}
-
-// readChecked combines read and CheckFields. It runs the statements in counts in the same snapshot, so that the total
-// and the facets agree with the rows. Without counts, it needs only one round trip, unless the list is being rebuilt.
-func (s *States) readChecked(
-	ctx context.Context, filter StateFilter, sortBy sortKey, clauses string, args []any, counts []*pgx.QueuedQuery,
-) ([]stateRow, error) {
-	if len(s.fieldsOf(filter)) == 0 && len(counts) == 0 {
-		found, err := s.read(ctx, sortBy, clauses, args...)
-		return found, s.wrapError(err)
-	}
-
-	// The version is read first. Otherwise, a rebuild could finish between the two statements, and rows of the old
-	// version would pass the check of the new version.
-	var batch pgx.Batch
-	var versions []int
-	batch.Queue(s.pool.SQL(s.otherSchema)).Query(func(rows pgx.Rows) (err error) {
-		versions, err = pgx.CollectRows(rows, pgx.RowTo[int])
-		return err
-	})
-	var found []stateRow
-	batch.Queue(s.pool.SQL(s.rowsSQL(sortBy, clauses)), args...).Query(func(rows pgx.Rows) (err error) {
-		found, err = collectStates(rows, sortBy)
-		return err
-	})
-
-	var err error
-	if len(counts) == 0 {
-		err = s.pool.SendBatch(ctx, &batch).Close()
-	} else {
-		batch.QueuedQueries = append(batch.QueuedQueries, counts...)
-		err = s.runInSnapshot(ctx, &batch)
-	}
-	if err != nil {
-		return nil, s.explainConversionError(ctx, filter, s.wrapError(StoreError(ctx, "read rows", err)))
-	}
-
-	return found, s.checkVersion(ctx, filter, versions)
+	return s.checkVersion(ctx, filter, otherVersion)
 }
 
 // explainConversionError returns a *RebuildingError instead of err if a statement has failed because a field has
@@ -89,14 +51,14 @@ func (s *States) explainConversionError(ctx context.Context, filter StateFilter,
 // dataException is the class of SQLSTATEs for values that cannot be converted.
 const dataException = "22"
 
-// checkVersion implements CheckFields. versions is the result of otherSchemaSQL.
-func (s *States) checkVersion(ctx context.Context, filter StateFilter, versions []int) error {
-	s.rebuilding.Store(len(versions) > 0)
-	if len(versions) == 0 || len(s.fieldsOf(filter)) == 0 {
+// checkVersion implements CheckFields. otherVersion is the result of otherSchemaSQL, or 0.
+func (s *States) checkVersion(ctx context.Context, filter StateFilter, otherVersion int) error {
+	s.rebuilding.Store(otherVersion != 0)
+	if otherVersion == 0 || len(s.fieldsOf(filter)) == 0 {
 		return nil
 	}
 
-	indexes, err := s.indexesOf(ctx, versions[0])
+	indexes, err := s.indexesOf(ctx, otherVersion)
 	if err != nil {
 		return s.wrapError(err)
 	}

@@ -55,11 +55,12 @@ func (s *States) Rows(
 	clause, _ := s.conditions(tenant, filter)
 	clauses := fmt.Sprintf(`WHERE id = ANY(%[1]s) AND tenant = %[2]s AND (%[3]s) IS TRUE
 		ORDER BY array_position(%[1]s, id)`, clause.arg(ids), clause.arg(tenant), strings.Join(clause.conditions, " AND "))
-	rows, err := s.read(ctx, sortKey{}, clauses, clause.args...)
+	read, err := s.readPage(ctx, pageStatement{rows: selectRows(sortKey{}) + s.from + clauses, args: clause.args})
 	if err != nil {
-		return result, false, s.wrapError(err)
+		return result, false, err
 	}
 
+	rows := read.rows
 	isOutdated = len(rows) < len(ids)
 
 	// If the rows exceed PageBytes, end the page early. The next page then starts after the last row that fits.

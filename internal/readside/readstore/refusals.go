@@ -173,3 +173,6 @@ func RejectionsInChains(ctx context.Context, db pgschema.DB, origins []string) (
 	rejections, err := pgx.CollectRows(rows, scanOutcome)
 	return rejections, StoreError(ctx, "list the rejected commands of events", err)
 }
+
+// MaxCounted limits the refusals that are counted, so that a request does not read millions of rows.
+const MaxCounted = 100_000

@@ -22,7 +22,7 @@ func TestCountsAndRowsHaveOneSnapshot(t *testing.T) {
 	ctx := t.Context()
 	pool := s.Store.Pool()
 
-	// Only the statement for the rows reads the dead letters, so only that statement waits for the deletion.
+	// Only the rows need the dead letters. A separate statement for a count would not wait for the deletion.
 	deletion, err := pool.Begin(ctx)
 	require.NoError(t, err)
 	defer func() { _ = deletion.Rollback(ctx) }()
@@ -45,7 +45,7 @@ func TestCountsAndRowsHaveOneSnapshot(t *testing.T) {
 	require.NoError(t, deletion.Commit(ctx))
 
 	require.NoError(t, <-listed)
-	assert.Len(t, found.Items, 2)
-	assert.Equal(t, 2, found.Total)
-	assert.Len(t, found.Facets["customer"], 2)
+	assert.Len(t, found.Items, 1)
+	assert.Equal(t, 1, found.Total)
+	assert.Len(t, found.Facets["customer"], 1)
 }

@@ -1,14 +1,12 @@
 package readstore
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -65,6 +63,9 @@ type StateFilter struct {
 	Limit int
 	// Cursor comes from the previous page, which must have the same filters and order. It is empty for the first page.
 	Cursor string
+
+	// hasCommonWords is the result of States.probeWords.
+	hasCommonWords bool
 }
 
 // Found is a page of streams. Total and Facets cover all pages.
@@ -73,9 +74,12 @@ type Found struct {
 	// Total is the number of streams that match, up to MaxTotal. More reports whether more than MaxTotal streams match.
 	Total int
 	More  bool
-	// Facets contains the most frequent values of each field in StateFilter.Facets, keyed by field name. PostgreSQL
-	// counts the values of at most MaxCounted streams.
+	// Facets contains the most frequent values of each field in StateFilter.Facets, keyed by field name.
 	Facets map[string][]Facet
+	// Bounded reports whether the facets and the order by relevance cover only MaxExamined of the matches.
+	Bounded bool
+	// Filling reports whether the list is still being filled. Package queryservice sets it.
+	Filling bool
 	// MayBeStale reports whether the list has dead letters or is being rebuilt, so that States.StaleRows may find rows.
 	// It is false if the page is empty.
 	MayBeStale bool
@@ -87,8 +91,9 @@ type Facet = query.Facet
 const (
 	// MaxTotal is the number of matches at which counting stops.
 	MaxTotal = 1000
-	// MaxCounted limits the streams whose facets PostgreSQL counts, so that a request does not read millions of rows.
-	MaxCounted = 100_000
+	// MaxExamined limits the matches that PostgreSQL ranks, or whose facets it counts. Otherwise, a few broad searches
+	// would occupy the database.
+	MaxExamined = 10_000
 	// MaxFacet is the maximum number of values of a facet.
 	MaxFacet = 10
 )
@@ -106,10 +111,9 @@ type States struct {
 	hasDeadLetters string
 	// otherSchema is otherSchemaSQL for this list.
 	otherSchema string
-	// selectRow is the statement of Get, without its WHERE clause. It needs much less CPU time than that of a page.
-	selectRow string
 	// rebuilding reports whether the active version had another schema version when it was last checked.
 	rebuilding atomic.Bool
+	shortcuts  shortcuts
 }
 
 // NewStates returns a States that reads through the pool.
@@ -120,21 +124,20 @@ func NewStates(pool pgschema.DB, definition *listing.List) *States {
 		from: " FROM " + pgx.Identifier{pool.Views(), definition.AllRowsView()}.Sanitize() + " AS listed ",
 		sortKeys: map[string]sortKey{
 			"id":              {column: "id"},
-			listing.CreatedAt: {"created_at", "timestamptz"},
-			listing.UpdatedAt: {"updated_at", "timestamptz"},
+			listing.CreatedAt: {column: "created_at", cast: "timestamptz"},
+			listing.UpdatedAt: {column: "updated_at", cast: "timestamptz"},
 		},
 		// The names need no escaping, because they were validated when they were registered.
-		deadLettered: fmt.Sprintf(DeadLetteredSQL, "'"+definition.Name()+"'",
+		deadLettered: fmt.Sprintf(pool.SQL(DeadLetteredSQL), "'"+definition.Name()+"'",
 			streamKeySQL(definition.Type), "'"+definition.Type.Log()+"'"),
-		hasDeadLetters: "EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = '" + definition.Name() + "')",
 	}
-	s.otherSchema = fmt.Sprintf(otherSchemaSQL, definition.Name(), definition.SchemaVersion())
-	s.selectRow = pool.SQL(fmt.Sprintf("SELECT version, state, created_at, updated_at, %s, EXISTS (%s)%s",
-		s.deadLettered, s.otherSchema, s.from))
+	s.hasDeadLetters = pool.SQL("EXISTS (SELECT FROM {meta}.dead_letters WHERE consumer = '" + definition.Name() + "')")
+	s.otherSchema = fmt.Sprintf(pool.SQL(otherSchemaSQL), definition.Name(), definition.SchemaVersion())
+	s.prepareShortcuts()
 	for _, field := range definition.Fields {
 		if !field.Repeated {
 			column, cast := field.SQL()
-			s.sortKeys[field.Name] = sortKey{column, cast}
+			s.sortKeys[field.Name] = sortKey{column: column, cast: cast, isNullable: field.Kind == listing.Time}
 		}
 	}
 
@@ -180,12 +183,16 @@ func (s *States) Get(ctx context.Context, id event.StreamID, scope policy.Scope)
 		return State{}, err
 	}
 
-	var clause where
-	clause.add("id = ? AND tenant = ?", string(id), tenant)
-	clause.add(s.scopeSQL(scope, &clause))
+	clause := where{conditions: []string{"id = $1"}, args: []any{string(id)}}
+	if s.list.Type.Tenanted {
+		clause.add("tenant = ?", tenant)
+	}
+	if !scope.IsAll() {
+		clause.add(s.scopeSQL(scope, &clause))
+	}
+
 	row := State{ID: string(id), Tenant: tenant}
-	err = s.pool.QueryRow(ctx, s.selectRow+clause.String(), clause.args...).
-		Scan(&row.Version, (*[]byte)(&row.JSON), &row.Created, &row.Updated, &row.DeadLettered, &row.OtherSchema)
+	err = s.readRow(ctx, &clause, &row)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return State{}, fmt.Errorf("%s/%s: %w", s.list.Type.Name, id, event.ErrNotFound)
 	}
@@ -213,16 +220,6 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 		return Found{}, err
 	}
 
-	clause, hashParts := s.conditions(tenant, filter)
-	queryHash := fingerprint(append(hashParts, filter.Sort)...)
-	sortOrder := order{key: sortKey{column: "id"}}
-	if filter.Sort != "" || len(filter.Words) == 0 {
-		sortOrder, err = parseSort(cmp.Or(filter.Sort, "id"), s.sortKeys)
-		if err != nil {
-			return Found{}, err
-		}
-	}
-
 	// During a rebuild, a changed field has no index yet. Reject the field before a query reads the whole table.
 	if s.rebuilding.Load() {
 		if err := s.CheckFields(ctx, filter); err != nil {
@@ -230,44 +227,25 @@ func (s *States) List(ctx context.Context, filter StateFilter) (Found, error) {
 		}
 	}
 
-	var found Found
-	var counts []*pgx.QueuedQuery
-	if filter.Cursor == "" && (filter.Count || len(filter.Facets) > 0) {
-		counts = s.countStatements(filter, clause, &found)
+	if filter.hasCommonWords, err = s.probeWords(ctx, tenant, filter); err != nil {
+		return Found{}, err
 	}
 
-	if tsquery := listing.Query(filter.Words); tsquery != "" && filter.Sort == "" {
-		// The array contains the weights of the four ranks of search fields, from the last rank to the first.
-		relevance := "ts_rank('{0.1, 0.2, 0.4, 1}', words, " + clause.arg(tsquery) + "::text::tsquery)"
-		sortOrder = order{key: sortKey{column: relevance, cast: "real"}, desc: true}
-	}
-
-	if filter.Cursor != "" {
-		after, err := parseCursor(filter.Cursor, queryHash, sortOrder.key)
-		if err != nil {
-			return Found{}, err
-		}
-
-		sortOrder.addAfterCursor(after, "id", clause)
-	}
-
-	limit := clause.arg(filter.Limit + 1)
-	clauses := fmt.Sprintf("%s ORDER BY %s LIMIT %s", clause, sortOrder.orderBy("id"), limit)
-	rows, err := s.readChecked(ctx, filter, sortOrder.key, clauses, clause.args, counts)
+	request, err := s.parseRequest(tenant, filter)
 	if err != nil {
 		return Found{}, err
 	}
 
-	rowPage := newPage(rows, countFitting(rows, filter.Limit), queryHash, func(row stateRow) (string, string) {
-		return row.key, row.ID
-	})
-	found.Cursor = rowPage.Cursor
-	found.Items = make([]State, len(rowPage.Items))
-	for i, row := range rowPage.Items {
-		found.Items[i] = row.State
-		found.MayBeStale = row.OtherSchema || row.listHasDeadLetters
+	result, err := s.readRequested(ctx, request)
+	if err != nil {
+		return Found{}, s.explainConversionError(ctx, filter, err)
 	}
 
+	if err := s.checkVersion(ctx, filter, result.otherVersion); err != nil {
+		return Found{}, err
+	}
+
+	found := result.found(filter, request.queryHash)
 	err = s.highlight(ctx, found.Items, filter.Words)
 	return found, err
 }
@@ -310,11 +288,13 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	if len(filter.Words) > 0 {
 		text := listing.Query(filter.Words)
 		parts = append(parts, text)
-		matches := "words @@ ?::text::tsquery"
+		matches := "words @@ ?::tsquery"
 		if filter.IsRestricted() && isIndexed(*filter.Scope) {
 			// IS TRUE keeps PostgreSQL from reading the index of the words. For a common word, that takes much longer
 			// than testing the rows of one user.
 			matches = "(" + matches + ") IS TRUE"
+		} else if filter.hasCommonWords {
+			matches = "CASE WHEN " + matches + " THEN true END" // PostgreSQL expects half of the rows to match this.
 		}
 
 		clause.add(matches, text)
@@ -334,77 +314,6 @@ func (s *States) conditions(tenant string, filter StateFilter) (*where, []any) {
 	return clause, parts
 }
 
-// countStatements returns the statements that count the matching streams and the values of the facets. When they run,
-// they store their results in found.
-func (s *States) countStatements(filter StateFilter, clause *where, found *Found) []*pgx.QueuedQuery {
-	var batch pgx.Batch
-	for _, field := range filter.Facets {
-		tieBreaker := `value COLLATE "C"` // the same order as in a search index
-		if field.Kind == listing.Integer {
-			tieBreaker = "value::numeric"
-		}
-
-		counted := facetValuesSQL(field, fmt.Sprintf("%s%s LIMIT %d", s.from, clause, MaxCounted))
-		facetSQL := fmt.Sprintf(
-			"SELECT value, count(*) FROM %s WHERE length(value) BETWEEN 1 AND %s "+
-				"GROUP BY 1 ORDER BY 2 DESC, %s LIMIT %d",
-			counted, listing.PrefixLength, tieBreaker, MaxFacet)
-		batch.Queue(facetSQL, clause.args...).Query(func(rows pgx.Rows) error {
-			counts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Facet])
-			if found.Facets == nil {
-				found.Facets = map[string][]Facet{}
-			}
-
-			found.Facets[field.Name] = counts
-			return err
-		})
-	}
-
-	// Starting parallel workers takes longer than counting.
-	batch.Queue("SELECT set_config('max_parallel_workers_per_gather', '0', true)")
-	totalSQL := fmt.Sprintf("SELECT count(*) FROM (SELECT%s%s LIMIT %d) AS found", s.from, clause, MaxTotal+1)
-	batch.Queue(totalSQL, clause.args...).QueryRow(func(row pgx.Row) error {
-		err := row.Scan(&found.Total)
-		found.More = found.Total > MaxTotal
-		found.Total = min(found.Total, MaxTotal)
-		return err
-	})
-
-	return batch.QueuedQueries
-}
-
-// runInSnapshot runs statements that must all see the same rows of the list.
-func (s *States) runInSnapshot(ctx context.Context, batch *pgx.Batch) error {
-	// LOCK takes no snapshot. Without it, a rebuild could switch the view after the snapshot was taken, and the
-	// statements would read the new version as it was before it had caught up.
-	view := pgx.Identifier{s.pool.Views(), s.list.AllRowsView()}.Sanitize()
-	begin := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK " + view + " IN ACCESS SHARE MODE"
-	return pgx.BeginTxFunc(ctx, s.pool, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
-		return tx.SendBatch(ctx, batch).Close()
-	})
-}
-
-// facetValuesSQL returns a subquery with one column, "value". The column contains each value of the field once for each
-// row in which the value occurs. fromClause selects the rows.
-func facetValuesSQL(field listing.Field, fromClause string) string {
-	if field.Repeated {
-		elements := field.Elements()
-		if field.Kind == listing.Enum {
-			elements += " - '" + listing.Unspecified + "'"
-		}
-
-		return "(SELECT " + elements + " AS elements" + fromClause +
-			") AS found, LATERAL (SELECT DISTINCT jsonb_array_elements_text(elements) AS value) AS one"
-	}
-
-	value, _ := field.SQL()
-	if field.Kind == listing.Text || field.Kind == listing.Enum {
-		value = field.UntruncatedSQL()
-	}
-
-	return "(SELECT (" + value + ")::text AS value" + fromClause + ") AS found"
-}
-
 // wrapError adds the name of the list to an error. It returns nil for nil.
 func (s *States) wrapError(err error) error {
 	if err == nil {
@@ -417,65 +326,4 @@ func (s *States) wrapError(err error) error {
 	}
 
 	return fmt.Errorf("list %s: %w", s.list.Type.Plural, err)
-}
-
-// stateRow is a row with the text form of its sort key.
-type stateRow struct {
-	State
-	key string
-	// listHasDeadLetters reports whether any stream of the list is dead-lettered.
-	listHasDeadLetters bool
-}
-
-// countFitting returns how many rows fit on a page, given the limit and PageBytes. It relies on States.read, which
-// returns the rows beyond PageBytes without JSON.
-func countFitting(rows []stateRow, limit int) int {
-	if i := slices.IndexFunc(rows, func(r stateRow) bool { return r.JSON == nil }); i >= 0 {
-		return min(i, limit)
-	}
-
-	return limit
-}
-
-// read returns the rows that the clauses select. Rows beyond PageBytes are returned without JSON, so that the server
-// need not load their states.
-func (s *States) read(ctx context.Context, sortBy sortKey, clauses string, args ...any) ([]stateRow, error) {
-	rows, _ := s.pool.Query(ctx, s.rowsSQL(sortBy, clauses), args...) // collectStates returns its error
-	states, err := collectStates(rows, sortBy)
-	return states, StoreError(ctx, "read rows", err)
-}
-
-// rowsSQL returns the statement that States.read runs. clauses contains the conditions, the order and the limit.
-func (s *States) rowsSQL(sortBy sortKey, clauses string) string {
-	key := "''"
-	if sortBy.cast != "" && sortBy.cast != "timestamptz" {
-		key = "(" + sortBy.column + ")::text"
-	}
-
-	// The window so_far adds up the sizes of the rows. The first row always gets its state, however large it is.
-	return `SELECT id, tenant, version, CASE WHEN sum(bytes) OVER so_far <= ` + strconv.Itoa(PageBytes) +
-		` OR count(*) OVER so_far = 1 THEN state END, created_at, updated_at, key, dead_lettered,
-			EXISTS (` + s.otherSchema + `), ` + s.hasDeadLetters + `
-		FROM (SELECT id, tenant, version, state, bytes, created_at, updated_at, ` + key + " AS key, " + s.deadLettered +
-		" AS dead_lettered" + s.from + clauses + `) AS found
-		WINDOW so_far AS (ROWS UNBOUNDED PRECEDING)`
-}
-
-// collectStates reads the result of rowsSQL.
-func collectStates(rows pgx.Rows, sortBy sortKey) ([]stateRow, error) {
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (stateRow, error) {
-		var state stateRow
-		text := (*[]byte)(&state.JSON) // pgx would parse the JSON for a json.RawMessage
-		err := row.Scan(&state.ID, &state.Tenant, &state.Version, text, &state.Created, &state.Updated,
-			&state.key, &state.DeadLettered, &state.OtherSchema, &state.listHasDeadLetters)
-		state.Created, state.Updated = state.Created.UTC(), state.Updated.UTC()
-		switch sortBy.column {
-		case "created_at":
-			state.key = state.Created.Format(time.RFC3339Nano)
-		case "updated_at":
-			state.key = state.Updated.Format(time.RFC3339Nano)
-		}
-
-		return state, err
-	})
 }

@@ -23,6 +23,9 @@ import (
 // Channel is the Postgres notification channel on which the SQL sink reports that a checkpoint has moved.
 const Channel = "cqrsflow_checkpoints"
 
+// ResetPayload marks the notification that a read model has been emptied or filled.
+const ResetPayload = "reset"
+
 // Model is a read model: the name of its projection, and the aggregate types whose events the projection reads. Waiting
 // for it ignores positions of other aggregate types.
 type Model struct {
@@ -97,10 +100,14 @@ type Waiter struct {
 	polling atomic.Bool
 	// restarts counts how often the incarnation of the server has changed. See Guard.
 	restarts atomic.Int64
+	// resets counts the notifications with ResetPayload.
+	resets atomic.Int64
 
 	mu struct {
 		sync.Mutex
 		checkpoints checkpoints   // nil after an error
+		filled      []string      // the projections that are filled, as of the last successful read
+		resets      int64         // Waiter.resets before that read
 		incarnation incarnation   // the last observation of the server
 		err         error         // the error of the last attempt to read the checkpoints
 		changed     chan struct{} // closed and replaced after every attempt
@@ -166,10 +173,14 @@ func (w *Waiter) Wait(ctx context.Context, model Model, after []event.Position) 
 }
 
 // state returns the checkpoints from the last read, a channel that is closed after the next read, and the error of the
-// last read.
+// last read. After a reset, the checkpoints are nil until the next read.
 func (w *Waiter) state() (checkpoints, <-chan struct{}, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.mu.resets != w.resets.Load() {
+		return nil, w.mu.changed, w.mu.err
+	}
+
 	return w.mu.checkpoints, w.mu.changed, w.mu.err
 }
 
@@ -257,7 +268,8 @@ ORDER BY c.consumer, c.aggregate, c.partition`
 func (w *Waiter) read(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	known, observed, err := w.queryCheckpoints(ctx)
+	resets := w.resets.Load()
+	known, filled, observed, err := w.queryCheckpoints(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
 			w.cfg.Logger.Warn("checkpoints cannot be read", "error", err)
@@ -270,13 +282,17 @@ func (w *Waiter) read(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.observeLocked(observed)
+	w.mu.resets = resets
+	w.setFilledLocked(filled)
 	w.publishLocked(known, nil)
 }
 
-// queryCheckpoints returns the checkpoints, and the incarnation of the server that has them.
-func (w *Waiter) queryCheckpoints(ctx context.Context) (checkpoints, incarnation, error) {
-	known := checkpoints{}
-	observed := incarnation{connections: w.openedConnections()}
+// queryCheckpoints returns the checkpoints, the filled projections, and the incarnation of the server that has them.
+func (w *Waiter) queryCheckpoints(
+	ctx context.Context,
+) (known checkpoints, filled []string, observed incarnation, err error) {
+	known = checkpoints{}
+	observed = incarnation{connections: w.openedConnections()}
 
 	var batch pgx.Batch // one transaction, so that a pooler uses one server
 	batch.Queue(pgschema.IncarnationSQL).QueryRow(func(row pgx.Row) error { return row.Scan(&observed.id) })
@@ -290,8 +306,9 @@ func (w *Waiter) queryCheckpoints(ctx context.Context) (checkpoints, incarnation
 		})
 		return err
 	})
-	err := w.cfg.Pool.SendBatch(ctx, &batch).Close()
-	return known, observed, err
+	batch.Queue(w.cfg.Pool.SQL(filledSQL)).QueryRow(func(row pgx.Row) error { return row.Scan(&filled) })
+	err = w.cfg.Pool.SendBatch(ctx, &batch).Close()
+	return known, filled, observed, err
 }
 
 // discardCheckpoints forgets the checkpoints after an error, because a server that has crashed may have lost the last
@@ -376,8 +393,12 @@ func (w *Waiter) listenOnce(ctx context.Context) (connected bool, err error) {
 	for {
 		w.stale.Store(true) // in the first iteration, for notifications that were missed before LISTEN
 		w.wake()
-		if _, err := conn.WaitForNotification(ctx); err != nil {
+		notification, err := conn.WaitForNotification(ctx)
+		if err != nil {
 			return true, err
+		}
+		if notification.Payload == ResetPayload {
+			w.resets.Add(1)
 		}
 	}
 }
@@ -425,4 +446,10 @@ func (w *Waiter) Of(m Model) Tracker { return Tracker{waiter: w, model: m} }
 // Wait is Waiter.Wait for the read model.
 func (t Tracker) Wait(ctx context.Context, after []event.Position) ([]event.Position, error) {
 	return t.waiter.Wait(ctx, t.model, after)
+}
+
+// Applied returns the result of Wait for no positions, or false if that call would have to wait.
+func (t Tracker) Applied() (positions []event.Position, isKnown bool) {
+	known, _, _ := t.waiter.state()
+	return appliedPositions(known[t.model.Name], t.model), known != nil
 }

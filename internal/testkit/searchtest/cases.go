@@ -35,6 +35,8 @@ import (
 // Elasticsearch client with a unique prefix, or nil to test full-text search in PostgreSQL.
 func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *elastic.Client) {
 	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
+	t.Run("phrases", func(t *testing.T) { findPhrases(t, articles(t, url(t), client(t))) })
+	t.Run("unset times", func(t *testing.T) { sortUnsetTimes(t, articles(t, url(t), client(t))) })
 	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
 	t.Run("pages", func(t *testing.T) {
 		s := articles(t, url(t), client(t))
@@ -185,6 +187,60 @@ func findWords(t *testing.T, side *Side) {
 		page, got := side.find(readstore.StateFilter{Scope: &scope, Sort: "id", Count: true}, "blue")
 		if got != want || page.Total != len(strings.Fields(want)) {
 			t.Errorf("%s finds %q of %d", owner, got, page.Total)
+		}
+	}
+}
+
+// sortUnsetTimes verifies that pages can end before, among and after the rows without a time.
+func sortUnsetTimes(t *testing.T, side *Side) {
+	for _, id := range []string{"x", "y", "z"} {
+		unpaid := Sale("ada", "1.00", "USD", "Blue", "")
+		unpaid.PaidAt = nil
+		side.Put(id, unpaid)
+	}
+
+	for limit := 1; limit <= 4; limit++ {
+		for by, want := range map[string]string{"paidAt": "x y z a b d", "-paidAt": "d b a z y x"} {
+			if got := strings.Join(side.pages(readstore.StateFilter{Sort: by, Limit: limit}, "blue"),
+				" "); got != want {
+				t.Errorf("by %s, in pages of %d: %s, want %s", by, limit, got, want)
+			}
+		}
+	}
+}
+
+// findPhrases verifies phrases at the limits of a tsvector, and words with articles.
+func findPhrases(t *testing.T, side *Side) {
+	side.Put("cats", Sale("ada", "1.00", "USD", strings.Repeat("the cat ", 256)+"the printer", ""))
+	side.Put("dogs", Sale("ada", "1.00", "USD", strings.Repeat("a dog ", 4000)+"a a bone", ""))
+	side.Put("brand", Sale("ada", "1.00", "USD", "L'Oréal Paris", "l’écume de l'eau"))
+	side.Put("plain", Sale("ada", "1.00", "USD", "Loreal", ""))
+	tags := Sale("ada", "1.00", "USD", "", "last words")
+	tags.Lines = slices.Repeat([]*orderv1.LineItem{{Name: "tag"}}, 9000)
+	side.Put("tags", tags)
+
+	for searchText, want := range map[string]string{
+		`"the printer"`:     "cats",
+		`"cat the printer"`: "cats",
+		`"cat printer"`:     "",
+		`"th printer"`:      "",
+		`"dog a a bone"`:    "dogs",
+		`"dog a bone"`:      "",
+		`"last words"`:      "tags",
+		`"tag tag"`:         "",
+		"loreal":            "brand plain",
+		"l'oreal":           "brand plain",
+		"l oreal":           "brand",
+		"ore":               "brand",
+		`"loreal paris"`:    "brand",
+		`"oreal paris"`:     "brand",
+		`"ecume de l'eau"`:  "brand",
+	} {
+		page, got := side.find(readstore.StateFilter{Sort: "id"}, searchText)
+		if got != want {
+			t.Errorf("%s finds %q, not %q", searchText, got, want)
+		} else if got != "" && len(page.Items[0].Highlights) == 0 {
+			t.Errorf("%s has no highlights", searchText)
 		}
 	}
 }

@@ -141,9 +141,9 @@ func filterBySeveral(t *testing.T, url string, client *elastic.Client) {
 	}
 
 	var tags string
-	const query = `SELECT tags::text || counts[1] + 1 FROM {views}.lab_tests WHERE 'red' = ANY (tags)`
+	const query = `SELECT tags::text || (counts->>0)::int + 1 FROM {views}.lab_tests WHERE tags @> '["red"]'`
 	err = side.Store.Pool().QueryRow(t.Context(), query).Scan(&tags)
-	if err != nil || tags != "{red,blue,red}8" {
+	if err != nil || tags != `["red", "blue", "red"]8` {
 		t.Errorf("the view has %s, %v", tags, err)
 	}
 }

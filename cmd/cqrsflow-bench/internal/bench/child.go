@@ -179,6 +179,9 @@ func (s childSpec) newServer(ctx context.Context, cfg cqrsflow.Config, parts []c
 	switch s.Role {
 	case peerRun:
 		return newQueryPeer(ctx, cfg)
+	case apiRole:
+		cfg.Authenticate = userOfConnection
+		return cqrsflow.New(cfg, parts...)
 	case gatewayRole:
 		return newGateway(cfg, parts)
 	default:

@@ -5,16 +5,25 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
+	"net/http"
 	"path/filepath"
 	"text/tabwriter"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // apiRole is the child that serves queries without a gateway and without policies.
 const apiRole = "api"
+
+// userOfConnection makes each client a user with its own share of the connections to PostgreSQL.
+func userOfConnection(r *http.Request) (principal.Principal, error) {
+	_, port, err := net.SplitHostPort(r.RemoteAddr)
+	return principal.Principal{Kind: principal.User, ID: port}, err
+}
 
 // QueriesReport is the result of the benchmark "queries".
 type QueriesReport struct {

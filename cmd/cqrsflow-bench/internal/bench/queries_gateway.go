@@ -3,6 +3,7 @@ package bench
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -59,7 +60,7 @@ func startIdentityProvider(dir string) (*identityProvider, error) {
 		return nil, err
 	}
 
-	keys, err := token.OpenFolder(dir, nil)
+	keys, err := token.OpenFolder(dir, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err
 	}

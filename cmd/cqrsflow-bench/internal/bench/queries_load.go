@@ -73,7 +73,7 @@ func (l queryLoad) checkAgreement(ctx context.Context, q benchQuery) error {
 	type response struct {
 		ID    string
 		Items []struct{ ID string }
-		Total int
+		Total any
 	}
 
 	path := q.path()
@@ -91,6 +91,9 @@ func (l queryLoad) checkAgreement(ctx context.Context, q benchQuery) error {
 
 		if err := json.Unmarshal(body.Bytes(), &responses[i]); err != nil {
 			return err
+		}
+		if isRow := responses[i].ID != ""; isRow {
+			responses[i].Total = nil // It is a field of the order.
 		}
 		if !reflect.DeepEqual(responses[0], responses[i]) {
 			return fmt.Errorf("%s responds with %v, but %s with %v", q.servers[0], responses[0], server, responses[i])

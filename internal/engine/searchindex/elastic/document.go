@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -92,6 +91,10 @@ func appendTerms(b []byte, terms []fulltext.Token) []byte {
 		}
 
 		b = append(b, t.Term...)
+		for _, part := range t.Parts {
+			b = append(b, partSeparator...)
+			b = append(b, part...)
+		}
 	}
 
 	return append(b, '"')
@@ -100,7 +103,7 @@ func appendTerms(b []byte, terms []fulltext.Token) []byte {
 // Value returns the value of a condition in the form in which the index contains the field.
 func Value(f listing.Field, value any) json.RawMessage {
 	if t, ok := value.(time.Time); ok {
-		value = listing.FormatTime(t)
+		value = t.UTC().Format(time.RFC3339Nano)
 	}
 
 	return appendValue(nil, f, fmt.Sprint(value))
@@ -120,7 +123,11 @@ func appendValue(buf []byte, field listing.Field, text string) []byte {
 	case listing.Float, listing.Money:
 		return strconv.AppendFloat(buf, parseFloat(text), 'g', -1, 64)
 	case listing.Time:
-		return gjson.AppendJSONString(buf, strings.TrimRight(text, "Z"))
+		if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
+			text = listing.FormatTime(at.Truncate(time.Microsecond))
+		}
+
+		return gjson.AppendJSONString(buf, text)
 	}
 
 	return gjson.AppendJSONString(buf, Term(text))

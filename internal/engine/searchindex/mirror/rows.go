@@ -228,7 +228,7 @@ func (r rowReader) eachReferrer(
 	}
 
 	indexed, _ := join.Field.SQL() // the beginning of the text
-	condition := fmt.Sprintf(`tenant = $3 AND %s = ANY(ARRAY(SELECT left(unnest($4::text[]), %s)))`,
+	condition := fmt.Sprintf(`tenant = $3 AND %s = ANY(ARRAY(SELECT left(unnest($4::text[]), %d)))`,
 		indexed, listing.PrefixLength)
 	for tenant, ids := range idsByTenant {
 		if err := r.eachPage(ctx, indexed+", id", condition, []any{tenant, ids}, visit); err != nil {

@@ -268,7 +268,7 @@ func (s *States) searchRequest(
 				"order":      []object{{"_count": "desc"}, {"_key": "asc"}},
 			}
 			if field.Kind == listing.Text {
-				terms["include"] = ".{1," + listing.PrefixLength + "}"
+				terms["include"] = fmt.Sprintf(".{1,%d}", listing.PrefixLength)
 			}
 
 			counts[field.Column] = object{"terms": terms}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -172,8 +173,7 @@ func (v *Versions) maintainVersion(
 
 	if v.index.isLost(ctx, current) {
 		v.log.Warn("the search index was deleted, replaced or restored, or has lost documents", "index", current.name)
-		_, err := v.db.Exec(ctx, "DROP TABLE IF EXISTS "+v.index.table(v.db, version.Number)+" CASCADE")
-		return "", v.index.storeError(ctx, "forget the index", err)
+		return "", v.forget(ctx, version.Number, current.name)
 	}
 
 	if !current.isFilled && v.filled.Load() == current.name { // A crash of PostgreSQL has undone the update.
@@ -185,6 +185,18 @@ func (v *Versions) maintainVersion(
 	}
 
 	return current.name, nil
+}
+
+// forget deletes the tables of a version whose index is lost. If objects of others depend on its view, the error names
+// them, and searches no longer use the index.
+func (v *Versions) forget(ctx context.Context, version int, name string) error {
+	if err := v.index.update(ctx, v.db, version, name, "filled = false"); err != nil {
+		return err
+	}
+
+	schema := v.db.Version(v.index.Name(), version)
+	err := pgx.BeginFunc(ctx, v.db, func(tx pgx.Tx) error { return v.db.Drop(ctx, tx, schema) })
+	return v.index.storeError(ctx, "forget the index", err)
 }
 
 // owner returns the ID that the names of this projection's indexes share. An installation with another database has a

@@ -48,3 +48,6 @@ func (h FreshnessHeaders) Reached(positions []event.Position) {
 
 // Stale sets Cqrs-Stale, which shows that the result lacks dead-lettered events.
 func (h FreshnessHeaders) Stale() { http.Header(h).Set("Cqrs-Stale", "dead-letters") }
+
+// Filling sets Cqrs-Stale, which shows that the read model is still being filled.
+func (h FreshnessHeaders) Filling() { http.Header(h).Set("Cqrs-Stale", "filling") }

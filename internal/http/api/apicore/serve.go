@@ -2,14 +2,17 @@ package apicore
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
 	"runtime/debug"
+	"strconv"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
@@ -216,6 +219,11 @@ func (c *Call) WriteTagged(etag string, body any) error {
 		return err
 	}
 
+	return c.WriteEncoded(etag, encoded)
+}
+
+// WriteEncoded is like WriteTagged, for a body that already has the form of Encode.
+func (c *Call) WriteEncoded(etag string, encoded []byte) error {
 	if etag == "" {
 		etag = hashTag(encoded)
 	}
@@ -231,6 +239,10 @@ func (c *Call) WriteTagged(etag string, body any) error {
 	}
 
 	header.Set("Content-Type", "application/json")
+	if c.Live == nil { // Chunks would need one more system call.
+		header.Set("Content-Length", strconv.Itoa(len(encoded)))
+	}
+
 	c.Writer.WriteHeader(http.StatusOK)
 	_, _ = c.Writer.Write(encoded) // fails only if the caller has disconnected
 	return nil
@@ -245,11 +257,10 @@ func Encode(body any) ([]byte, error) {
 	return buf.Bytes(), err
 }
 
-// hashTag returns an entity tag that is derived from the body.
+// hashTag returns an entity tag that is derived from the body. A tag is compared only with an earlier one of the same
+// URL, so 64 bits are enough. A cryptographic hash would take a quarter of the time for a page.
 func hashTag(body []byte) string {
-	const tagBytes = 16 // enough to make collisions negligible
-	sum := sha256.Sum256(body)
-	return `"` + base64.RawURLEncoding.EncodeToString(sum[:tagBytes]) + `"`
+	return `"` + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, xxhash.Sum64(body))) + `"`
 }
 
 // WriteStatic responds with a body that was built at startup, or with 304 if the caller already has that body.

@@ -275,7 +275,7 @@ func responseHeaders(names ...string) map[string]*huma.Param {
 		"Cqrs-Position": "After a command, the position to send in Cqrs-After. After a query, the positions " +
 			"that the read model has reached, one per partition.",
 		"Cqrs-Stale": "`dead-letters`: the projection has dead-lettered the stream's latest events, so the " +
-			"response does not include them.",
+			"response does not include them. `filling`: the read model is still being filled.",
 		"Location":            "The path of the command's outcome.",
 		"Idempotent-Replayed": "`true`: the command had already been accepted, and was not executed again.",
 	}

@@ -1,23 +1,21 @@
 package queryapi
 
 import (
-	"bytes"
 	"encoding/json"
-	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // StateList is a page of a list.
 type StateList struct {
-	Items  []json.RawMessage  `json:"items" nullable:"false"`
-	Total  *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
-	More   bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
-	Facets map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
+	Items   []json.RawMessage  `json:"items" nullable:"false"`
+	Total   *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
+	More    bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
+	Facets  map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
+	Bounded bool               `json:"bounded,omitempty" doc:"True if facets and relevance cover only the newest 10000 matches."`
+	Filling bool               `json:"filling,omitempty" doc:"True if the list is still being filled, so that items may be missing or old."`
 	// Highlights is keyed by the stream's ID, and then by the name of the text field.
 	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"The passages that contain the search words, by item and field, as HTML. Matches are in <em>, and everything else is escaped."`
 	Cursor     string                         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
@@ -36,7 +34,7 @@ func (h *Handler) GetRow(call *apicore.Call, list queryservice.List) error {
 	}
 
 	call.NoStore = list.Type.Tenanted
-	return call.WriteTagged(apicore.VersionTag(row.Version), listItem(list, row))
+	return call.WriteEncoded(apicore.VersionTag(row.Version), append(appendItem(nil, list, row), '\n'))
 }
 
 // ListRows is GET /v1/{aggregates}.
@@ -61,7 +59,7 @@ func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 		return err
 	}
 
-	page := StateList{Items: make([]json.RawMessage, 0, len(rows.Items)), Cursor: rows.Cursor}
+	page := StateList{Cursor: rows.Cursor, Bounded: rows.Bounded, Filling: rows.Filling}
 	// Only the first page contains the total and the facets.
 	if call.Params.Values.Get("cursor") == "" {
 		page.Total = &rows.Total
@@ -70,7 +68,6 @@ func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 	}
 
 	for _, row := range rows.Items {
-		page.Items = append(page.Items, listItem(list, row))
 		if len(row.Highlights) > 0 {
 			if page.Highlights == nil {
 				page.Highlights = map[string]map[string][]string{}
@@ -80,7 +77,12 @@ func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 		}
 	}
 
-	return call.WriteTagged("", page)
+	encoded, err := encodePage(list, page, rows.Items)
+	if err != nil {
+		return err
+	}
+
+	return call.WriteEncoded("", encoded)
 }
 
 // facetsOf converts the facets of a query result into the form of the API. It returns nil if there are none.
@@ -98,30 +100,6 @@ func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
 	}
 
 	return out
-}
-
-// listItem renders a row in the same format as any other state. It adds the times of the stream's first and latest
-// event, unless the state has fields with the same names.
-func listItem(list queryservice.List, row readstore.State) json.RawMessage {
-	fields := bytes.TrimPrefix(row.JSON, []byte("{"))
-	if !list.HasField(listing.UpdatedAt) {
-		fields = prependTime(fields, listing.UpdatedAt, row.Updated)
-	}
-	if !list.HasField(listing.CreatedAt) {
-		fields = prependTime(fields, listing.CreatedAt, row.Created)
-	}
-
-	return apicore.WithIdentity(event.StreamID(row.ID), row.Version, append([]byte("{"), fields...))
-}
-
-// prependTime inserts a time before the fields of a JSON object. fields is the object without its opening brace.
-func prependTime(fields []byte, name string, value time.Time) []byte {
-	comma := ""
-	if len(fields) > len("}") {
-		comma = ","
-	}
-
-	return append([]byte(`"`+name+`":"`+apicore.FormatTime(value)+`"`+comma), fields...)
 }
 
 // Facet is one value of a field, with the number of matching streams that have this value.

@@ -26,11 +26,12 @@ type listData struct {
 
 // listResponse is the API's response. Only the first page contains a total and facets.
 type listResponse struct {
-	Items  []map[string]json.RawMessage
-	Total  *int64
-	More   bool
-	Facets map[string][]queryapi.Facet
-	Cursor string
+	Items            []map[string]json.RawMessage
+	Total            *int64
+	More             bool
+	Bounded, Filling bool
+	Facets           map[string][]queryapi.Facet
+	Cursor           string
 }
 
 // money is an amount as the API writes it.

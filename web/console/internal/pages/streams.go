@@ -84,8 +84,8 @@ type streamData struct {
 	With   int64
 	Note   string // a message about the selected version or time
 	Folded bool   // parts of the state are left out
-	// Stale is true if the history projection has dead-lettered an event of the stream, so later events are missing.
-	Stale bool
+	// Stale is the reason why later events may be missing, as in the header Cqrs-Stale.
+	Stale string
 	// RejectedCursor is the cursor of the next page of rejected commands, which are older than the listed commands.
 	RejectedCursor string
 	// Previews are the outcomes that the aggregate's commands would have now.
@@ -231,7 +231,7 @@ func (c *call) stream() error {
 
 	data.Latest = latest.Version
 	data.LatestAt = latest.RecordedAt
-	data.Stale = header.Get("Cqrs-Stale") != ""
+	data.Stale = header.Get("Cqrs-Stale")
 	chosen, err := c.selectedState(data, path, latest)
 	if err != nil {
 		return err

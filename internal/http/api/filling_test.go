@@ -1,0 +1,45 @@
+package api
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
+	"github.com/cqrsflow/cqrsflow/query"
+)
+
+func TestAListThatIsBeingFilledSaysSo(t *testing.T) {
+	var cfg *Config
+	l := newLive(t, func(c *Config) { cfg = c })
+	list := cfg.Lists[0]
+	model := lists.Model{List: list.List}
+	store := pgstore.ForReading(l.side.Pool())
+	readInGo := func() error {
+		request := queryservice.Request{Timeout: time.Second}
+		_, err := cfg.newQueryService().Rows(t.Context(), request, list, queryservice.ListQuery{Limit: 1})
+		return err
+	}
+	isFilling := func() bool { return strings.Contains(l.get("/v1/orders").want(200).body, `"filling":true`) }
+
+	require.True(t, isFilling())
+	assert.Equal(t, "filling", l.get("/v1/orders/o-1").want(404).header.Get("Cqrs-Stale"))
+	assert.Equal(t, "filling", l.get("/v1/orders/o-1/events").header.Get("Cqrs-Stale"), "the history")
+	require.ErrorIs(t, readInGo(), query.ErrBehind)
+
+	versions, err := store.Versions(model)
+	require.NoError(t, err)
+	require.NoError(t, versions.MarkFilled(t.Context(), 1))
+	poll.Until(t, "the list is filled", func() bool { return !isFilling() })
+	assert.Empty(t, l.get("/v1/orders").header.Get("Cqrs-Stale"))
+	require.NoError(t, readInGo())
+
+	require.NoError(t, store.Reset(t.Context(), model, 1))
+	poll.Until(t, "the list is being filled again", isFilling)
+}
