@@ -86,7 +86,7 @@ func (r Reader[S]) Events(
 // [query.Search], in the order of [query.Sort]. It fetches one page at a time, so you can stop whenever you have
 // enough. An error ends the iteration. For an aggregate with a [decider.View], use [ListViews].
 //
-// For a search without [query.Sort], PostgreSQL ranks only the newest 10,000 matches. If there are more, the iteration
+// For a search without [query.Sort], PostgreSQL ranks only 10,000 of the matches. If there are more, the iteration
 // ends with [event.ErrInvalid] after these.
 func (r Reader[S]) List(ctx context.Context, options ...query.Option) iter.Seq2[query.Row[S], error] {
 	return ListViews[S](ctx, r, options...)
@@ -148,7 +148,7 @@ func ListViews[V, S proto.Message](
 
 		rows, err := decodeRows(found.Items, prototype)
 		if err == nil && found.Bounded && found.Cursor == "" {
-			err = fmt.Errorf("%w: only the newest %d matches are ranked; add query.Sort to get all of them",
+			err = fmt.Errorf("%w: only %d of the matches are ranked; add query.Sort to get all of them",
 				event.ErrInvalid, readstore.MaxExamined)
 		}
 

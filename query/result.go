@@ -42,7 +42,7 @@ type Counts struct {
 	// Facets contains up to ten values of each field passed to [Facets], by field name. The most frequent value comes
 	// first.
 	Facets map[string][]Facet
-	// Bounded reports whether Facets covers only the newest 10,000 matching streams.
+	// Bounded reports whether Facets covers only 10,000 of the matching streams.
 	Bounded bool
 }
 

@@ -14,7 +14,7 @@ type StateList struct {
 	Total   *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
 	More    bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
 	Facets  map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
-	Bounded bool               `json:"bounded,omitempty" doc:"True if facets and relevance cover only the newest 10000 matches."`
+	Bounded bool               `json:"bounded,omitempty" doc:"True if facets and relevance cover only 10000 of the matches."`
 	Filling bool               `json:"filling,omitempty" doc:"True if the list is still being filled, so that items may be missing or old."`
 	// Highlights is keyed by the stream's ID, and then by the name of the text field.
 	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"The passages that contain the search words, by item and field, as HTML. Matches are in <em>, and everything else is escaped."`
