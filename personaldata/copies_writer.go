@@ -17,7 +17,7 @@ import (
 const deliveryTimeout = 10 * time.Second
 
 // keyCopyWriter writes copies of new data keys to a Kafka topic, because the usual failover of PostgreSQL is
-// asynchronous, and loses the last seconds (ADR 63). It is safe for concurrent use.
+// asynchronous, and loses the last seconds (ADR 7). It is safe for concurrent use.
 type keyCopyWriter struct {
 	client *kgo.Client
 	topic  string

@@ -26,7 +26,7 @@ const (
 
 // startDestroyingKeys makes the role "project" destroy the retained keys that have expired.
 func startDestroyingKeys(p *app.Process, store *keystore.Store) {
-	// A destruction cannot be undone, so the clock of PostgreSQL must agree (ADR 61).
+	// A destruction cannot be undone, so the clock of PostgreSQL must agree (ADR 26).
 	destroyExpired := func(ctx context.Context) error {
 		now, err := p.ReachedTime(ctx)
 		if err != nil {

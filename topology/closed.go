@@ -14,7 +14,7 @@ import (
 )
 
 // Kafka has no read-only topics, and ACLs are optional. So a topic is closed by a size limit that no command meets
-// (docs/adr/0074).
+// (docs/adr/0041).
 const (
 	maxMessageBytes = "max.message.bytes"
 	// closedMessageBytes admits the marker that ends a transaction, whose batch has 78 bytes. A transaction that a

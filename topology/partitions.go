@@ -11,7 +11,7 @@ import (
 )
 
 // DefaultPartitions is the default of Config.Partitions. It is small, because the brokers' work grows with the number
-// of partitions, even idle ones, whereas one partition decides thousands of commands per second (ADR 66).
+// of partitions, even idle ones, whereas one partition decides thousands of commands per second (ADR 1).
 const DefaultPartitions int32 = 2
 
 // maxPartitions is the largest number of partitions of a log.

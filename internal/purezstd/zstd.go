@@ -1,5 +1,5 @@
 // Package zstd replaces github.com/DataDog/zstd, whose C code takes long to compile. It has only the functions that
-// Pebble calls, and implements them in Go. The local stores do not use zstd. See docs/adr/0072.
+// Pebble calls, and implements them in Go. The local stores do not use zstd. See docs/adr/0069.
 package zstd
 
 import (

@@ -4,7 +4,7 @@
 //
 // Every few seconds, a process probes both servers. If both respond, it writes a heartbeat to each. A process that
 // cannot reach one server reads the heartbeat in the other. If that heartbeat keeps changing, another process reaches
-// both servers, so the fault is local. Processes need not reach each other (ADR 62).
+// both servers, so the fault is local. Processes need not reach each other (ADR 29).
 //
 // A clock that differs from that of PostgreSQL counts as a failed probe, so a process with a wrong clock stops, too.
 package isolation

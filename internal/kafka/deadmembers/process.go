@@ -11,7 +11,7 @@
 // Only clients with that client ID take part. The groups must reject the writes of removed members. Transactions that
 // commit offsets do that, and so do stores that compare checkpoints.
 //
-// [ADR 29]: https://github.com/cqrsflow/cqrsflow/blob/main/docs/adr/0029-dead-processes-are-removed-from-consumer-groups-before-their-session-times-out.md
+// [ADR 29]: https://github.com/cqrsflow/cqrsflow/blob/main/docs/adr/0029-partitions-leave-dead-and-isolated-processes-early.md
 package deadmembers
 
 import (

@@ -33,7 +33,7 @@
 //   - The group coordinator rejects step 3 unless the member and its generation are current (KIP-447). Once it has
 //     accepted the offsets, the partition's next owner waits until the transaction has ended.
 //   - The session does not commit if a partition was revoked after the poll.
-//   - A producer whose requests may still arrive is never used again (ADR 38). It is replaced by a new producer with
+//   - A producer whose requests may still arrive is never used again (ADR 49). It is replaced by a new producer with
 //     the same transactional ID and a higher epoch. A transaction is aborted in the same way.
 //
 // The package also ends transactions that hang ([Hanging], repeat.go), and removes members from a group ([Member],

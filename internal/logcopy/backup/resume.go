@@ -175,7 +175,7 @@ func (r *Restorer) missingConsumers(sections ...map[string]contract.Pending) (mi
 	return missing
 }
 
-// checkReplacedConsumers returns an error if the application may have renamed a consumer, as a start would (ADR 60).
+// checkReplacedConsumers returns an error if the application may have renamed a consumer, as a start would (ADR 43).
 // The consumer would repeat or skip the work in the backup.
 func (r *Restorer) checkReplacedConsumers() error {
 	if r.lastManifest == nil {

@@ -5,7 +5,7 @@
 // One process at a time has the lease of an inbound topic (engine.go). It runs a session (session.go) with two loops.
 //
 // The intake first compares the stored progress with its copy in a consumer group, with the recoveries of the log, and
-// with the topic (open.go, inspect.go). If they disagree, it waits for an operator (seek.go, docs/adr/0058).
+// with the topic (open.go, inspect.go). If they disagree, it waits for an operator (seek.go, docs/adr/0007).
 //
 // The intake (intake.go) then repeats these steps:
 //

@@ -10,6 +10,6 @@
 //
 // state.go contains the transitions, which are pure. store.go applies a transition by compare-and-swap, so that no lock
 // or transaction stays open (ADR 39). An occurrence is due when the clocks of both the process and the database have
-// reached it (ADR 61). Leases follow the database's clock alone, on which all processes agree. journal.go keeps a copy
+// reached it (ADR 26). Leases follow the database's clock alone, on which all processes agree. journal.go keeps a copy
 // of the progress in Kafka.
 package scheduler
