@@ -59,6 +59,7 @@ not_in_nav: |
 nav:
   - Home: README.md
   - Tutorial:
+      - tutorial/pipeline.md
       - Build a service:
           - tutorial/first-aggregate.md
           - tutorial/transactions.md

@@ -194,7 +194,7 @@ func writeCommand(t *testing.T, page *strings.Builder, command *kong.Node, level
 	var rows, sections []string
 	addRow := func(syntax string, value *kong.Value) {
 		assert.NotEmpty(t, value.Help, "the help of %s %s", name, syntax)
-		rows = append(rows, fmt.Sprintf("| `%s` | %s |\n", syntax, describe(value)))
+		rows = append(rows, fmt.Sprintf("- `%s`: %s\n", syntax, describe(value)))
 	}
 
 	for _, argument := range command.Positional {
@@ -208,6 +208,8 @@ func writeCommand(t *testing.T, page *strings.Builder, command *kong.Node, level
 		case isSetting && flag.Group != nil:
 			anchor := strings.ToLower(strings.ReplaceAll(flag.Group.Title, " ", "-"))
 			sections = append(sections, fmt.Sprintf("[%s](configuration.md#%s)", flag.Group.Title, anchor))
+		case flag.Help == "Print JSON.":
+			usage += " [--json]"
 		case !isSetting && flag.Name != "help":
 			addRow(flagSyntax(flag), flag.Value)
 		}
@@ -215,7 +217,7 @@ func writeCommand(t *testing.T, page *strings.Builder, command *kong.Node, level
 
 	fmt.Fprintf(page, "\n```text\n%s [flags]\n```\n", usage)
 	if len(rows) > 0 {
-		fmt.Fprintf(page, "\n| Argument or flag | Description |\n|---|---|\n%s", strings.Join(rows, ""))
+		fmt.Fprintf(page, "\n%s", strings.Join(rows, ""))
 	}
 	if len(sections) > 0 {
 		fmt.Fprintf(page, "\nSettings: %s.\n", strings.Join(slices.Compact(sections), ", "))
@@ -231,7 +233,7 @@ func flagSyntax(flag *kong.Flag) string {
 	switch {
 	case flag.IsBool():
 		return syntax
-	case flag.PlaceHolder != "" && !strings.Contains(flag.PlaceHolder, "|"): // That character would end the cell.
+	case flag.PlaceHolder != "":
 		return syntax + " " + flag.PlaceHolder
 	case flag.IsMap():
 		return syntax + " KEY=VALUE"

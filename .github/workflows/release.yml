@@ -18,6 +18,8 @@ jobs:
         with:
           go-version: 1.26.x # the latest, with all fixes of the standard library
           check-latest: true
+      - name: Known vulnerabilities
+        run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
       - name: Binaries, SBOM and checksums
         run: make release
       - uses: docker/login-action@v3

@@ -36,7 +36,13 @@ func TestValuesOfInit(t *testing.T) {
 
 // The tutorial creates each Secret that its values need, and runs commands only in Deployments that exist.
 func TestValuesOfTheTutorial(t *testing.T) {
-	text, err := os.ReadFile("../../docs/tutorial/deployment.md")
+	for module, file := range map[string]string{"boxoffice": "deployment.md", "cdnow": "pipeline.md"} {
+		t.Run(module, func(t *testing.T) { checkTutorial(t, module, file) })
+	}
+}
+
+func checkTutorial(t *testing.T, module, file string) {
+	text, err := os.ReadFile("../../docs/tutorial/" + file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,14 +50,14 @@ func TestValuesOfTheTutorial(t *testing.T) {
 	page := string(text)
 	_, values, _ := strings.Cut(page, "```yaml\n")
 	values, _, _ = strings.Cut(values, "```")
-	rendered, err := texts(t, valuesOfInit(t, "boxoffice"), values)
+	rendered, err := texts(t, valuesOfInit(t, module), values)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	all := fmt.Sprint(rendered)
-	for _, secret := range regexp.MustCompile(`(?i)secret: (boxoffice-[\w-]+)`).
-		FindAllStringSubmatch(valuesOfInit(t, "boxoffice")+values, -1) {
+	for _, secret := range regexp.MustCompile(`(?i)secret: (`+module+`-[\w-]+)`).
+		FindAllStringSubmatch(valuesOfInit(t, module)+values, -1) {
 		if !strings.Contains(page, "create secret generic "+secret[1]+" ") {
 			t.Errorf("the tutorial does not create the Secret %s", secret[1])
 		}

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // omission stands for lines or characters that a page leaves out.
@@ -31,6 +33,7 @@ var tutorial = []string{
 // pagesByModule contains the pages that a reader follows in order, by the name of the module that init has written.
 var pagesByModule = map[string][]string{
 	"boxoffice": slices.Concat(tutorial, []string{"guides/schema-evolution.md"}),
+	"cdnow":     {"tutorial/pipeline.md"},
 	"helpdesk":  {"guides/embedding.md"},
 }
 
@@ -226,6 +229,10 @@ func copyTemplates(t *testing.T, module string) string {
 	}
 
 	return dir
+}
+
+func TestThePipelineTutorialIsShort(t *testing.T) {
+	assert.LessOrEqual(t, len(strings.Fields(readFile(t, "../../docs/tutorial/pipeline.md"))), 4000)
 }
 
 // A team must be able to follow the whole tutorial in a day.

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -23,7 +24,7 @@ func TestFollowTutorial(t *testing.T) {
 
 	for module, pages := range pagesByModule {
 		t.Run(module, func(t *testing.T) {
-			r := &reader{dir: filepath.Join(t.TempDir(), module), addr: harness.FreeAddr(t)}
+			r := &reader{dir: filepath.Join(t.TempDir(), module), addr: harness.FreeAddr(t), kafka: harness.FreeAddr(t)}
 			t.Cleanup(func() { r.stopDev(t) })
 			r.run(t, "../..", "go run ./cmd/cqrsflow/init "+r.dir+"\n")
 
@@ -51,6 +52,8 @@ var (
 type reader struct {
 	dir         string    // the module
 	addr        string    // replaces localhost:8080
+	kafka       string    // replaces localhost:9092
+	commands    string    // the latest commands
 	definitions string    // the shell functions and variables that have been defined
 	output      string    // the output of the latest commands
 	dev         *exec.Cmd // nil unless dev is running
@@ -65,9 +68,24 @@ func (r *reader) follow(t *testing.T, b block) {
 	case b.language == "sh":
 		r.enter(t, b.text)
 	case b.language == "json" || b.language == "text":
-		if !containsExcerpt(r.output, b.text) {
-			t.Errorf("got the output\n%s\nwant\n%s", r.output, b.text)
-		}
+		r.expect(t, b.text)
+	}
+}
+
+// singleQuery matches commands that only read, so that they can be repeated until a read model has caught up.
+var singleQuery = regexp.MustCompile(`^(api \S+|psql .*)\n$`)
+
+func (r *reader) expect(t *testing.T, excerpt string) {
+	t.Helper()
+	if singleQuery.MatchString(r.commands) {
+		poll.Within(t, 3*time.Minute, "the query returns "+excerpt, func() bool {
+			r.run(t, r.dir, r.commands)
+			return containsExcerpt(r.output, excerpt)
+		})
+	}
+
+	if !containsExcerpt(r.output, excerpt) {
+		t.Errorf("got the output\n%s\nwant\n%s", r.output, excerpt)
 	}
 }
 
@@ -76,6 +94,7 @@ func (r *reader) enter(t *testing.T, commands string) {
 	t.Helper()
 
 	commands = strings.ReplaceAll(commands, "localhost:8080", r.addr)
+	commands = strings.ReplaceAll(commands, "localhost:9092", r.kafka)
 	r.definitions += strings.Join(definition.FindAllString(commands, -1), "")
 	commands = definition.ReplaceAllString(commands, "")
 
@@ -103,6 +122,7 @@ func (r *reader) run(t *testing.T, dir, commands string) {
 	}
 
 	t.Logf("%s%s", commands, output)
+	r.commands = commands
 	r.output = string(output)
 }
 
@@ -111,6 +131,13 @@ func (r *reader) restartDev(t *testing.T, flags string) {
 
 	r.run(t, r.dir, "go build -o ../dev .\n")
 	r.stopDev(t)
+	r.startDev(t, flags)
+}
+
+// startDev starts the executable "dev" beside the reader's folder.
+func (r *reader) startDev(t *testing.T, flags string) {
+	t.Helper()
+
 	log, err := os.Create(filepath.Join(r.dir, "../dev.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +145,7 @@ func (r *reader) restartDev(t *testing.T, flags string) {
 	defer log.Close()
 
 	exports := strings.Join(exported.FindAllString(r.definitions, -1), "")
-	ports := fmt.Sprintf(" --http %s --ops %s --kafka %s", r.addr, harness.FreeAddr(t), harness.FreeAddr(t))
+	ports := fmt.Sprintf(" --http %s --ops %s --kafka %s", r.addr, harness.FreeAddr(t), r.kafka)
 	dev := exec.Command("bash", "-c", exports+"exec ../dev dev"+flags+ports)
 	dev.Dir = r.dir
 	dev.Stdout = log

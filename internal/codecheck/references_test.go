@@ -39,6 +39,7 @@ var typeAlongPages = []string{
 	"docs/tutorial/first-aggregate.md", "docs/tutorial/transactions.md", "docs/tutorial/policies.md",
 	"docs/tutorial/payments.md", "docs/tutorial/refunds.md", "docs/tutorial/queries.md", "docs/tutorial/testing.md",
 	"docs/tutorial/deployment.md", "docs/guides/schema-evolution.md", "docs/guides/embedding.md",
+	"docs/tutorial/pipeline.md",
 }
 
 // Comments and documents refer only to files and names that exist.
@@ -47,11 +48,6 @@ func TestReferences(t *testing.T) {
 	known := newIndex(files)
 
 	for _, f := range files {
-		// A decision record describes the code at the time of the decision.
-		if strings.HasPrefix(f.path, "docs/adr/") {
-			continue
-		}
-
 		if slices.Contains(typeAlongPages, f.path) {
 			continue
 		}
