@@ -94,9 +94,9 @@ func TestTheCallsThatASeekWouldRepeatCanBeDropped(t *testing.T) {
 	harness.Exec(t, s.Postgres, "DROP SCHEMA first_meta, first_inbound CASCADE")
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
-	for range 2 {
-		s.must(t, "consumer", "seek", subscriber.name, "--to", "start", "--yes")
-	}
+	seek := []string{"consumer", "seek", subscriber.name, "--to", "start", "--yes"}
+	s.must(t, seek...)
+	assert.Contains(t, s.run(t, seek...).Stderr, "jobs redo", "the position is no longer lost")
 
 	for _, job := range s.awaitJobs(t, subscriber, jobs.Waiting, 2) {
 		if job.ID != unpaid.ID {

@@ -69,6 +69,7 @@ func newSystem(t *testing.T, prefix string) *system {
 		"CQRSFLOW_KAFKA_BROKERS="+servers.Brokers,
 		"CQRSFLOW_POSTGRES_URL="+servers.Postgres,
 		"CQRSFLOW_TOKEN="+harness.Token,
+		"CQRSFLOW_BY="+harness.Operator,
 		"CQRSFLOW_SERVER=http://"+s.http,
 		"CQRSFLOW_OPS_URL=http://"+s.ops)
 	return s

@@ -98,6 +98,9 @@ func (p *Publisher) outcomeEnds(ctx context.Context) (map[string]map[int32]kgo.O
 		if err == nil {
 			return ends, aggregateByTopic, nil
 		}
+		if ctx.Err() != nil {
+			return nil, nil, ctx.Err()
+		}
 
 		p.cfg.Logger.Warn("publisher: cannot list the ends of the outcomes topics; trying again", "error", err)
 		if err := backoff.Wait(ctx, minPause, maxPause, attempt); err != nil {

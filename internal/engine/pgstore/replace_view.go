@@ -47,7 +47,8 @@ func replaceView(ctx context.Context, tx pgx.Tx, name, query string) error {
 	err = inSavepoint(ctx, tx, create+"SELECT "+strings.Join(columns, ", ")+" FROM ("+query+") AS reordered")
 	if code := pgerror.Code(err); code == codeInvalidTableDefinition || code == codeUndefinedColumn {
 		return fmt.Errorf("%w: this release removes or changes a column (%w), but %s; keep the column, or drop these "+
-			"objects and create them again afterwards", event.ErrConfig, err, dependents)
+			"objects while the previous release runs, and create them again afterwards", event.ErrConfig, err,
+			dependents)
 	}
 
 	return err

@@ -1,6 +1,6 @@
 // Package fulltext turns text into search terms, and parses search queries. Texts and queries are analyzed in Go, not
-// by the stores. PostgreSQL and Elasticsearch therefore receive the same terms and return the same matches (ADR 31). The
-// stores only look up terms, count and rank.
+// by the stores. PostgreSQL and Elasticsearch therefore receive the same terms and return the same matches (ADR 31).
+// The stores only look up terms, count and rank.
 package fulltext
 
 import (
@@ -20,9 +20,22 @@ const maxTerm = 64
 // quotes, backslashes or control characters, so it needs no escaping in SQL or JSON.
 type Token struct {
 	Term string
-	// Parts are further terms under which the word is found: "l" and "oreal" for "L'Oréal". Most words have none.
+	// Parts are further terms under which the word is found: "l" and "oreal" for "L'Oréal", and "ada" for "Ada's".
+	// Most words have none.
 	Parts      []string
 	Start, End int
+}
+
+// HasParts reports whether the word has an elision or a possessive ending.
+func (t Token) HasParts() bool { return len(t.Parts) > 0 }
+
+// Stem returns the term of the word without its elisions and its possessive ending.
+func (t Token) Stem() string {
+	if !t.HasParts() {
+		return t.Term
+	}
+
+	return t.Parts[len(t.Parts)-1]
 }
 
 // Tokens appends the words of a text to dst, and returns the extended slice.
@@ -83,7 +96,7 @@ func segment(dst []Token, text string) []Token {
 			if term := normalize(text[start:end], ascii); term != "" {
 				token := Token{Term: term, Start: start, End: end}
 				if !ascii {
-					token.Parts = splitElisions(text[start:end])
+					token.Parts = splitWord(text[start:end])
 				}
 
 				dst = append(dst, token)
@@ -190,10 +203,25 @@ var elisions = map[string]bool{
 // isElision reports whether s is one of the elisions. "lorsqu" is the longest of them.
 func isElision(s string) bool { return len(s) <= len("lorsqu") && elisions[strings.ToLower(s)] }
 
-// splitElisions returns the terms of the elisions at the beginning of a word, and of its rest. It returns nil if the
-// word has no elision.
-func splitElisions(text string) (parts []string) {
+// cutPossessive removes the ending of an English possessive from a word.
+func cutPossessive(text string) (rest string, found bool) {
+	if !strings.HasSuffix(text, "s") && !strings.HasSuffix(text, "S") {
+		return text, false
+	}
+
+	rest = text[:len(text)-1]
+	last, size := utf8.DecodeLastRuneInString(rest)
+	if classify(last) != apostrophe {
+		return text, false
+	}
+
+	return rest[:len(rest)-size], true
+}
+
+// splitWord returns Token.Parts: the elisions at the beginning of a word, and then its stem.
+func splitWord(text string) (parts []string) {
 	const maxElisions, isASCII = 2, false
+	text, isPossessive := cutPossessive(text)
 	for range maxElisions {
 		i := strings.IndexFunc(text, func(r rune) bool { return classify(r) == apostrophe })
 		if i < 0 || !isElision(text[:i]) {
@@ -205,7 +233,7 @@ func splitElisions(text string) (parts []string) {
 		text = text[i+size:]
 	}
 
-	if parts == nil {
+	if parts == nil && !isPossessive {
 		return nil
 	}
 

@@ -22,6 +22,8 @@ type Word struct {
 	// Terms are the normalized parts of the word. They must be next to each other in a text. A Word without terms, such
 	// as "&", matches nothing.
 	Terms []string
+	// Stems has Token.Stem for each term of a phrase. It is nil if they equal Terms, and for a single term.
+	Stems []string
 	// Prefix reports whether the last term also matches longer terms that begin with it. The other terms may then be
 	// anywhere in the texts. In a script without spaces, each character is a term and the characters must be adjacent,
 	// so Prefix is never set for several such characters.
@@ -61,6 +63,7 @@ func split(query string) []Word {
 		case len(parsed.Terms) == 0:
 			withoutTerms = append(withoutTerms, parsed)
 		case !prefix || !slices.ContainsFunc(parsed.Terms, isUnspaced) || len(parsed.Terms) == 1:
+			parsed.Stems = stemsOfPhrase(text)
 			words = append(words, parsed)
 		// The remaining cases are prefixes with characters of a script without spaces, which must be adjacent. If the
 		// last term is such a character, it is complete, so no prefix is needed.
@@ -102,6 +105,20 @@ func split(query string) []Word {
 	}
 
 	return words
+}
+
+// stemsOfPhrase returns Word.Stems.
+func stemsOfPhrase(text string) (stems []string) {
+	tokens := Tokens(nil, text)
+	if len(tokens) == 1 || !slices.ContainsFunc(tokens, Token.HasParts) {
+		return nil
+	}
+
+	for _, token := range tokens {
+		stems = append(stems, token.Stem())
+	}
+
+	return stems
 }
 
 // isQuote reports whether r begins or ends a phrase.

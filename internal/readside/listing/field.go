@@ -178,11 +178,14 @@ func (f Field) UntruncatedSQL() string {
 	return "coalesce(" + f.text() + ", '" + unset + "')"
 }
 
+// column is a column of the SQL view.
+type column struct{ name, expression string }
+
 // columns returns the columns that the SQL view has for the field. A condition on a column can use an index
 // only if the index has exactly the same expression (see List.ColumnIndex).
-func (f Field) columns() []string {
+func (f Field) columns() []column {
 	if f.Repeated {
-		return []string{f.Elements() + " AS " + f.Column}
+		return []column{{f.Column, f.Elements()}}
 	}
 
 	value, _ := f.SQL()
@@ -191,10 +194,10 @@ func (f Field) columns() []string {
 		value = f.UntruncatedSQL()
 	case Money:
 		currency := "state->'" + strings.ReplaceAll(f.Name, ".", "'->'") + "'->>'currency'"
-		return []string{value + " AS " + f.Column, fmt.Sprintf("coalesce(%s, '') AS %s_currency", currency, f.Column)}
+		return []column{{f.Column, value}, {f.Column + "_currency", "coalesce(" + currency + ", '')"}}
 	}
 
-	return []string{value + " AS " + f.Column}
+	return []column{{f.Column, value}}
 }
 
 // Unspecified is the word (the name in JSON) of an enum's zero value, if that value only means "not set".

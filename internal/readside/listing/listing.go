@@ -33,6 +33,8 @@ type List struct {
 	Deadlines []Field
 	// Public is copied from Options.
 	Public bool
+	// columns are those of Fields.
+	columns []column
 	// equalRanks is true if no search field was named, so that all text fields have the same rank.
 	equalRanks bool
 	// view describes the message that callers see instead of the state (decider.View).
@@ -100,9 +102,9 @@ func New(typ *aggregates.Type, options Options) (*List, error) {
 
 // addFields adds the fields of Options.List, and gives each field a unique column name.
 func (l *List) addFields(names []string) error {
-	columns := slices.Clone(standardColumns)
+	reserved := slices.Clone(standardColumns)
 	for _, relation := range l.Type.Relations {
-		columns = append(columns, relation.Name)
+		reserved = append(reserved, relation.Name)
 	}
 
 	paramOwners := map[string]string{} // for each parameter, a description of what already uses its name
@@ -128,14 +130,32 @@ func (l *List) addFields(names []string) error {
 			paramOwners[param.Name] = "the field " + field.Name
 		}
 
-		// Add a prefix until the name is unused. A Money field also needs a column for its currency.
-		for slices.Contains(columns, field.Column) ||
-			(field.Kind == Money && slices.Contains(columns, field.Column+"_currency")) {
+		isReserved := func(c column) bool { return slices.Contains(reserved, c.name) }
+		for slices.ContainsFunc(field.columns(), isReserved) {
 			field.Column = "state_" + field.Column
 		}
 
-		columns = append(columns, field.Column, field.Column+"_currency")
+		if err := l.addColumns(field); err != nil {
+			return err
+		}
+
 		l.Fields = append(l.Fields, field)
+	}
+
+	return nil
+}
+
+// addColumns adds the columns of a field. Their names do not depend on other fields, so that a change of Options.List
+// renames no column. An amount of money and the field of its currency share a column.
+func (l *List) addColumns(field Field) error {
+	for _, added := range field.columns() {
+		i := slices.IndexFunc(l.columns, func(c column) bool { return c.name == added.name })
+		if i < 0 {
+			l.columns = append(l.columns, added)
+		} else if l.columns[i] != added {
+			return fmt.Errorf("the field %q needs the SQL column %s, which another field has; rename one of them",
+				field.Name, added.name)
+		}
 	}
 
 	return nil
@@ -210,8 +230,8 @@ func (l *List) Field(name string) (Field, error) {
 // Columns returns the columns that the SQL view has in addition to its table, as in a SELECT.
 func (l *List) Columns() []string {
 	columns := []string{fmt.Sprintf("%d::bigint AS schema_version", l.SchemaVersion())}
-	for _, field := range l.Fields {
-		columns = append(columns, field.columns()...)
+	for _, c := range l.columns {
+		columns = append(columns, c.expression+" AS "+c.name)
 	}
 
 	return columns

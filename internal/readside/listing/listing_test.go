@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -48,8 +50,7 @@ func TestFields(t *testing.T) {
 		t.Errorf("%s: %s", c.Name(), diff)
 	}
 
-	// The amount of money has its currency beside it, so that the currency's own column needs another name.
-	if diff := cmp.Diff([]string{"customer", "status", "placed_at", "paid_at", "total", "state_total_currency"},
+	if diff := cmp.Diff([]string{"customer", "status", "placed_at", "paid_at", "total", "total_currency"},
 		columns); diff != "" {
 		t.Error(diff)
 	}
@@ -74,4 +75,14 @@ func TestMistakes(t *testing.T) {
 			t.Errorf("%+v: %v\nlacks %s", o, err, want)
 		}
 	}
+}
+
+func TestTheOrderOfFieldsRenamesNoColumn(t *testing.T) {
+	columns := func(fields ...string) []string {
+		list, err := New(orders(t), Options{List: fields})
+		require.NoError(t, err)
+		return list.Columns()
+	}
+	assert.ElementsMatch(t, columns("total"), columns("total.currency", "total"))
+	assert.ElementsMatch(t, columns("total"), columns("total", "total.currency"))
 }

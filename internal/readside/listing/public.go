@@ -13,6 +13,13 @@ import (
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
 
+// MayHidePersonalData reports whether a public list shows a decider.View of a state with personal data. The rows of
+// another release may then contain data that is not public.
+func (l *List) MayHidePersonalData() bool {
+	return l.Public && l.Type.Funcs.View != nil &&
+		personal.MarksOf(l.Type.Initial().(proto.Message).ProtoReflect().Descriptor()) != nil
+}
+
 // checkPublicFields returns an error if a public list shows personal data outside the named fields.
 func (l *List) checkPublicFields(names []string) error {
 	if !l.Public {
@@ -66,11 +73,11 @@ func markedFields(message protoreflect.MessageDescriptor, parent path) (marked [
 // derivedFields returns the unmarked fields of a decider.View that change if a sample state loses its personal data. If
 // the view hides all samples, nothing is known, so it returns all fields.
 func (l *List) derivedFields() (derived []path) {
-	state := l.Type.Initial().(proto.Message).ProtoReflect()
-	if l.Type.Funcs.View == nil || personal.MarksOf(state.Descriptor()) == nil {
+	if !l.MayHidePersonalData() {
 		return nil
 	}
 
+	state := l.Type.Initial().(proto.Message).ProtoReflect()
 	isTested := false
 	for _, sample := range withVariants(personal.Samples(state.Type())) {
 		erased := proto.Clone(sample)

@@ -97,6 +97,9 @@ func (s *Service) Row(ctx context.Context, req Request, list List, id event.Stre
 		return readstore.State{}, event.ErrNotFound
 	}
 
+	if row.OtherSchema {
+		req.markFilling()
+	}
 	if row.DeadLettered {
 		req.markStale()
 	}
@@ -153,7 +156,12 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		return readstore.Found{}, err
 	}
 
-	found.Filling = read.isFilling
+	found.Filling = found.Filling || read.isFilling ||
+		slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.OtherSchema })
+	if found.Filling {
+		req.markFilling()
+	}
+
 	found.Items, err = s.refoldAll(ctx, list, found.Items)
 	if err != nil {
 		return readstore.Found{}, err
@@ -276,7 +284,7 @@ func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (
 
 	// A row from another schema version can be used as it is if the current schema can decode it.
 	empty := list.Type.Viewed().ProtoReflect().New().Interface()
-	if codec.Unmarshal(codec.ContentTypeJSON, row.JSON, empty) == nil {
+	if !list.MayHidePersonalData() && codec.Unmarshal(codec.ContentTypeJSON, row.JSON, empty) == nil {
 		return true, nil
 	}
 

@@ -85,6 +85,7 @@ type fixture struct {
 	side    *searchtest.Side
 	list    queryservice.List
 	history *history
+	config  queryservice.Config
 }
 
 // Policies for the fixture.
@@ -118,7 +119,7 @@ func newFixture(t *testing.T, policies string, options ...decider.Option) *fixtu
 		list:    queryservice.List{List: side.List, States: side.States},
 		history: &history{states: map[event.StreamID]aggregates.Snapshot{}},
 	}
-	f.Service = queryservice.New(queryservice.Config{
+	f.config = queryservice.Config{
 		Aggregates:  []*aggregates.Type{typ},
 		Access:      access,
 		History:     f.history,
@@ -126,7 +127,8 @@ func newFixture(t *testing.T, policies string, options ...decider.Option) *fixtu
 		Lists:       []queryservice.List{f.list},
 		Progress:    map[string]readstore.Progress{side.List.Name(): f.history, readstore.HistoryModel.Name: f.history},
 		Logger:      slog.New(slog.DiscardHandler),
-	})
+	}
+	f.Service = queryservice.New(f.config)
 	for id, state := range map[string]*samplev1.Sample{
 		"a": searchtest.Trial(1, "ada"),
 		"b": searchtest.Trial(2, "bea", "ada"),
@@ -354,8 +356,8 @@ func TestStaleRowsDoNotKeepAccess(t *testing.T) {
 			return f.side.Rows.Apply(f.ada, batch)
 		},
 		"rebuild": func(f *fixture) error {
-			_, err := f.side.Store.Pool().Exec(f.ada, `UPDATE {meta}.versions SET schema_version = schema_version - 1`)
-			return err
+			f.readAsNextRelease()
+			return nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -489,5 +491,25 @@ func TestRestrictedSearchesDoNotWaitForTheIndex(t *testing.T) {
 	found, err := f.Rows(f.ada, req, list, queryservice.ListQuery{Search: "blue", Limit: 9})
 	if err != nil || len(found.Items) != 3 {
 		t.Errorf("got %d rows, %v; want 3", len(found.Items), err)
+	}
+}
+
+// readAsNextRelease raises the version of the list for the readers, but does not rebuild the rows.
+func (f *fixture) readAsNextRelease() {
+	f.side.List.Version++
+	f.list.States = readstore.NewStates(f.side.Store.Pool(), f.side.List)
+	f.config.Lists = []queryservice.List{f.list}
+	f.Service = queryservice.New(f.config)
+}
+
+func TestTheRowsOfAnotherReleaseAreNotShownAsCurrent(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, ownersAndTestersRead)
+	f.readAsNextRelease()
+	for search, want := range map[string]int{"": 3, "absent": 0} {
+		found, err := f.Rows(f.ada, queryservice.Request{}, f.list, queryservice.ListQuery{Search: search, Limit: 9})
+		require.NoError(t, err)
+		assert.Len(t, found.Items, want)
+		assert.True(t, found.Filling)
 	}
 }

@@ -156,3 +156,10 @@ func (r Request) markStale() {
 		r.Observer.Stale()
 	}
 }
+
+// markFilling reports that the result may lack any rows or changes.
+func (r Request) markFilling() {
+	if r.Observer != nil {
+		r.Observer.Filling()
+	}
+}

@@ -91,8 +91,8 @@ func (s *Service) BeginRead(
 	}
 
 	read := &ActiveRead{release: release, isFilling: s.isFilling(model)}
-	if read.isFilling && req.Observer != nil {
-		req.Observer.Filling()
+	if read.isFilling {
+		req.markFilling()
 	}
 
 	if confirm != nil {

@@ -21,7 +21,7 @@ const otherSchemaSQL = `SELECT version FROM {meta}.versions
 // of the list. That happens while the list is rebuilt after a field was renamed. Without this check, the field would
 // seem to have the zero value in every row.
 func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
-	if len(s.fieldsOf(filter)) == 0 {
+	if len(s.fieldsOf(filter)) == 0 && !s.needsCurrentWords(filter) {
 		return nil
 	}
 
@@ -54,6 +54,9 @@ const dataException = "22"
 // checkVersion implements CheckFields. otherVersion is the result of otherSchemaSQL, or 0.
 func (s *States) checkVersion(ctx context.Context, filter StateFilter, otherVersion int) error {
 	s.rebuilding.Store(otherVersion != 0)
+	if otherVersion != 0 && s.needsCurrentWords(filter) {
+		return s.wrapError(&RebuildingError{Field: "q"})
+	}
 	if otherVersion == 0 || len(s.fieldsOf(filter)) == 0 {
 		return nil
 	}
@@ -70,6 +73,11 @@ func (s *States) checkVersion(ctx context.Context, filter StateFilter, otherVers
 	}
 
 	return nil
+}
+
+// needsCurrentWords reports whether a search in the rows of another release could reveal personal data.
+func (s *States) needsCurrentWords(filter StateFilter) bool {
+	return len(filter.Words) > 0 && s.list.MayHidePersonalData()
 }
 
 // indexesOf returns the names of the indexes of a version. The name of an index is a checksum of the field's

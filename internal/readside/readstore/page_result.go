@@ -85,6 +85,7 @@ func (r *pageResult) found(filter StateFilter, queryHash uint32) Found {
 	found := Found{
 		Page:       Page[State]{Items: make([]State, len(page.Items)), Cursor: page.Cursor},
 		Bounded:    r.matches > MaxExamined,
+		Filling:    r.otherVersion != 0,
 		MayBeStale: len(r.rows) > 0 && (r.otherVersion != 0 || r.hasDeadLetters),
 	}
 	for i, row := range page.Items {

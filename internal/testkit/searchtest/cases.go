@@ -214,27 +214,34 @@ func findPhrases(t *testing.T, side *Side) {
 	side.Put("cats", Sale("ada", "1.00", "USD", strings.Repeat("the cat ", 256)+"the printer", ""))
 	side.Put("dogs", Sale("ada", "1.00", "USD", strings.Repeat("a dog ", 4000)+"a a bone", ""))
 	side.Put("brand", Sale("ada", "1.00", "USD", "L'Oréal Paris", "l’écume de l'eau"))
+	side.Put("book", Sale("ada", "1.00", "USD", "The Hitchhiker's Guide", "O'Brien’s big war"))
 	side.Put("plain", Sale("ada", "1.00", "USD", "Loreal", ""))
 	tags := Sale("ada", "1.00", "USD", "", "last words")
 	tags.Lines = slices.Repeat([]*orderv1.LineItem{{Name: "tag"}}, 9000)
 	side.Put("tags", tags)
 
 	for searchText, want := range map[string]string{
-		`"the printer"`:     "cats",
-		`"cat the printer"`: "cats",
-		`"cat printer"`:     "",
-		`"th printer"`:      "",
-		`"dog a a bone"`:    "dogs",
-		`"dog a bone"`:      "",
-		`"last words"`:      "tags",
-		`"tag tag"`:         "",
-		"loreal":            "brand plain",
-		"l'oreal":           "brand plain",
-		"l oreal":           "brand",
-		"ore":               "brand",
-		`"loreal paris"`:    "brand",
-		`"oreal paris"`:     "brand",
-		`"ecume de l'eau"`:  "brand",
+		`"the printer"`:        "cats",
+		`"cat the printer"`:    "cats",
+		`"cat printer"`:        "",
+		`"th printer"`:         "",
+		`"dog a a bone"`:       "dogs",
+		`"dog a bone"`:         "",
+		`"last words"`:         "tags",
+		`"tag tag"`:            "",
+		"loreal":               "brand plain",
+		"l'oreal":              "brand plain",
+		"l oreal":              "brand",
+		"hitchhiker guide":     "book",
+		"hitchhikers guide":    "book",
+		`"hitchhiker's guide"`: "book",
+		`"the hitchhiker"`:     "book",
+		"o'brien war":          "book",
+		`"de d'eau"`:           "",
+		"ore":                  "brand",
+		`"loreal paris"`:       "brand",
+		`"oreal paris"`:        "brand",
+		`"ecume de l'eau"`:     "brand",
 	} {
 		page, got := side.find(readstore.StateFilter{Sort: "id"}, searchText)
 		if got != want {

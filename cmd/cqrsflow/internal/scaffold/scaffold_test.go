@@ -98,7 +98,7 @@ func TestInitIsDocumented(t *testing.T) {
 	}
 
 	fields := reflect.VisibleFields(reflect.TypeFor[initCmd]())
-	if got := strings.Count(section, "\n| `"); got != len(fields) {
+	if got := strings.Count(section, "\n- `"); got != len(fields) {
 		t.Errorf("got %d arguments and flags, want %d", got, len(fields))
 	}
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -67,7 +68,7 @@ func AppendDocument(buf []byte, list *listing.List, row Row) []byte {
 			lastRank = rank
 		}
 
-		buf = append(appendTerms(buf, terms), ']')
+		buf = append(appendText(buf, terms), ']')
 	})
 	return append(buf, "}}"...)
 }
@@ -81,20 +82,36 @@ func appendKey(b []byte, name string) []byte {
 	return append(gjson.AppendJSONString(b, name), ':')
 }
 
-// appendTerms appends the terms as one JSON string, with spaces between them. Terms need no escaping (see
+// appendText appends the elements of a JSON array by which a text is found: its terms and, if a word has parts, its
+// stems and each elision. No phrase spans two elements.
+func appendText(b []byte, tokens []fulltext.Token) []byte {
+	b = appendTerms(b, tokens, func(t fulltext.Token) string { return t.Term })
+	if !slices.ContainsFunc(tokens, fulltext.Token.HasParts) {
+		return b
+	}
+
+	b = appendTerms(append(b, ','), tokens, fulltext.Token.Stem)
+	for _, t := range tokens {
+		for _, part := range t.Parts {
+			if part != t.Stem() {
+				b = gjson.AppendJSONString(append(b, ','), part)
+			}
+		}
+	}
+
+	return b
+}
+
+// appendTerms appends a term of each token as one JSON string, with spaces between them. Terms need no escaping (see
 // fulltext.Token).
-func appendTerms(b []byte, terms []fulltext.Token) []byte {
+func appendTerms(b []byte, tokens []fulltext.Token, term func(fulltext.Token) string) []byte {
 	b = append(b, '"')
-	for i, t := range terms {
+	for i, t := range tokens {
 		if i > 0 {
 			b = append(b, ' ')
 		}
 
-		b = append(b, t.Term...)
-		for _, part := range t.Parts {
-			b = append(b, partSeparator...)
-			b = append(b, part...)
-		}
+		b = append(b, term(t)...)
 	}
 
 	return append(b, '"')

@@ -27,10 +27,10 @@ func orders(t testing.TB) *listing.List {
 
 func TestAppendDocument(t *testing.T) {
 	for state, want := range map[string]string{
-		`{}`: `"fields":{"customer":"","total":0,"state_total_currency":"","paid_at":""},"texts":{"a":["o 1"]}`,
+		`{}`: `"fields":{"customer":"","total":0,"total_currency":"","paid_at":""},"texts":{"a":["o 1"]}`,
 		`{"lines": [{"name": "Kind of \"Blue\""}, {"name": "?"}, {"name": "\u00c9t\u00e9"}], "notes": [{"text": "a gift"}], "customer": "a\\b",
 			"total": {"amount": "9.50", "currency": "USD"}, "paidAt": "2026-01-02T03:04:05.5Z"}`: `
-			"fields":{"customer":"a\\b","total":9.5,"state_total_currency":"USD","paid_at":"2026-01-02T03:04:05.5"},
+			"fields":{"customer":"a\\b","total":9.5,"total_currency":"USD","paid_at":"2026-01-02T03:04:05.5"},
 			"texts":{"a":["o 1","kind of blue","ete"],"c":["a b"],"d":["a gift","usd"]}`,
 	} {
 		got := AppendDocument(nil, orders(t), Row{

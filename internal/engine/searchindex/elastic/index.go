@@ -41,16 +41,6 @@ func Texts(rank int) string { return "texts." + ranks[rank] }
 // Name returns the full name of an index: the configured prefix, followed by the suffix.
 func (c *Client) Name(suffix string) string { return c.cfg.Prefix + "-" + suffix }
 
-// partSeparator separates a term from its parts (fulltext.Token.Parts). termAnalysis indexes them at one position.
-const partSeparator = "|"
-
-var termAnalysis = object{
-	"analyzer": object{"terms": object{"tokenizer": "whitespace", "filter": []string{"parts"}}},
-	"filter": object{"parts": object{
-		"type": "pattern_capture", "patterns": []string{"([^" + partSeparator + "]+)"}, "preserve_original": false,
-	}},
-}
-
 // LayoutOf returns the layout of a list's built-in index.
 func LayoutOf(list *listing.List) Layout {
 	fields := object{}
@@ -68,7 +58,7 @@ func LayoutOf(list *listing.List) Layout {
 		fields[field.Column] = object{"type": kind}
 	}
 
-	words := object{"type": "text", "analyzer": "terms", "index_prefixes": object{"min_chars": 1, "max_chars": 5}}
+	words := object{"type": "text", "analyzer": "whitespace", "index_prefixes": object{"min_chars": 1, "max_chars": 5}}
 	texts := object{}
 	for _, name := range ranks {
 		texts[name] = words
@@ -76,7 +66,7 @@ func LayoutOf(list *listing.List) Layout {
 
 	return Layout{
 		// Facets are exact only with one shard.
-		Settings: object{"number_of_shards": 1, "auto_expand_replicas": "0-1", "analysis": termAnalysis},
+		Settings: object{"number_of_shards": 1, "auto_expand_replicas": "0-1"},
 		Mappings: object{"dynamic": "strict", "_source": object{"enabled": false}, "properties": object{
 			ID:            object{"type": "keyword"},
 			Tenant:        object{"type": "keyword"},

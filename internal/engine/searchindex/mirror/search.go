@@ -318,9 +318,7 @@ func wordQueries(word fulltext.Word) (queries []object) {
 		queries = append(queries, object{"dis_max": object{"queries": alternatives}})
 	}
 	if !word.Prefix {
-		addQuery(func(field string) object {
-			return object{"match_phrase": object{field: object{"query": strings.Join(word.Terms, " ")}}}
-		})
+		addQuery(func(field string) object { return phraseQuery(field, word) })
 		return queries
 	}
 
@@ -334,6 +332,21 @@ func wordQueries(word fulltext.Word) (queries []object) {
 	}
 
 	return queries
+}
+
+// phraseQuery matches a phrase in a field. The index has each text as it is written, and as stems. The phrase "écume de
+// l'eau" occurs in "l'écume de l'eau" in neither form, so a text also matches if it has the phrase's stems and terms.
+func phraseQuery(field string, word fulltext.Word) object {
+	phrase := func(terms []string) object {
+		return object{"match_phrase": object{field: object{"query": strings.Join(terms, " ")}}}
+	}
+	if word.Stems == nil {
+		return phrase(word.Terms)
+	}
+
+	allTerms := object{"match": object{field: object{"query": strings.Join(word.Terms, " "), "operator": "and"}}}
+	byStems := object{"bool": object{"filter": []object{phrase(word.Stems), allTerms}}}
+	return object{"bool": object{"should": []object{phrase(word.Terms), byStems}}}
 }
 
 // facets converts the aggregations of a response to facets. Only the first page has facets.
