@@ -96,7 +96,7 @@ func TestLinkedModules(t *testing.T) {
 }
 
 // The first hour compiles init, the generator, and the project with its tests. None of them may need the dependencies
-// that take longest to compile and that only optional features use. See docs/benchmarks/build.md.
+// that take longest to compile and that only optional features use.
 func TestFirstBuildStaysSmall(t *testing.T) {
 	const module = "github.com/cqrsflow/cqrsflow"
 	roots := []string{"./cmd/cqrsflow/init", "./cmd/protogo"}

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// Every test that docs/reference/security.md names exists in the package that it names.
+// Every test that SECURITY.md names exists in the package that it names.
 func TestSecurityNamesTestsThatExist(t *testing.T) {
-	text, err := os.ReadFile("../docs/reference/security.md")
+	text, err := os.ReadFile("../SECURITY.md")
 	if err != nil {
 		t.Fatal(err)
 	}

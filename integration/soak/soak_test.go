@@ -1,7 +1,7 @@
 //go:build integration || full
 
 // Package soak_test runs the sample school for half an hour, in two processes on three brokers, under steady load and
-// with faults. An independent model then checks the log, the rows and the outbound topic. docs/benchmarks/soak.md
+// with faults. An independent model then checks the log, the rows and the outbound topic. README.md
 // describes the test.
 package soak_test
 

@@ -2,8 +2,7 @@
 //
 //	go run ./cmd/cqrsflow/init ../helpdesk
 //
-// It compiles only packages that the new module needs anyway, which shortens the first build
-// (docs/benchmarks/build.md).
+// It compiles only packages that the new module needs anyway, which shortens the first build.
 package main
 
 import (

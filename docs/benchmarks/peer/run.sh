@@ -4,6 +4,8 @@
 #   CQRSFLOW_KAFKA_BROKERS=HOST:PORT docs/benchmarks/peer/run.sh    the processors alone (Orders.java)
 #   docs/benchmarks/peer/run.sh pipeline [FLAGS]                    to the rows (Projections.java); also set CQRSFLOW_POSTGRES_URL
 #
+# Both processors decide exactly once, in order, and deduplicate by command ID.
+#
 # Settings of the first form: ROUNDS (3), COMMANDS (1000000).
 set -euo pipefail
 : "${CQRSFLOW_KAFKA_BROKERS:?run.sh: set it to the broker, HOST:PORT}"
