@@ -28,7 +28,7 @@ const (
 )
 
 // SetExactCheckpoints makes the runner store checkpoints whenever they move, and not only with the next change. While a
-// version is being built, this lets the store detect that the version has reached the log's end. The method may be
+// version is being filled, this lets the store detect that the version has reached the log's end. The method may be
 // called at any time, from any goroutine.
 func (r *Runner) SetExactCheckpoints(on bool) { r.exactCheckpoints.Store(on) }
 

@@ -282,7 +282,8 @@ func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (
 		return true, nil
 	}
 
-	// A row from another schema version can be used as it is if the current schema can decode it.
+	// A row from another schema version can be used as it is if the current schema can decode it, and if it cannot
+	// have personal data that is now hidden.
 	empty := list.Type.Viewed().ProtoReflect().New().Interface()
 	if !list.MayHidePersonalData() && codec.Unmarshal(codec.ContentTypeJSON, row.JSON, empty) == nil {
 		return true, nil

@@ -22,7 +22,7 @@ import (
 func TestAPublicListDoesNotShowThePersonalDataOfOldRows(t *testing.T) {
 	t.Parallel()
 	old := searchtest.New(t, pgtest.URL(t), nil, aggregates.MustTypeOf(hotel.Bookings),
-		listing.Options{Search: []string{}})
+		listing.Options{List: []string{"contact.name"}, Search: []string{}})
 	_, err := old.Store.Pool().Exec(t.Context(), `INSERT INTO `+old.Store.Pool().Version("bookings", 1)+`.states
 		(id, snapshot, version, state, words, bytes, created_at, updated_at)
 		VALUES ('b-1', '', 1, '{"guestId": "g-1", "contact": {"name": "Dora"}}', 'dora', 50, now(), now())`)
@@ -32,6 +32,7 @@ func TestAPublicListDoesNotShowThePersonalDataOfOldRows(t *testing.T) {
 		return &hotelv1.Booking{GuestId: b.GetGuestId()}
 	})))
 	definition, err := listing.New(typ, listing.Options{
+		List:         []string{"contact.name"},
 		Search:       []string{},
 		Version:      new(2),
 		Public:       true,
@@ -53,6 +54,12 @@ func TestAPublicListDoesNotShowThePersonalDataOfOldRows(t *testing.T) {
 	require.Len(t, found.Items, 1)
 	assert.JSONEq(t, `{"guestId": "g-1"}`, string(found.Items[0].JSON))
 
-	_, err = service.Rows(t.Context(), queryservice.Request{}, list, queryservice.ListQuery{Limit: 1, Search: "dora"})
-	assert.ErrorIs(t, err, event.ErrUnavailable)
+	for _, q := range []queryservice.ListQuery{
+		{Limit: 1, Search: "dora"},
+		{Limit: 1, Facets: []string{"contact.name"}},
+		{Limit: 1, Sort: "contact.name"},
+	} {
+		_, err = service.Rows(t.Context(), queryservice.Request{}, list, q)
+		assert.ErrorIs(t, err, event.ErrUnavailable, "%+v", q)
+	}
 }

@@ -139,7 +139,8 @@ type Observer interface {
 	Reached(positions []event.Position)
 	// Stale is called if the result lacks events because a stream is dead-lettered.
 	Stale()
-	// Filling is called if the read model is still being filled. A query without an Observer waits instead.
+	// Filling is called if the read model is still being filled. A query without an Observer waits instead, unless
+	// it can read the rows of another release.
 	Filling()
 }
 

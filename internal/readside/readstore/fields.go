@@ -19,7 +19,8 @@ const otherSchemaSQL = `SELECT version FROM {meta}.versions
 
 // CheckFields returns event.ErrUnavailable if a filter uses a field that is missing or different in the active version
 // of the list. That happens while the list is rebuilt after a field was renamed. Without this check, the field would
-// seem to have the zero value in every row.
+// seem to have the zero value in every row. If the old rows may have personal data that is now hidden, all fields and
+// the search are refused.
 func (s *States) CheckFields(ctx context.Context, filter StateFilter) error {
 	if len(s.fieldsOf(filter)) == 0 && !s.needsCurrentWords(filter) {
 		return nil
@@ -67,7 +68,7 @@ func (s *States) checkVersion(ctx context.Context, filter StateFilter, otherVers
 	}
 
 	for _, field := range s.fieldsOf(filter) {
-		if !slices.Contains(indexes, listing.IndexName(s.list.FieldIndex(field))) {
+		if s.list.MayHidePersonalData() || !slices.Contains(indexes, listing.IndexName(s.list.FieldIndex(field))) {
 			return s.wrapError(&RebuildingError{Field: field.Name})
 		}
 	}

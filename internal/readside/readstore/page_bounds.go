@@ -9,7 +9,8 @@ import (
 )
 
 // newestSQL defines "examined", the matches that are ranked and whose facets are counted. These are the newest ones, so
-// that all pages of a search have the same candidates. "newest" has one more row if matches were left out.
+// that all pages of a search have the same candidates, unless it has more than maxUnordered matches. "newest" has one
+// more row if matches were left out.
 func (s *States) newestSQL(filter StateFilter, clause *where) string {
 	columns := "id, tenant, created_at"
 	if filter.isRanked() {
