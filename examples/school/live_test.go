@@ -66,7 +66,7 @@ func TestLiveQueries(t *testing.T) {
 		`"facets":{"courses":[{"value":"go","count":2}]}`)
 	counts, err := cqrsflowtest.Read(t, school.Students).Count(cqrsflowtest.AsUser(t, "live/ada"),
 		query.In("courses", "go", "sql"), query.Facets("courses"))
-	if got := fmt.Sprint(counts, err); got != "{1 false map[courses:[{go 1}]]} <nil>" {
+	if got := fmt.Sprint(counts, err); got != "{1 false map[courses:[{go 1}]] false} <nil>" {
 		t.Errorf("a student counts %s", got)
 	}
 }

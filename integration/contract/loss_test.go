@@ -82,21 +82,20 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 
 func TestTheCallsThatASeekWouldRepeatCanBeDropped(t *testing.T) {
 	s := newSystem(t)
-	s.feedTopics("paid")
-	s.awaitEffects(t, subscriber, "paid", 1)
-	s.awaitIdle(t, subscriber)
-	s.functions.behave("paid", deadLetter)
-	s.feedTopics("paid")
+	s.functions.behave("unpaid", deadLetter)
+	s.feedTopics("unpaid")
 	unpaid := s.awaitDeadJob(t, subscriber)
+	s.feedTopics("paid") // The events after a lost job are in doubt, too.
+	s.awaitEffects(t, subscriber, "paid", 1)
 
 	s.process.Terminate(t)
-	s.functions.behave("paid", succeed)
+	s.functions.behave("unpaid", succeed)
 	harness.Exec(t, s.Postgres, "DROP SCHEMA first_meta, first_inbound CASCADE")
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
-	seek := []string{"consumer", "seek", subscriber.name, "--to", "start", "--yes"}
-	s.must(t, seek...)
-	assert.Contains(t, s.run(t, seek...).Stderr, "jobs redo", "the position is no longer lost")
+	for range 2 {
+		s.must(t, "consumer", "seek", subscriber.name, "--to", "start", "--yes")
+	}
 
 	for _, job := range s.awaitJobs(t, subscriber, jobs.Waiting, 2) {
 		if job.ID != unpaid.ID {
@@ -105,9 +104,9 @@ func TestTheCallsThatASeekWouldRepeatCanBeDropped(t *testing.T) {
 	}
 
 	s.must(t, "consumer", "resume", subscriber.name, "--yes")
-	s.awaitEffects(t, subscriber, "paid", 2)
+	s.awaitEffects(t, subscriber, "unpaid", 1)
 	s.awaitIdle(t, subscriber)
-	s.requireCalls(t, subscriber, "paid", 3)
+	s.requireCalls(t, subscriber, "paid", 1)
 }
 
 func TestADropSurvivesALossOfPostgreSQL(t *testing.T) {

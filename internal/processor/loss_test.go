@@ -473,6 +473,9 @@ func TestCutOffAndGrown(t *testing.T) {
 		l.do(l.publisher(), command("s0", "deposit"), amount(1))
 	}
 
+	// The processor reads each transaction back before the next one, and could find the loss in that way. So the last
+	// transaction must have no events.
+	l.do(l.publisher(), command("s0", "withdraw"), amount(1_000_000))
 	cutBack()
 	l.writeAborted(50)
 	l.failOutOfOrder()

@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -43,16 +45,21 @@ func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 	db, requests := countRequests(t, b.Store.Pool())
 	list := readstore.NewStates(db, b.List)
 
-	for customer, want := range map[string]int{"ada": 1, "nobody": 0} {
-		where := []readstore.Condition{{Field: b.List.Fields[0], Compare: "=", Values: []any{customer}}}
+	for _, step := range []struct {
+		customer       string
+		rows, requests int
+	}{
+		{"ada", 1, 1},
+		{"nobody", 0, 2}, // The shorter statement cannot show whether an empty page comes from a current version.
+		{"nobody", 0, 1},
+		{"ada", 1, 1},
+		{"ada", 1, 1},
+	} {
+		where := []readstore.Condition{{Field: b.List.Fields[0], Compare: "=", Values: []any{step.customer}}}
 		page, err := list.List(t.Context(), readstore.StateFilter{Where: where, Limit: 9})
-		if err != nil || len(page.Items) != want {
-			t.Errorf("%s has %d rows (%v), want %d", customer, len(page.Items), err, want)
-		}
-
-		if n := requests.Swap(0); n != 1 {
-			t.Errorf("the list of %s took %d requests, want 1", customer, n)
-		}
+		require.NoError(t, err)
+		assert.Len(t, page.Items, step.rows)
+		assert.EqualValues(t, step.requests, requests.Swap(0), "the requests for the list of %s", step.customer)
 	}
 }
 
