@@ -220,7 +220,7 @@ func cutPossessive(text string) (rest string, found bool) {
 
 // splitWord returns Token.Parts: the elisions at the beginning of a word, and then its stem.
 func splitWord(text string) (parts []string) {
-	const maxElisions, isASCII = 2, false
+	const maxElisions = 2
 	text, isPossessive := cutPossessive(text)
 	for range maxElisions {
 		i := strings.IndexFunc(text, func(r rune) bool { return classify(r) == apostrophe })
@@ -237,6 +237,7 @@ func splitWord(text string) (parts []string) {
 		return nil
 	}
 
+	const isASCII = false // the rest may have any characters
 	if rest := normalize(text, isASCII); rest != "" {
 		parts = append(parts, rest)
 	}

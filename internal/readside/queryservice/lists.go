@@ -156,8 +156,8 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 		return readstore.Found{}, err
 	}
 
-	found.Filling = found.Filling || read.isFilling ||
-		slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.OtherSchema })
+	hasOtherSchema := slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.OtherSchema })
+	found.Filling = found.Filling || read.isFilling || hasOtherSchema
 	if found.Filling {
 		req.markFilling()
 	}
