@@ -10,28 +10,34 @@ import (
 // still reaches them.
 type fixedEnds map[runner.Partition]int64
 
-// hasReached reports whether a version is at most maxLag records before the targets in all partitions, including those
-// of other processes. It adds the missing targets. It reads the log's ends each time, because records can expire.
-func (d *Driver) hasReached(ctx context.Context, version int, targets fixedEnds, maxLag int64) (bool, error) {
+// targets returns the log's ends, limited to the fixed ends, to which it adds the missing partitions. It reads the
+// log's ends each time, because records can expire.
+func (d *Driver) targets(ctx context.Context, fixed fixedEnds) ([]runner.End, error) {
 	ends, err := d.ends(ctx)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 
 	for i, end := range ends {
-		if _, isKnown := targets[end.Partition]; !isKnown {
-			targets[end.Partition] = end.End
+		if _, isKnown := fixed[end.Partition]; !isKnown {
+			fixed[end.Partition] = end.End
 		}
 
-		ends[i].End = min(end.End, targets[end.Partition])
+		ends[i].End = min(end.End, fixed[end.Partition])
 	}
 
+	return ends, nil
+}
+
+// hasReached reports whether a version is at most maxLag records before the targets in all partitions, including those
+// of other processes.
+func (d *Driver) hasReached(ctx context.Context, version int, targets []runner.End, maxLag int64) (bool, error) {
 	checkpoints, err := d.cfg.Store.Checkpoints(ctx, version)
 	if err != nil {
 		return false, err
 	}
 
-	return CaughtUp(ends, nil, checkpoints, maxLag), nil
+	return CaughtUp(targets, nil, checkpoints, maxLag), nil
 }
 
 // markIfFilled records that the active version has caught up. The first version is active while it is still empty, and
@@ -41,9 +47,14 @@ func (d *Driver) markIfFilled(ctx context.Context, version Version, running *ver
 		return nil
 	}
 
-	if isReached, err := d.hasReached(ctx, version.Number, running.fillTargets, 0); err != nil || !isReached {
+	targets, err := d.targets(ctx, running.fillTargets)
+	if err != nil {
 		return err
 	}
 
-	return d.cfg.Store.MarkFilled(ctx, version.Number)
+	if isReached, err := d.hasReached(ctx, version.Number, targets, 0); err != nil || !isReached {
+		return err
+	}
+
+	return d.cfg.Store.MarkFilled(ctx, version.Number, targets)
 }

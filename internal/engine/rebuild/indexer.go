@@ -42,7 +42,12 @@ func (x *indexer) indexIfCaughtUp(ctx context.Context) (isIndexed bool, err erro
 		return false, nil
 	}
 
-	if isReached, err := x.driver.hasReached(ctx, x.version, x.targets, x.maxLag()); err != nil || !isReached {
+	targets, err := x.driver.targets(ctx, x.targets)
+	if err != nil {
+		return false, err
+	}
+
+	if isReached, err := x.driver.hasReached(ctx, x.version, targets, x.maxLag()); err != nil || !isReached {
 		return false, err
 	}
 

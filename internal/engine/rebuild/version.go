@@ -97,8 +97,9 @@ type Store interface {
 	// Index creates the missing objects that only the readers of a version need, such as indexes. Each process calls it
 	// once all partitions have caught up with the log, so the objects may already exist.
 	Index(ctx context.Context, version int) error
-	// MarkFilled sets Version.IsFilled, if the version is active.
-	MarkFilled(ctx context.Context, version int) error
+	// MarkFilled sets Version.IsFilled, if the version is active and has reached the targets. The check and the mark
+	// are atomic, because another process may empty the version at any time.
+	MarkFilled(ctx context.Context, version int, targets []runner.End) error
 	// Checkpoints returns how far a version has processed its partitions.
 	Checkpoints(ctx context.Context, version int) ([]Checkpoint, error)
 	// Switch makes the version that is being built the active version if it has caught up, and reports whether it is

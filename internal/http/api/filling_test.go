@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -35,7 +36,8 @@ func TestAListThatIsBeingFilledSaysSo(t *testing.T) {
 
 	versions, err := store.Versions(model)
 	require.NoError(t, err)
-	require.NoError(t, versions.MarkFilled(t.Context(), 1))
+	emptyLog := []runner.End{{}}
+	require.NoError(t, versions.MarkFilled(t.Context(), 1, emptyLog))
 	poll.Until(t, "the list is filled", func() bool { return !isFilling() })
 	assert.Empty(t, l.get("/v1/orders").header.Get("Cqrs-Stale"))
 	require.NoError(t, readInGo())
