@@ -302,15 +302,15 @@ func (r *preparedRead) eventPage(
 }
 
 // rows adds the read's filters, search and order to a query, and runs the query.
-func (r *preparedRead) rows(ctx context.Context, listQuery queryservice.ListQuery) (readstore.Found, error) {
+func (r *preparedRead) rows(ctx context.Context, listQuery queryservice.ListQuery) (queryservice.ListPage, error) {
 	list, err := r.service.FindList(r.typ.Name)
 	if err != nil {
-		return readstore.Found{}, err
+		return queryservice.ListPage{}, err
 	}
 
 	listQuery.Where, err = list.Conditions(r.options.Filters)
 	if err != nil {
-		return readstore.Found{}, err
+		return queryservice.ListPage{}, err
 	}
 
 	listQuery.Search = r.options.Search

@@ -398,8 +398,9 @@ func truncate(s string) string {
 }
 
 // Terms returns the terms of a text.
-func Terms(text string) []string {
-	tokens := Tokens(nil, text)
+func Terms(text string) []string { return termsOf(Tokens(nil, text)) }
+
+func termsOf(tokens []Token) []string {
 	terms := make([]string, len(tokens))
 	for i := range tokens {
 		terms[i] = tokens[i].Term

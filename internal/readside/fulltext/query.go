@@ -58,12 +58,13 @@ func split(query string) []Word {
 			return
 		}
 
-		parsed := Word{Terms: Terms(text), Prefix: prefix}
+		tokens := Tokens(nil, text)
+		parsed := Word{Terms: termsOf(tokens), Prefix: prefix}
 		switch {
 		case len(parsed.Terms) == 0:
 			withoutTerms = append(withoutTerms, parsed)
 		case !prefix || !slices.ContainsFunc(parsed.Terms, isUnspaced) || len(parsed.Terms) == 1:
-			parsed.Stems = stemsOfPhrase(text)
+			parsed.Stems = stemsOfPhrase(tokens)
 			words = append(words, parsed)
 		// The remaining cases are prefixes with characters of a script without spaces, which must be adjacent. If the
 		// last term is such a character, it is complete, so no prefix is needed.
@@ -108,8 +109,7 @@ func split(query string) []Word {
 }
 
 // stemsOfPhrase returns Word.Stems.
-func stemsOfPhrase(text string) (stems []string) {
-	tokens := Tokens(nil, text)
+func stemsOfPhrase(tokens []Token) (stems []string) {
 	if len(tokens) == 1 || !slices.ContainsFunc(tokens, Token.HasParts) {
 		return nil
 	}

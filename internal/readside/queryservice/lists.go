@@ -126,16 +126,23 @@ type ListQuery struct {
 	Cursor string
 }
 
+// ListPage is the result of a ListQuery.
+type ListPage struct {
+	readstore.Found
+	// Filling reports whether the list is still being filled, so that rows may be missing or old.
+	Filling bool
+}
+
 // Rows returns a page of a list. It needs the permission Read, and returns only the rows that the caller may see.
-func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery) (_ readstore.Found, err error) {
+func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery) (_ ListPage, err error) {
 	filter, err := list.stateFilter(q)
 	if err != nil {
-		return readstore.Found{}, err
+		return ListPage{}, err
 	}
 
 	scope, err := s.requireScope(ctx, req.Origin, Read.action(list.Type))
 	if err != nil {
-		return readstore.Found{}, err
+		return ListPage{}, err
 	}
 
 	filter.Scope = &scope
@@ -147,31 +154,31 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 
 	ctx, read, err := s.BeginRead(ctx, req, model)
 	if err != nil {
-		return readstore.Found{}, err
+		return ListPage{}, err
 	}
 	defer read.End(&err)
 
 	found, err := s.listCurrent(ctx, req, list, filter)
 	if err != nil {
-		return readstore.Found{}, err
+		return ListPage{}, err
 	}
 
 	hasOtherSchema := slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.OtherSchema })
-	found.Filling = found.Filling || read.isFilling || hasOtherSchema
-	if found.Filling {
+	isFilling := found.OtherRelease || read.isFilling || hasOtherSchema
+	if isFilling {
 		req.markFilling()
 	}
 
 	found.Items, err = s.refoldAll(ctx, list, found.Items)
 	if err != nil {
-		return readstore.Found{}, err
+		return ListPage{}, err
 	}
 
 	if slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.DeadLettered }) {
 		req.markStale()
 	}
 
-	return found, nil
+	return ListPage{Found: found, Filling: isFilling}, nil
 }
 
 // SearchError means that the words of a full-text search cannot be parsed. It wraps event.ErrInvalid.

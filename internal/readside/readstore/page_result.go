@@ -83,10 +83,10 @@ func (r *pageResult) scan(rows pgx.Rows) error {
 func (r *pageResult) found(filter StateFilter, queryHash uint32) Found {
 	page := newPage(r.rows, countFitting(r.rows, filter.Limit), queryHash, stateRow.position)
 	found := Found{
-		Page:       Page[State]{Items: make([]State, len(page.Items)), Cursor: page.Cursor},
-		Bounded:    r.matches > MaxExamined,
-		Filling:    r.otherVersion != 0,
-		MayBeStale: len(r.rows) > 0 && (r.otherVersion != 0 || r.hasDeadLetters),
+		Page:         Page[State]{Items: make([]State, len(page.Items)), Cursor: page.Cursor},
+		Bounded:      r.matches > MaxExamined,
+		OtherRelease: r.otherVersion != 0,
+		MayBeStale:   len(r.rows) > 0 && (r.otherVersion != 0 || r.hasDeadLetters),
 	}
 	for i, row := range page.Items {
 		found.Items[i] = row.State

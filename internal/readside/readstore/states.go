@@ -78,9 +78,8 @@ type Found struct {
 	Facets map[string][]Facet
 	// Bounded reports whether the facets and the order by relevance cover only MaxExamined of the matches.
 	Bounded bool
-	// Filling reports whether the list is still being filled. States sets it if the rows are those of another release,
-	// which may have stopped updating them. Package queryservice adds the other cases.
-	Filling bool
+	// OtherRelease reports whether the rows are those of another release, which may have stopped updating them.
+	OtherRelease bool
 	// MayBeStale reports whether the list has dead letters or is being rebuilt, so that States.StaleRows may find rows.
 	// It is false if the page is empty.
 	MayBeStale bool

@@ -85,11 +85,19 @@ func ratiosToPeer(runs []PipelineRun) map[string]float64 {
 type benchPipelineCmd struct {
 	childFlags
 	Orders       int                 `default:"300000" help:"Number of orders. Each has two commands."`
-	PaymentDelay uint32              `default:"1000" help:"Number of orders between an order and its payment. With 100000, each row is written twice."`
+	PaymentDelay uint32              `default:"1000" help:"Number of orders between an order and its payment."`
 	Rounds       int                 `default:"2" help:"How often each side is measured. Every second round has the reverse order."`
 	Search       bool                `help:"Also project the orders into Elasticsearch."`
-	Peer         string              `placeholder:"COMMAND" help:"A program to compare with, and its arguments. It gets four more: the brokers, a JDBC URL with the password, the commands topic, and its number of partitions. It must fill the tables peer.events and peer.orders."`
+	Peer         string              `placeholder:"COMMAND" help:"A program to compare with."`
 	Settings     subcommand.Settings `embed:""`
+}
+
+// Help implements kong.HelpProvider.
+func (*benchPipelineCmd) Help() string {
+	return `With --payment-delay=100000, each row is written twice.
+
+The command of --peer gets four more arguments: the brokers, a JDBC URL with the password, the commands topic, and its
+number of partitions. It must fill the tables peer.events and peer.orders.`
 }
 
 func (c *benchPipelineCmd) Run(env *subcommand.Env) error {
