@@ -4,6 +4,8 @@ package integration_test
 
 import (
 	"context"
+	"errors"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -23,9 +26,21 @@ func TestSchemathesis(t *testing.T) {
 	testmode.RequireFull(t)
 	harness.RequirePrograms(t, "python3")
 
-	dev := harness.NewDev(t)
+	// The queries of the shop's own index respond with 503 without Elasticsearch, and until the index is filled.
+	dev := harness.NewDev(t, "--elasticsearch-url", containers.Elasticsearch(t).URL)
 	target := dev.Start(t)
-	dev.AwaitReady(t)
+	awaitOK := func(what, path string) {
+		poll.Eventually(t, time.Minute, what, func() error {
+			response, err := harness.Request(t.Context(), "GET", target.API+path, "")
+			if err == nil && response.Status != http.StatusOK {
+				return errors.New(response.String())
+			}
+
+			return err
+		})
+	}
+	awaitOK("the index is filled", "/v1/baskets/loyalty")
+
 	dir := t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
@@ -53,8 +68,5 @@ func TestSchemathesis(t *testing.T) {
 		}
 	}
 
-	poll.Eventually(t, time.Minute, "dev responds as before", func() error {
-		_, err := harness.Request(ctx, "GET", target.API+"/v1/orders", "")
-		return err
-	})
+	awaitOK("dev responds as before", "/v1/orders")
 }
