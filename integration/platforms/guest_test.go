@@ -72,7 +72,8 @@ func TestGuest(t *testing.T) {
 	for role, operates := range map[string]bool{"api": true, "identity": false} {
 		r := s.CLI(t, "doctor", "--roles", role)
 		writes := map[string]bool{
-			"user.commands": true, "user.dead-letters": operates, "consumers": operates, "operations": operates,
+			"user.commands": true, "user.dead-letters": operates, "consumers": operates,
+			"operations": true, // the role identity records who has changed a user
 		}
 		for topic, want := range writes {
 			if got := strings.Contains(r.Stdout, "--topic shop."+topic); got != want {
