@@ -21,7 +21,8 @@ import (
 
 // Schemathesis generates valid and invalid requests from the OpenAPI document and sends them through the gateway. Every
 // response must have a status, content type and headers that the document describes, and must not be a server error.
-// The test needs Python and the package index. Without Python, it is skipped, or fails if CQRSFLOW_INTEGRATION=require.
+// The test needs Docker, Python and the package index. Without Docker or Python, it is skipped, or fails if
+// CQRSFLOW_INTEGRATION=require.
 func TestSchemathesis(t *testing.T) {
 	testmode.RequireFull(t)
 	harness.RequirePrograms(t, "python3")

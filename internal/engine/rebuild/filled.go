@@ -52,6 +52,7 @@ func (d *Driver) markIfFilled(ctx context.Context, version Version, running *ver
 		return err
 	}
 
+	// MarkFilled repeats this check under a lock. Checking here first avoids that lock while the version lags.
 	if isReached, err := d.hasReached(ctx, version.Number, targets, 0); err != nil || !isReached {
 		return err
 	}
