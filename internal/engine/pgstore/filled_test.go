@@ -21,11 +21,10 @@ func TestAVersionThatIsBeingEmptiedIsNotMarkedAsFilled(t *testing.T) {
 		require.NoError(t, err)
 		return all[0].IsFilled
 	}
-	countWaiting := func() (count int) {
+	countWaiting := func() int {
 		const sql = `SELECT count(*) FROM pg_stat_activity
 			WHERE datname = current_database() AND wait_event_type = 'Lock'`
-		require.NoError(t, store.Pool().QueryRow(ctx, sql).Scan(&count))
-		return count
+		return count(t, store, sql)
 	}
 	apply(t, session(t, sink), batch(0, 10, wordEvent("a", 1, "one")))
 
