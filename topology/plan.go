@@ -2,7 +2,6 @@ package topology
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -383,40 +382,6 @@ func (t *Topology) observeForRecords(ctx context.Context, changes []Change) (*ob
 
 		if err := backoff.Sleep(ctx, leaderPollInterval); err != nil {
 			return nil, fmt.Errorf("wait for new topics: %w", err)
-		}
-	}
-}
-
-// leaderPollInterval is the time between two checks for new topics.
-const leaderPollInterval = 50 * time.Millisecond
-
-// awaitLeaders waits until the new topics have leaders, because brokers create topics asynchronously.
-func (t *Topology) awaitLeaders(ctx context.Context, created []string) error {
-	if len(created) == 0 {
-		return nil
-	}
-
-	deadline := time.Now().Add(stallTimeout)
-	for {
-		topics, err := describe(ctx, t.client, created...)
-		ready := err == nil
-		for _, name := range created {
-			found, ok := topics[name]
-			ready = ready && ok && found.leaderless == 0 && found.partitions > 0
-		}
-
-		if ready {
-			return nil
-		}
-
-		if time.Now().After(deadline) {
-			timeoutErr := fmt.Errorf("%w: the brokers have created the topics %s but do not serve them after %v",
-				event.ErrUnavailable, strings.Join(created, ", "), stallTimeout)
-			return errors.Join(timeoutErr, err)
-		}
-
-		if err := backoff.Sleep(ctx, leaderPollInterval); err != nil {
-			return fmt.Errorf("wait for new topics: %w", err)
 		}
 	}
 }

@@ -262,11 +262,15 @@ func (t *Topology) scanPartitions(
 	return nil
 }
 
+// In a ListOffsets request, these special timestamps select the end and the start of a partition.
+const (
+	latestTimestamp   = -1
+	earliestTimestamp = -2
+)
+
 // loadBounds sets where partition 0 of each topic starts and ends.
 func (t *Topology) loadBounds(ctx context.Context, scans map[string]*recordScan) error {
-	// In a ListOffsets request, these special timestamps select the end and the start of a partition.
-	const latest, earliest = -1, -2
-	for _, timestamp := range []int64{earliest, latest} {
+	for _, timestamp := range []int64{earliestTimestamp, latestTimestamp} {
 		req := kmsg.NewPtrListOffsetsRequest()
 		for name := range scans {
 			partition := kmsg.NewListOffsetsRequestTopicPartition()
@@ -292,7 +296,7 @@ func (t *Topology) loadBounds(ctx context.Context, scans map[string]*recordScan)
 					return fmt.Errorf("topic %s: %w", topic.Topic, err)
 				}
 
-				if timestamp == latest {
+				if timestamp == latestTimestamp {
 					scans[topic.Topic].end = partition.Offset
 				} else {
 					scans[topic.Topic].next = partition.Offset
