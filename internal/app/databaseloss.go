@@ -66,7 +66,7 @@ func isRecorded(identity pgstore.Identity, state *consumerstate.State) bool {
 	return identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt)
 }
 
-// recordDatabase replaces the copy of the identity. If that copy shows a loss, it first pauses the consumers.
+// recordDatabase replaces the copy of the identity. If that copy shows a loss, it also pauses the consumers.
 func (p *Process) recordDatabase(ctx context.Context) error {
 	p.recordingDatabase.Lock()
 	defer p.recordingDatabase.Unlock()
@@ -82,17 +82,15 @@ func (p *Process) recordDatabase(ctx context.Context) error {
 		return err
 	}
 
-	states := p.consumers.States
+	pauses := state.Pauses
 	known := state.Database
 	if known.ID != "" && (identity.ID != known.ID || identity.RenewedAt.Before(known.SettledAt)) {
 		const loss = "PostgreSQL was lost, or restored to an earlier time"
-		if err := states.PauseAfterLoss(ctx, p.Program.NamesWithEffects(), loss); err != nil {
-			return err
-		}
+		pauses = consumerstate.AfterLoss(pauses, p.Program.NamesWithEffects(), loss)
 	}
 
 	current := consumerstate.Database{ID: identity.ID, SettledAt: identity.SettledAt.UTC()}
-	if err := states.RecordDatabase(ctx, current); err != nil {
+	if err := p.consumers.States.RecordDatabase(ctx, state, current, pauses); err != nil {
 		return err
 	}
 

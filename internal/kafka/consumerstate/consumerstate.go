@@ -184,10 +184,13 @@ func (t *Topic) Report(ctx context.Context, consumer, reason string) error {
 }
 
 func (t *Topic) write(ctx context.Context, key string, value []byte) error {
+	return t.produce(ctx, &kgo.Record{Topic: t.name, Key: []byte(key), Value: value})
+}
+
+func (t *Topic) produce(ctx context.Context, records ...*kgo.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	record := &kgo.Record{Topic: t.name, Key: []byte(key), Value: value}
-	if err := kafkaclient.ProduceOnce(ctx, t.kafka, record); err != nil {
+	if err := kafkaclient.ProduceOnce(ctx, t.kafka, records...); err != nil {
 		return fmt.Errorf("%w: write to %s: %w", event.ErrUnavailable, t.name, err)
 	}
 

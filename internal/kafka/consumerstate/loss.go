@@ -6,6 +6,8 @@ import (
 	"maps"
 	"strings"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // A loss can take away the evidence that work has been done. So it pauses all consumers with effects (docs/adr/0073).
@@ -44,17 +46,21 @@ func (t *Topic) PauseAfterLoss(ctx context.Context, names []string, loss string)
 		return err
 	}
 
-	for name, pause := range AfterLoss(state.Pauses, names, loss) {
-		if pause == state.Pauses[name] {
-			continue
-		}
+	return t.produce(ctx, t.changedPauses(state.Pauses, AfterLoss(state.Pauses, names, loss))...)
+}
 
-		if err := t.Pause(ctx, name, pause); err != nil {
-			return err
+// changedPauses returns a record for each pause in after that is new or different.
+func (t *Topic) changedPauses(before, after map[string]Pause) []*kgo.Record {
+	var records []*kgo.Record
+	for name, pause := range after {
+		if pause != before[name] {
+			record := PauseRecord("", name, pause)
+			record.Topic = t.name
+			records = append(records, record)
 		}
 	}
 
-	return nil
+	return records
 }
 
 const databaseKey = "database"
@@ -65,8 +71,13 @@ type Database struct {
 	SettledAt time.Time `json:"settledAt"`
 }
 
-// RecordDatabase replaces State.Database.
-func (t *Topic) RecordDatabase(ctx context.Context, database Database) error {
+// RecordDatabase replaces state.Database, and records the pauses that differ from state.Pauses.
+//
+// Both are written together. If only the pauses of a loss were written, the next check would find the same loss, and
+// pause the consumers that an operator has resumed meanwhile.
+func (t *Topic) RecordDatabase(ctx context.Context, state *State, database Database, pauses map[string]Pause) error {
 	value, _ := json.Marshal(database) // only a year beyond 9999 fails
-	return t.write(ctx, databaseKey, value)
+	records := t.changedPauses(state.Pauses, pauses)
+	records = append(records, &kgo.Record{Topic: t.name, Key: []byte(databaseKey), Value: value})
+	return t.produce(ctx, records...)
 }
