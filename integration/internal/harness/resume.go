@@ -7,14 +7,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // ResumeAfterLoss has the effect of `consumer resume --all --yes`, but needs no running process.
 func (s *System) ResumeAfterLoss(t testing.TB) {
 	t.Helper()
 	client := s.Kafka(t)
-	state, err := consumerstate.New(client, nil, s.Prefix).Read(t.Context())
-	require.NoError(t, err)
+	var state *consumerstate.State
+	poll.Eventually(t, Timeout, "the pauses can be read despite broker faults", func() (err error) {
+		state, err = consumerstate.New(client, nil, s.Prefix).Read(t.Context())
+		return err
+	})
 
 	for name, pause := range state.Pauses {
 		if pause.Automatic {
