@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -47,43 +46,18 @@ func (t *Topology) checkLeaders(ctx context.Context, names []string) error {
 		return err
 	}
 
+	partitions := map[string][]int32{}
 	for _, name := range names {
-		if found := topics[name]; found.partitions == 0 || found.leaderless > 0 {
+		found := topics[name]
+		if found.partitions == 0 || found.leaderless > 0 {
 			return fmt.Errorf("topic %s: %w", name, kerr.LeaderNotAvailable)
 		}
-	}
 
-	resp, err := endOffsetsRequest(topics).RequestWith(ctx, t.client)
-	if err != nil {
-		return err
-	}
-
-	for _, topic := range resp.Topics {
-		for _, partition := range topic.Partitions {
-			if err := kerr.ErrorForCode(partition.ErrorCode); err != nil {
-				return fmt.Errorf("topic %s: %w", topic.Topic, err)
-			}
-		}
-	}
-
-	return nil
-}
-
-// endOffsetsRequest returns a request for the ends of all partitions of the topics.
-func endOffsetsRequest(topics map[string]observedTopic) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
-	for name, found := range topics {
-		topic := kmsg.NewListOffsetsRequestTopic()
-		topic.Topic = name
 		for number := range found.partitions {
-			partition := kmsg.NewListOffsetsRequestTopicPartition()
-			partition.Partition = number
-			partition.Timestamp = latestTimestamp
-			topic.Partitions = append(topic.Partitions, partition)
+			partitions[name] = append(partitions[name], number)
 		}
-
-		req.Topics = append(req.Topics, topic)
 	}
 
-	return req
+	_, err = t.listOffsets(ctx, partitions, latestTimestamp)
+	return err
 }

@@ -8,9 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -262,47 +260,26 @@ func (t *Topology) scanPartitions(
 	return nil
 }
 
-// In a ListOffsets request, these special timestamps select the end and the start of a partition.
-const (
-	latestTimestamp   = -1
-	earliestTimestamp = -2
-)
-
 // loadBounds sets where partition 0 of each topic starts and ends.
 func (t *Topology) loadBounds(ctx context.Context, scans map[string]*recordScan) error {
-	for _, timestamp := range []int64{earliestTimestamp, latestTimestamp} {
-		req := kmsg.NewPtrListOffsetsRequest()
-		for name := range scans {
-			partition := kmsg.NewListOffsetsRequestTopicPartition()
-			partition.Timestamp = timestamp
-			topic := kmsg.NewListOffsetsRequestTopic()
-			topic.Topic = name
-			topic.Partitions = append(topic.Partitions, partition)
-			req.Topics = append(req.Topics, topic)
-		}
+	partitions := map[string][]int32{}
+	for name := range scans {
+		partitions[name] = []int32{0}
+	}
 
-		if len(req.Topics) == 0 {
-			return nil
-		}
+	starts, err := t.listOffsets(ctx, partitions, earliestTimestamp)
+	if err != nil {
+		return err
+	}
 
-		resp, err := req.RequestWith(ctx, t.client)
-		if err != nil {
-			return err
-		}
+	ends, err := t.listOffsets(ctx, partitions, latestTimestamp)
+	if err != nil {
+		return err
+	}
 
-		for _, topic := range resp.Topics {
-			for _, partition := range topic.Partitions {
-				if err := kerr.ErrorForCode(partition.ErrorCode); err != nil {
-					return fmt.Errorf("topic %s: %w", topic.Topic, err)
-				}
-
-				if timestamp == latestTimestamp {
-					scans[topic.Topic].end = partition.Offset
-				} else {
-					scans[topic.Topic].next = partition.Offset
-				}
-			}
-		}
+	for name, scan := range scans {
+		scan.next = starts[name][0]
+		scan.end = ends[name][0]
 	}
 
 	return nil
