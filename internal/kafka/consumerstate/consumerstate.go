@@ -106,6 +106,7 @@ func set[T any](entries map[string]T, name string, value []byte) {
 type Topic struct {
 	client *kgo.Client
 	kafka  []kgo.Opt
+	prefix string
 	name   string
 	last   atomic.Pointer[State]
 }
@@ -113,7 +114,7 @@ type Topic struct {
 // New returns the Topic of the system with a prefix. It sends its frequent requests with client. It creates further
 // clients with the options in kafka, only when it has to write.
 func New(client *kgo.Client, kafka []kgo.Opt, prefix string) *Topic {
-	return &Topic{client: client, kafka: kafka, name: topology.ConsumersTopic(prefix)}
+	return &Topic{client: client, kafka: kafka, prefix: prefix, name: topology.ConsumersTopic(prefix)}
 }
 
 // Read returns a state that includes all changes which were made before the call. If nothing has changed, it needs one
@@ -164,8 +165,7 @@ func PauseRecord(prefix, consumer string, pause Pause) *kgo.Record {
 
 // Pause pauses a consumer.
 func (t *Topic) Pause(ctx context.Context, consumer string, pause Pause) error {
-	record := PauseRecord("", consumer, pause)
-	return t.write(ctx, string(record.Key), record.Value)
+	return t.produce(ctx, PauseRecord(t.prefix, consumer, pause))
 }
 
 // Resume removes the pause of a consumer.

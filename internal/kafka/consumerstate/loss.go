@@ -46,7 +46,12 @@ func (t *Topic) PauseAfterLoss(ctx context.Context, names []string, loss string)
 		return err
 	}
 
-	return t.produce(ctx, t.changedPauses(state.Pauses, AfterLoss(state.Pauses, names, loss))...)
+	records := t.changedPauses(state.Pauses, AfterLoss(state.Pauses, names, loss))
+	if len(records) == 0 {
+		return nil
+	}
+
+	return t.produce(ctx, records...)
 }
 
 // changedPauses returns a record for each pause in after that is new or different.
@@ -54,9 +59,7 @@ func (t *Topic) changedPauses(before, after map[string]Pause) []*kgo.Record {
 	var records []*kgo.Record
 	for name, pause := range after {
 		if pause != before[name] {
-			record := PauseRecord("", name, pause)
-			record.Topic = t.name
-			records = append(records, record)
+			records = append(records, PauseRecord(t.prefix, name, pause))
 		}
 	}
 
