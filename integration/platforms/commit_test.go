@@ -24,16 +24,17 @@ import (
 )
 
 // A partition leader sleeps if the transaction coordinator is busy when the leader registers a partition (ADR 49). The
-// test raises that sleep from 20 ms to a second, so that it can count the commands that had to wait for it.
+// test raises that sleep from 20 ms to 4 s, so that it can count the commands that had to wait for it. A shorter sleep
+// would be ambiguous: on two busy cores, a command that waits for a reactor takes up to 1.7 s without any sleep.
 func TestTransactionsDoNotWaitForTheBackoff(t *testing.T) {
 	const (
-		backoff  = time.Second
+		backoff  = 4 * time.Second
 		commands = 300
 		maxSlow  = 3
 	)
 	kafka := containers.Kafka(t,
-		containers.Env("KAFKA_ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MS", "1000"),
-		containers.Env("KAFKA_ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MAX_MS", "3000"),
+		containers.Env("KAFKA_ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MS", fmt.Sprint(backoff.Milliseconds())),
+		containers.Env("KAFKA_ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MAX_MS", fmt.Sprint(2*backoff.Milliseconds())),
 		containers.ThreeBrokers())
 	s := harness.NewSystem(t, harness.Servers{
 		Brokers:  strings.Join(kafka.Brokers, ","),
