@@ -73,7 +73,7 @@ func (s *System) RunLimited(
 	t.Helper()
 	program := containers.Run(t, args[0], containers.Limits{
 		Memory: memory,
-		Env:    append([]string{"TMPDIR=" + dir}, s.Settings...),
+		Env:    append([]string{"TMPDIR=" + dir, "CQRSFLOW_BY=" + Operator}, s.Settings...),
 		Dirs:   []string{dir},
 	}, Binary(t), args...)
 	poll.Eventually(t, timeout, fmt.Sprintf("%v ends", args), func() error {
