@@ -170,11 +170,12 @@ var mutants = []mutant{
 		name: "a failing event blocks its key",
 		laws: []law{lawStreams},
 		edits: []edit{{
+			// Dead and dropped jobs have errors, too. If they blocked their keys, a run would end before this law.
 			file: "internal/engine/jobqueue/exchange.go",
 			old:  "query := s.queue(statements, selectCalls,",
 			new: "if MUTANT { s.queue(statements, `UPDATE {meta}.job_queue SET due_at = now() + interval '5 seconds' " +
 				"WHERE shard = $1 AND is_next AND error = '' AND key IN " +
-				"(SELECT key FROM {meta}.job_queue WHERE error <> '')`, s.name) }; " +
+				"(SELECT key FROM {meta}.job_queue WHERE is_next AND error <> '')`, s.name) }; " +
 				"query := s.queue(statements, selectCalls,",
 		}},
 	},
