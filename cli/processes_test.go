@@ -102,7 +102,8 @@ func TestProcessesShareHostAndDirectory(t *testing.T) {
 
 	buy := func(when string, purchases int) {
 		t.Helper()
-		code, out, errs := runCLI(t, "", nil, "import", "cdnow", cdnowFile(t, purchases), "--kafka-brokers", kafka)
+		code, out, errs := runCLI(t, "", nil, "import", "cdnow", cdnowFile(t, purchases), "--kafka-brokers", kafka,
+			"--by", "on-call")
 		if code != 0 {
 			t.Fatalf("%s: %d\n%s%s", when, code, out, errs)
 		}
