@@ -19,6 +19,9 @@ func Elasticsearch() Spec {
 			// If its disk is more than 85% full, a node accepts no shards, and developers' disks are often fuller than
 			// that.
 			"cluster.routing.allocation.disk.threshold_enabled": "false",
+			// Even without thresholds, the first periodic check of the disk, by default after 30 s, removes every
+			// read_only_allow_delete block. Tests set that block to simulate a full disk.
+			"cluster.info.update.interval": "24h",
 		},
 		// Check the cluster's health, because not every build of Elasticsearch responds to GET /.
 		Ready: func(ctx context.Context, hostPort string) error {
