@@ -29,7 +29,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -105,25 +104,14 @@ func (f *outboundFixture) pay(streams, events int) {
 }
 
 // records returns the committed records of the outbound topic, partition by partition.
-func (f *outboundFixture) records() (records []*kgo.Record) {
+func (f *outboundFixture) records() []*kgo.Record {
 	f.t.Helper()
 	ends, err := f.admin.ListEndOffsets(f.t.Context(), publicTopic)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 
-	for _, partition := range slices.Sorted(maps.Keys(ends[publicTopic])) {
-		span := partitionlog.Span{Topic: publicTopic, Partition: partition, To: ends[publicTopic][partition].Offset}
-		err := partitionlog.Read(f.t.Context(), f.client, span, nil, func(rec *kgo.Record) error {
-			records = append(records, kafkaclient.CloneRecord(rec))
-			return nil
-		})
-		if err != nil {
-			f.t.Fatal(err)
-		}
-	}
-
-	return records
+	return readCommitted(f.t, f.client, ends[publicTopic])
 }
 
 // assertPublished waits for as many records as want has. It then compares the versions of each stream, in order.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -34,6 +35,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -140,45 +142,34 @@ func requireWaitsForASeek(t *testing.T, cfg reactors.Config) {
 	require.False(t, r.Status().Joined, "a reactor without a position must not join its group")
 }
 
-// commands reads the committed commands to customers.
-func commands(t *testing.T, log *logtest.Log) (out []*kgo.Record) {
+// commands reads the committed commands to customers. It does not wait for open transactions.
+func commands(t *testing.T, log *logtest.Log) []*kgo.Record {
 	t.Helper()
+	client, err := kgo.NewClient(log.Client()...)
+	require.NoError(t, err)
+	defer client.Close()
+
 	topic := topology.TopicsOf("", "customer").Commands
-	cl, err := kafkaclient.NewReader(log.Client(), kgo.ConsumeTopics(topic),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	ends, err := kadm.NewClient(cl.Client).ListCommittedOffsets(t.Context(), topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ends, err := kadm.NewClient(client).ListCommittedOffsets(t.Context(), topic)
+	require.NoError(t, err)
+	require.NoError(t, ends.Error())
+	return readCommitted(t, client, ends[topic])
+}
 
-	var total, read int64
-	ends.Each(func(o kadm.ListedOffset) { total += o.Offset })
-	seen := map[int32]int64{}
-	for read < total {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		fetches := cl.PollFetches(ctx)
-		cancel()
-		if err := fetches.Err(); err != nil {
-			t.Fatal(err)
-		}
-
-		fetches.EachRecord(func(r *kgo.Record) {
-			seen[r.Partition] = r.Offset + 1
-			if !r.Attrs.IsControl() {
-				out = append(out, r)
-			}
+// readCommitted returns the committed records of a topic up to the given offsets, partition by partition.
+func readCommitted(t *testing.T, client *kgo.Client, ends map[int32]kadm.ListedOffset) (records []*kgo.Record) {
+	t.Helper()
+	for _, partition := range slices.Sorted(maps.Keys(ends)) {
+		end := ends[partition]
+		span := partitionlog.Span{Topic: end.Topic, Partition: partition, To: end.Offset}
+		err := partitionlog.Read(t.Context(), client, span, nil, func(rec *kgo.Record) error {
+			records = append(records, kafkaclient.CloneRecord(rec))
+			return nil
 		})
-		read = 0
-		for _, n := range seen {
-			read += n
-		}
+		require.NoError(t, err)
 	}
 
-	return out
+	return records
 }
 
 // countByID returns how often each command ID occurs.
