@@ -1,4 +1,4 @@
-// Command cqrsflow runs cqrsflow with all of its parts and the sample shop, in one process or as separate roles. It
+// Command cqrsflow runs cqrsflow with the sample shop and most features, in one process or as separate roles. It
 // also provides the commands for operating the system.
 //
 // `cqrsflow --help` lists the commands, and docs/reference/configuration.md lists the settings.

@@ -21,7 +21,7 @@ import (
 // With Config.Follow, a process has a store of every partition. A follower (follower.go) keeps each store up to date,
 // and lends it to a worker while that worker owns the partition. The workers join the group only when all stores are
 // warm, which means that they have nearly caught up with the log. So whichever member gets a partition, it has to read
-// only the events of the last seconds (ADR 2).
+// only the events of the last seconds (ADR 2). If no other process decides commands, the workers join earlier.
 
 const (
 	// observeTimeout limits the requests of one observation.

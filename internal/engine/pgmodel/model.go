@@ -1,5 +1,5 @@
 // Package pgmodel defines the interfaces between the engine and the read models in PostgreSQL. Built-in projections
-// implement them directly. [FromSpec] implements them for the custom projections of package postgres.
+// implement them directly. [FromSpec] implements them for the custom projections of package projection.
 package pgmodel
 
 import (

@@ -36,6 +36,6 @@
 //   - A producer whose requests may still arrive is never used again (ADR 49). It is replaced by a new producer with
 //     the same transactional ID and a higher epoch. A transaction is aborted in the same way.
 //
-// The package also ends transactions that hang ([Hanging], repeat.go), and removes members from a group ([Member],
-// [Remove]). ADR 49 explains the design.
+// ADR 49 explains the design of the session. The package also ends transactions that hang ([Hanging], repeat.go, ADR
+// 23), and removes members from a group ([Member], [Remove], ADR 29).
 package txn
