@@ -3,11 +3,13 @@ package consumeradmin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -89,6 +91,8 @@ func (m *Measurement) readStore(ctx context.Context) (err error) {
 	return err
 }
 
+// readEnds fails if the end of any partition is unknown. That partition would look empty, and its unread events like
+// finished work. A missing topic is no error, because operators need the statuses after the loss of a topic.
 func (m *Measurement) readEnds(ctx context.Context) (err error) {
 	var topics []string
 	for _, log := range m.admin.Logs {
@@ -98,6 +102,14 @@ func (m *Measurement) readEnds(ctx context.Context) (err error) {
 
 	if m.Ends, err = m.admin.Kafka.ListCommittedOffsets(ctx, topics...); err != nil {
 		return fmt.Errorf("%w: list the ends of the log: %w", event.ErrUnavailable, err)
+	}
+
+	for topic, ends := range m.Ends {
+		for partition, end := range ends {
+			if end.Err != nil && !errors.Is(end.Err, kerr.UnknownTopicOrPartition) {
+				return fmt.Errorf("%w: list the end of %s/%d: %w", event.ErrUnavailable, topic, partition, end.Err)
+			}
+		}
 	}
 
 	return nil
