@@ -14,7 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// dropWarning is printed with each drop, and with its plan.
+// dropWarning is printed with each drop, and with its plan. It goes to standard error, so that it also appears with
+// --json.
 const dropWarning = "A drop only stops further attempts. It does not prove that nothing was paid or sent: an earlier " +
 	"attempt\nmay have had its effect. Ask the other system before you settle anything by hand."
 
@@ -39,6 +40,10 @@ func (f *planFlags) apply(env *subcommand.Env, plan jobPlan) error {
 
 	isComplete := len(result.Skipped) == 0
 	printErr := f.PrintCheck(env, result, isComplete, func(w io.Writer) { printChange(w, plan.Verb, result) })
+	if plan.Verb == jobs.Drop && result.Applied > 0 {
+		fmt.Fprintln(env.Stderr, dropWarning)
+	}
+
 	return cmp.Or(sendErr, printErr)
 }
 
@@ -140,7 +145,4 @@ func printChange(w io.Writer, verb jobs.Verb, result jobs.ChangeResult) {
 
 	effects := map[jobs.Verb]string{jobs.Retry: "will be retried", jobs.Drop: "dropped", jobs.Redo: "will be redone"}
 	fmt.Fprintf(w, "%s %s; %d skipped.\n", countOf(result.Applied, "job"), effects[verb], len(result.Skipped))
-	if verb == jobs.Drop && result.Applied > 0 {
-		fmt.Fprintln(w, dropWarning)
-	}
 }

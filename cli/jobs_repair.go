@@ -97,13 +97,18 @@ func (f *repairFlags) makePlan(env *subcommand.Env, plan jobPlan, query url.Valu
 		File string `json:"file,omitempty"`
 		jobs.Page
 	}{path, page}
-	return f.Print(env, output, func(w io.Writer) {
-		f.printSelection(w, plan.Verb, page)
+	err = f.Print(env, output, func(w io.Writer) {
+		f.printSelection(w, page)
 		plan.printNextStep(w, path)
 	})
+	if plan.Verb == jobs.Drop && page.Total > 0 {
+		fmt.Fprintln(env.Stderr, dropWarning)
+	}
+
+	return err
 }
 
-func (f *repairFlags) printSelection(w io.Writer, verb jobs.Verb, page jobs.Page) {
+func (f *repairFlags) printSelection(w io.Writer, page jobs.Page) {
 	if page.Total == 0 {
 		if len(f.State) == 0 {
 			fmt.Fprintln(w, "Without --state, only dead jobs are selected.")
@@ -116,7 +121,4 @@ func (f *repairFlags) printSelection(w io.Writer, verb jobs.Verb, page jobs.Page
 	printOmitted(w, page.Total, "the plan's file")
 	fmt.Fprintln(w)
 	printJobGroups(w, page)
-	if verb == jobs.Drop {
-		fmt.Fprintln(w, "\n"+dropWarning)
-	}
 }

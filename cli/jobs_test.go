@@ -142,6 +142,14 @@ func TestJobsPlan(t *testing.T) {
 		assert.Len(t, s.received, count)
 		assert.Equal(t, planned.jobs[0].Ref, s.received[0])
 	})
+	t.Run("the warning also appears with --json", func(t *testing.T) {
+		const warning = "does not prove that nothing was paid"
+		s := &jobServer{}
+		s.add(1, jobs.Dead, "declined")
+		other := filepath.Join(t.TempDir(), "plan.json")
+		assert.Contains(t, s.run(t.Context(), t, 0, "drop --json --error declined --out "+other), warning)
+		assert.Contains(t, s.run(t.Context(), t, 0, "drop --json --reason settled --plan "+other), warning)
+	})
 	t.Run("an interruption says what was done", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
