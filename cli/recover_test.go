@@ -81,7 +81,7 @@ func startServe(t *testing.T, environ []string) (stop func()) {
 // events.
 func mirror(t *testing.T, cl *kgo.Client, from, to string) (events int) {
 	t.Helper()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(t.Context())
+	ends, err := kafkaclient.Complete(kadm.NewClient(cl).ListCommittedOffsets(t.Context()))
 	if err != nil {
 		t.Fatal(err)
 	}

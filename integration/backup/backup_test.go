@@ -24,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
@@ -89,7 +90,7 @@ func (b *bank) do(o order) wire.Outcome {
 func (b *bank) checkSettled() (ids map[string]bool, err error) {
 	topic := b.Topic("purse.events")
 	client := b.Kafka(b.t)
-	ends, err := kadm.NewClient(client).ListCommittedOffsets(b.t.Context(), topic)
+	ends, err := kafkaclient.Complete(kadm.NewClient(client).ListCommittedOffsets(b.t.Context(), topic))
 	ids = map[string]bool{}
 	open := map[string]int{}
 	sum := 0

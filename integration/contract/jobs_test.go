@@ -74,6 +74,7 @@ func testRepeatedDrop(t *testing.T, s *system) {
 	s.feedDead("twice")
 	s.awaitJobs(t, subscriber, jobs.Blocked, 1)
 	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) { s.mustDrop(t, first[c]) })
+	recorded := s.actions(t)
 	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		second := s.awaitDeadJob(t, c)
 		require.NotEqual(t, first[c].ID, second.ID)
@@ -86,6 +87,7 @@ func testRepeatedDrop(t *testing.T, s *system) {
 		assert.Equal(t, first[c].ID, s.awaitJobs(t, c, jobs.Dropped, 1)[0].ID)
 	})
 
+	assert.Equal(t, recorded, s.actions(t), "a request that changes nothing must not be recorded")
 	s.finishDeadJobs(t, "twice", 1)
 }
 

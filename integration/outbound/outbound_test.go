@@ -24,6 +24,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -163,7 +164,7 @@ type published struct {
 }
 
 func (s *scenario) read() (got published, err error) {
-	ends, err := s.admin.ListEndOffsets(s.t.Context(), topic)
+	ends, err := kafkaclient.Complete(s.admin.ListEndOffsets(s.t.Context(), topic))
 	if err != nil {
 		return got, err
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -298,7 +299,7 @@ func (r *run) check() (codes map[string]int) {
 func (r *run) read(name string, f func(*kgo.Record) error) {
 	ctx, topic := r.t.Context(), r.Topic(name)
 	client := r.Kafka(r.t)
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
+	ends, err := kafkaclient.Complete(kadm.NewClient(client).ListEndOffsets(ctx, topic))
 	for p := int32(0); p < harness.Partitions && err == nil; p++ {
 		end, _ := ends.Lookup(topic, p)
 		err = partitionlog.Read(ctx, client, partitionlog.Span{

@@ -31,6 +31,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
@@ -153,7 +154,7 @@ func (f *traffic) end() (took []time.Duration) {
 	events := map[event.StreamID]int{}
 	client := f.Kafka(f.t)
 	topic := f.Topic("order.events")
-	ends, err := kadm.NewClient(client).ListEndOffsets(f.t.Context(), topic)
+	ends, err := kafkaclient.Complete(kadm.NewClient(client).ListEndOffsets(f.t.Context(), topic))
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -377,7 +377,7 @@ func (l *testEnv) committedRecords(topic string) []*kgo.Record {
 		l.t.Fatal(err)
 	}
 	defer cl.Close()
-	listed, err := kadm.NewClient(cl).ListEndOffsets(ctx, topic)
+	listed, err := kafkaclient.Complete(kadm.NewClient(cl).ListEndOffsets(ctx, topic))
 	if err != nil {
 		l.t.Fatal(err)
 	}

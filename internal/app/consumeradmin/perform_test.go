@@ -27,5 +27,6 @@ func TestActionsAreLogged(t *testing.T) {
 	}
 	ctx := jobs.WithAuthor(t.Context(), jobs.Author{Principal: "user:u-1"})
 	require.NoError(t, admin.Record(ctx, jobs.Action{Verb: jobs.Retry, Consumer: "mails"}))
+	assert.Contains(t, log.String(), "level=WARN")
 	assert.Contains(t, log.String(), `verb="jobs retry" consumer=mails by=user:u-1`)
 }

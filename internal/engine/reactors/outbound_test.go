@@ -106,7 +106,7 @@ func (f *outboundFixture) pay(streams, events int) {
 // records returns the committed records of the outbound topic, partition by partition.
 func (f *outboundFixture) records() []*kgo.Record {
 	f.t.Helper()
-	ends, err := f.admin.ListEndOffsets(f.t.Context(), publicTopic)
+	ends, err := kafkaclient.Complete(f.admin.ListEndOffsets(f.t.Context(), publicTopic))
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -150,9 +150,8 @@ func commands(t *testing.T, log *logtest.Log) []*kgo.Record {
 	defer client.Close()
 
 	topic := topology.TopicsOf("", "customer").Commands
-	ends, err := kadm.NewClient(client).ListCommittedOffsets(t.Context(), topic)
+	ends, err := kafkaclient.Complete(kadm.NewClient(client).ListCommittedOffsets(t.Context(), topic))
 	require.NoError(t, err)
-	require.NoError(t, ends.Error())
 	return readCommitted(t, client, ends[topic])
 }
 

@@ -27,6 +27,7 @@ import (
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
@@ -193,7 +194,7 @@ func (l *fixture) send(id, stream string, body proto.Message) wire.Outcome {
 func (l *fixture) events() (all []event.Envelope) {
 	l.t.Helper()
 	for _, log := range l.Program.Names() {
-		ends, err := l.admin.ListCommittedOffsets(l.t.Context(), l.topics(log).Events)
+		ends, err := kafkaclient.Complete(l.admin.ListCommittedOffsets(l.t.Context(), l.topics(log).Events))
 		l.must(err)
 		ends.Each(func(end kadm.ListedOffset) {
 			l.must(partitionlog.Read(l.t.Context(), l.client, partitionlog.Span{

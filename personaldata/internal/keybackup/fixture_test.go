@@ -38,6 +38,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embeddedkafka "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
@@ -251,7 +252,7 @@ func (s *system) names() pgschema.Names { return pgschema.Names{Prefix: s.prefix
 func (s *system) events() (all []event.Envelope) {
 	s.t.Helper()
 	for _, log := range s.forBackup().Program.Names() {
-		ends, err := s.admin.ListCommittedOffsets(s.t.Context(), s.prefix+"."+log+".events")
+		ends, err := kafkaclient.Complete(s.admin.ListCommittedOffsets(s.t.Context(), s.prefix+"."+log+".events"))
 		require.NoError(s.t, err)
 		ends.Each(func(end kadm.ListedOffset) {
 			span := partitionlog.Span{Topic: end.Topic, Partition: end.Partition, To: end.Offset}
