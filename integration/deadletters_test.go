@@ -36,7 +36,7 @@ func TestUndecodableEvent(t *testing.T) {
 		for i := range 4 * harness.Partitions { // some of them are on its partition, after it
 			id := "good-" + strconv.Itoa(i)
 			f.post(200, "/v1/orders/"+id+"/place", placeByAda)
-			r, _ := f.post(200, "/v1/orders/"+id+"/pay", `{}`, "Cqrs-Wait-For: sql, search, history")
+			r, _ := f.post(200, "/v1/orders/"+id+"/pay", `{}`, "Cqrs-Wait-For: sql, search, history", "Prefer: wait=60")
 			if r.Behind != nil {
 				t.Errorf("%s: %v are behind", id, r.Behind)
 			}

@@ -97,7 +97,7 @@ const placeByAda = `{"customer":"ada","lines":[{"sku":"cd","name":"Blue Train","
 // byHTTP places an order, waits for all read models, and reads it from each of them.
 func (f *flow) byHTTP() {
 	r, a := f.post(200, "/v1/orders/http-1/place", placeByAda, "Idempotency-Key: place-http-1",
-		"Cqrs-Wait-For: sql, search, history")
+		"Cqrs-Wait-For: sql, search, history", "Prefer: wait=60")
 	f.equal("response", []any{"place-http-1", "accepted", int64(1), `"1"`, "placed", "order.v1.OrderPlaced"},
 		[]any{r.CommandID, r.Outcome, r.Version, a.Header.Get("ETag"), r.State["status"], r.Events[0].Type})
 	if r.Behind != nil || r.Position == "" || a.Header.Get("Cqrs-Position") != r.Position {

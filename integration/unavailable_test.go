@@ -27,8 +27,8 @@ func TestStartWithoutElasticsearch(t *testing.T) {
 	})
 	s.Serve(t, "api").AwaitReady(t)
 	placed := s.Do(t, http.MethodPost, "/v1/orders/o-1/place", placeByAda, "Cqrs-Wait-For: sql, search")
-	if placed.Status != 200 || strings.Contains(string(placed.Body), `"behind"`) {
-		t.Errorf("got %s, want status 200 and no read model that is behind", placed)
+	if placed.Status != 200 || !strings.Contains(string(placed.Body), `"behind":["search"]`) {
+		t.Errorf("got %s, want status 200, and only the search index behind", placed)
 	}
 
 	found := s.Do(t, http.MethodGet, "/v1/orders?q=blue", "", "Cqrs-After: "+placed.Header.Get("Cqrs-Position"))

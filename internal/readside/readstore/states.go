@@ -162,6 +162,14 @@ type Progress interface {
 	Wait(ctx context.Context, after []event.Position) ([]event.Position, error)
 }
 
+// ProgressWithFallback is the Progress of a read model for which another one can stand in. Its Wait helps only a query
+// that names the same positions, because only such a query knows that it must use the other read model.
+type ProgressWithFallback interface {
+	Progress
+	// WaitUntilVisible waits until the positions are visible even to queries that do not name them.
+	WaitUntilVisible(ctx context.Context, after []event.Position) error
+}
+
 // Model returns the read model that a query must wait for.
 func (s *States) Model() Model {
 	return Model{Name: s.list.Name(), Aggregates: []string{s.list.Type.Log()}, Tenanted: s.list.Type.Tenanted}

@@ -22,6 +22,9 @@ const (
 	maxDelay      = 3 * time.Second
 )
 
+// usablePollInterval is the pause between two checks by a caller who waits for an index to become usable.
+const usablePollInterval = 250 * time.Millisecond
+
 // The reasons why an index cannot be searched.
 const (
 	errFilling      = readstore.IndexError("The search index is being filled.")

@@ -4,15 +4,18 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// searchProgress implements readstore.Progress for full-text searches.
+// searchProgress implements readstore.ProgressWithFallback for full-text searches.
 type searchProgress struct {
 	index  readstore.Tracker // the progress of the search index
 	rows   readstore.Tracker // the progress of the list in PostgreSQL
 	states *States
 }
+
+var _ readstore.ProgressWithFallback = searchProgress{}
 
 // SearchProgress returns the progress of the read model that serves full-text searches.
 func (s *States) SearchProgress(w *readstore.Waiter) readstore.Progress {
@@ -26,8 +29,7 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 		return s.index.Wait(ctx, after)
 	}
 
-	last := s.states.refresher.last.Load()
-	if last != nil && readstore.Covers(last.applied, s.states.SearchModel(), after) {
+	if s.isVisible(after) {
 		// Searches in the index already include the positions. Wait for the list anyway, because the search falls back
 		// to PostgreSQL if the index has been replaced since the last refresh.
 		return s.rows.Wait(ctx, after)
@@ -44,4 +46,30 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 	}
 
 	return s.rows.Wait(ctx, after) // the search falls back to PostgreSQL
+}
+
+// WaitUntilVisible waits for the index itself, even while it is unusable. The list cannot stand in here, because the
+// index may be usable again for the next search, and still lack the positions.
+func (s searchProgress) WaitUntilVisible(ctx context.Context, after []event.Position) error {
+	if _, err := s.index.Wait(ctx, after); err != nil || s.isVisible(after) {
+		return err
+	}
+
+	for {
+		err := s.states.refresh(ctx)
+		if err == nil || backoff.Sleep(ctx, usablePollInterval) != nil {
+			return err
+		}
+	}
+}
+
+// isVisible reports whether the index included the positions at the last refresh by this process. That is always true
+// for positions in other logs.
+func (s searchProgress) isVisible(after []event.Position) bool {
+	var visible []event.Position
+	if last := s.states.refresher.last.Load(); last != nil {
+		visible = last.applied
+	}
+
+	return readstore.Covers(visible, s.states.SearchModel(), after)
 }

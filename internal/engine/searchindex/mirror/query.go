@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
@@ -48,10 +47,9 @@ func (q *Queried) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 
 // awaitFilled is like find, but waits while the index is being filled.
 func (q *Queried) awaitFilled(ctx context.Context) (indexState, error) {
-	const pollInterval = 250 * time.Millisecond
 	for {
 		active, err := q.find(ctx)
-		if !errors.Is(err, errFilling) || backoff.Sleep(ctx, pollInterval) != nil {
+		if !errors.Is(err, errFilling) || backoff.Sleep(ctx, usablePollInterval) != nil {
 			return active, err
 		}
 	}

@@ -3,6 +3,7 @@
 package mirror_test
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
@@ -224,6 +225,40 @@ func TestIndexComesBackAfterTheWait(t *testing.T) {
 	must(t, err)
 	set("suffix = 'next'")
 	finds("after a switch to another one", byRows)
+}
+
+// A search without positions uses any usable index, so the list cannot stand in for the index during this wait.
+func TestWaitUntilVisible(t *testing.T) {
+	s, server, _ := indexed(t)
+	w := waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond})
+	progress, ok := s.States.SearchProgress(w).(readstore.ProgressWithFallback)
+	require.True(t, ok)
+	e := s.Event("c", 1, searchtest.Sale("cleo", "1.00", "USD", "Blue Moon", ""))
+	after := []event.Position{e.Position()}
+	waitBriefly := func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		return progress.WaitUntilVisible(ctx, after)
+	}
+	setFilled := func(isFilled bool) {
+		_, err := s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET filled = $1`, isFilled)
+		require.NoError(t, err)
+	}
+
+	require.NoError(t, s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, e)))
+	require.Error(t, waitBriefly(), "only the list has the event")
+
+	setFilled(false)
+	require.NoError(t, s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, e)))
+	require.Error(t, waitBriefly(), "the index has the event, but is being filled")
+	otherLog := []event.Position{{Aggregate: "customer", Offset: 100}}
+	require.NoError(t, progress.WaitUntilVisible(t.Context(), otherLog), "the index does not read that log")
+
+	setFilled(true)
+	before := server.Refreshes()
+	server.FailRefresh(1)
+	require.NoError(t, progress.WaitUntilVisible(t.Context(), after))
+	assert.Equal(t, before+2, server.Refreshes(), "a failed refresh must be repeated")
 }
 
 func must(t *testing.T, err error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -182,10 +183,8 @@ func (h *Handler) waitForModels(ctx context.Context, positions []event.Position,
 		for _, model := range h.cfg.WaitFor[name] {
 			progress := h.cfg.Progress[model]
 			wg.Go(func() {
-				if progress != nil {
-					if _, err := progress.Wait(ctx, positions); err == nil {
-						return
-					}
+				if progress != nil && waitUntilVisible(ctx, progress, positions) == nil {
+					return
 				}
 
 				mu.Lock()
@@ -197,6 +196,17 @@ func (h *Handler) waitForModels(ctx context.Context, positions []event.Position,
 
 	wg.Wait()
 	return slices.DeleteFunc(slices.Clone(waitFor), func(name string) bool { return !late[name] })
+}
+
+// waitUntilVisible waits until later queries see the positions. A caller who uses Cqrs-Wait-For does not name the
+// positions in these queries.
+func waitUntilVisible(ctx context.Context, progress readstore.Progress, positions []event.Position) error {
+	if withFallback, ok := progress.(readstore.ProgressWithFallback); ok {
+		return withFallback.WaitUntilVisible(ctx, positions)
+	}
+
+	_, err := progress.Wait(ctx, positions)
+	return err
 }
 
 // parseWaitFor returns the names in the header Cqrs-Wait-For, without duplicates.
