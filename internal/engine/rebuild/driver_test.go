@@ -36,10 +36,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-func TestMain(m *testing.M) { pgtest.Main(m) }
+func TestMain(m *testing.M) {
+	// The drivers of a test poll every 20 ms. With more tests at a time, a switch can miss its timeout again and again.
+	testmode.SetParallelism(3)
+	pgtest.Main(m)
+}
 
 const partitions = 3
 
@@ -218,7 +223,23 @@ func (f *fixture) startProcessWith(projections ...pgmodel.Projection) *process {
 	var once sync.Once
 	p.stop = func() { once.Do(func() { cancel(); wg.Wait() }) }
 	f.t.Cleanup(p.stop)
+	f.t.Cleanup(func() {
+		if f.t.Failed() {
+			p.report(f.t)
+		}
+	})
 	return p
+}
+
+// report logs what the process has been doing, which a timeout alone does not say.
+func (p *process) report(t *testing.T) {
+	for name, driver := range p.drivers {
+		for version, running := range driver.Runners() {
+			t.Logf("%s, version %d: %+v", name, version, running.Status())
+		}
+	}
+
+	t.Logf("the log of the process:\n%s", p.log.String())
 }
 
 func (p *process) awaitReady(t *testing.T) {

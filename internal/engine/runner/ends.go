@@ -3,6 +3,9 @@ package runner
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,26 +25,58 @@ type End struct {
 
 // Ends returns the ends of all partitions that a projection reads, as given by Prefix, Aggregates and Sources. The
 // projection need not run in this process. Errors wrap event.ErrUnavailable.
+//
+// All topics are listed together, because the switch to a new version calls Ends twice within its timeout.
 func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
-	c = c.withDefaults()
+	partitions := c.withDefaults().partitionsByTopic()
+	topics := slices.Collect(maps.Keys(partitions))
+	if len(topics) == 0 { // kadm would list all topics of the cluster
+		return nil, nil
+	}
+
+	starts, err := kafkaclient.Complete(adm.ListStartOffsets(ctx, topics...))
+	if err != nil {
+		return nil, unavailable("get the start offsets of "+strings.Join(topics, ", "), err)
+	}
+
+	ends, err := kafka{adm}.ends(ctx, readCommitted, topics...)
+	if err != nil {
+		return nil, err
+	}
+
 	var out []End
-	for name := range c.Aggregates {
-		for _, source := range c.Sources {
-			partition := Partition{Aggregate: name, Source: source, Topic: topology.TopicsOf(c.Prefix, name).Events}
-			if source == Outcomes {
-				partition.Topic = topology.TopicsOf(c.Prefix, name).Outcomes
+	for topic, partition := range partitions {
+		for number, end := range ends[topic] {
+			start, ok := starts.Lookup(topic, number)
+			if !ok {
+				return nil, fmt.Errorf("%w: Kafka returned no start offset for %s/%d",
+					event.ErrUnavailable, topic, number)
 			}
 
-			ends, err := endsOf(ctx, adm, partition)
-			if err != nil {
-				return nil, err
-			}
-
-			out = append(out, ends...)
+			partition.Number = number
+			out = append(out, End{Partition: partition, Start: start.Offset, End: end.Offset})
 		}
 	}
 
 	return out, nil
+}
+
+// partitionsByTopic returns a Partition without a number for each topic that the projection reads.
+func (c Config) partitionsByTopic() map[string]Partition {
+	partitions := map[string]Partition{}
+	for name := range c.Aggregates {
+		topics := topology.TopicsOf(c.Prefix, name)
+		for _, source := range c.Sources {
+			topic := topics.Events
+			if source == Outcomes {
+				topic = topics.Outcomes
+			}
+
+			partitions[topic] = Partition{Aggregate: name, Source: source, Topic: topic}
+		}
+	}
+
+	return partitions
 }
 
 // FirstWanted returns the offset of the first event that the projection would apply in an events partition, from the
@@ -70,31 +105,4 @@ func (c Config) FirstWanted(ctx context.Context, client *kgo.Client, end End, fr
 		return true
 	})
 	return first, err
-}
-
-// endsOf returns an End for each partition of the given partition's topic. partition.Number is ignored.
-func endsOf(ctx context.Context, adm *kadm.Client, partition Partition) ([]End, error) {
-	starts, err := kafkaclient.Complete(adm.ListStartOffsets(ctx, partition.Topic))
-	if err != nil {
-		return nil, unavailable("get the start offsets of "+partition.Topic, err)
-	}
-
-	ends, err := kafka{adm}.ends(ctx, readCommitted, partition.Topic)
-	if err != nil {
-		return nil, err
-	}
-
-	var out []End
-	for number, end := range ends[partition.Topic] {
-		start, ok := starts.Lookup(partition.Topic, number)
-		if !ok {
-			return nil, fmt.Errorf("%w: Kafka returned no start offset for %s/%d",
-				event.ErrUnavailable, partition.Topic, number)
-		}
-
-		partition.Number = number
-		out = append(out, End{Partition: partition, Start: start.Offset, End: end.Offset})
-	}
-
-	return out, nil
 }

@@ -3,6 +3,8 @@ package runner
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,22 +84,11 @@ func New(cfg Config) (*Runner, error) {
 
 	r := &Runner{
 		cfg:              cfg,
-		partitionByTopic: map[string]Partition{},
+		partitionByTopic: cfg.partitionsByTopic(),
 		initialized:      make(chan struct{}),
 		freed:            make(chan struct{}, 1),
 	}
-	for name := range cfg.Aggregates {
-		topics := topology.TopicsOf(cfg.Prefix, name)
-		for _, source := range cfg.Sources {
-			topic := topics.Events
-			if source == Outcomes {
-				topic = topics.Outcomes
-			}
-
-			r.topics = append(r.topics, topic)
-			r.partitionByTopic[topic] = Partition{Aggregate: name, Source: source, Topic: topic}
-		}
-	}
+	r.topics = slices.Sorted(maps.Keys(r.partitionByTopic))
 
 	if _, isJoint := cfg.Sink.(JointSink); isJoint {
 		r.lane = newLane(r)
