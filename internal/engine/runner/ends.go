@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -30,16 +28,7 @@ type End struct {
 func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 	partitions := c.withDefaults().partitionsByTopic()
 	topics := slices.Collect(maps.Keys(partitions))
-	if len(topics) == 0 { // kadm would list all topics of the cluster
-		return nil, nil
-	}
-
-	starts, err := kafkaclient.Complete(adm.ListStartOffsets(ctx, topics...))
-	if err != nil {
-		return nil, unavailable("get the start offsets of "+strings.Join(topics, ", "), err)
-	}
-
-	ends, err := kafka{adm}.ends(ctx, readCommitted, topics...)
+	starts, ends, err := partitionlog.Bounds(ctx, adm, topics...)
 	if err != nil {
 		return nil, err
 	}

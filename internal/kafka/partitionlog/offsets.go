@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -48,17 +49,22 @@ func Since(
 	return OffsetsOf(listed, err, partition, topics)
 }
 
-// Bounds returns the first offset and the last stable offset of every partition of a topic.
-func Bounds(ctx context.Context, admin *kadm.Client, topic string) (starts, ends kadm.ListedOffsets, err error) {
-	starts, err = admin.ListStartOffsets(ctx, topic)
+// Bounds returns the first offset and the last stable offset of every partition of the topics. It lists all topics
+// together. Errors wrap event.ErrUnavailable, and an error of one partition is an error of the call.
+func Bounds(ctx context.Context, admin *kadm.Client, topics ...string) (starts, ends kadm.ListedOffsets, err error) {
+	if len(topics) == 0 { // kadm would list all topics of the cluster
+		return nil, nil, nil
+	}
+
+	starts, err = admin.ListStartOffsets(ctx, topics...)
 	if err == nil {
-		ends, err = admin.ListCommittedOffsets(ctx, topic)
+		ends, err = admin.ListCommittedOffsets(ctx, topics...)
 	}
 	if err == nil {
 		err = errors.Join(starts.Error(), ends.Error())
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, topic, err)
+		return nil, nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, strings.Join(topics, ", "), err)
 	}
 
 	return starts, ends, nil

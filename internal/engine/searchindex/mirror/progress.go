@@ -51,13 +51,27 @@ func (s searchProgress) Wait(ctx context.Context, after []event.Position) ([]eve
 // WaitUntilVisible waits for the index itself, even while it is unusable. The list cannot stand in here, because the
 // index may be usable again for the next search, and still lack the positions.
 func (s searchProgress) WaitUntilVisible(ctx context.Context, after []event.Position) error {
-	if _, err := s.index.Wait(ctx, after); err != nil || s.isVisible(after) {
+	if _, err := s.index.Wait(ctx, after); err != nil {
 		return err
 	}
 
+	if s.isVisible(after) {
+		return nil
+	}
+
+	return s.refreshUntilSuccess(ctx)
+}
+
+// refreshUntilSuccess repeats a refresh after any error, since an index that is being filled and a server that is down
+// can both recover. If ctx ends first, it returns the last refresh's error.
+func (s searchProgress) refreshUntilSuccess(ctx context.Context) error {
 	for {
 		err := s.states.refresh(ctx)
-		if err == nil || backoff.Sleep(ctx, usablePollInterval) != nil {
+		if err == nil {
+			return nil
+		}
+
+		if backoff.Sleep(ctx, usablePollInterval) != nil {
 			return err
 		}
 	}
