@@ -1,9 +1,13 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -150,4 +154,60 @@ func TestLargeState(t *testing.T) {
 	if !strings.Contains(r.body, `"state":null`) {
 		t.Errorf("without the history: %s", r.body)
 	}
+}
+
+// timelyHistory is the progress of a history that is up to date. Like a database, it fails after a context has ended.
+type timelyHistory struct{}
+
+func (timelyHistory) Wait(ctx context.Context, _ []event.Position) ([]event.Position, error) {
+	return nil, ctx.Err()
+}
+
+// A read model that stays behind uses up the request's whole wait. The history must still be read afterwards.
+func TestALateReadModelLeavesTheResponseComplete(t *testing.T) {
+	newStalled := func(t *testing.T) *fixture {
+		f := newFixture(t, func(c *Config) {
+			c.Progress["orders_search"] = stalled{}
+			c.Progress["history"] = timelyHistory{}
+		})
+		f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
+			return wire.Outcome{
+				Aggregate: aggregate,
+				Stream:    c.Stream,
+				CommandID: c.ID,
+				Kind:      event.Accepted,
+				Version:   7,
+				Position:  event.Position{Aggregate: aggregate, Offset: 5},
+			}, nil
+		}
+		return f
+	}
+
+	t.Run("the state of an awaited event", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := newStalled(t)
+			f.history.snapshot = aggregates.Snapshot{State: f.processor.types["customer"].Initial(), Version: 4}
+			withoutState := purchase(t, f, "c1")
+			withoutState.State = nil
+			f.processor.follow = []wire.Outcome{withoutState}
+
+			r := f.do(http.MethodPost, "/v1/orders/o1/pay", "", "Prefer", "wait=2",
+				"Cqrs-Await", awaited, "Cqrs-Wait-For", "search").want(200)
+			assert.Contains(t, r.body, `"behind":["search"]`)
+			assert.Contains(t, r.body, `"state":{"id":"c1","version":4`)
+		})
+	})
+
+	t.Run("the later lines of a batch", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			f := newStalled(t)
+			f.history.snapshot = aggregates.Snapshot{State: f.processor.types["order"].Initial(), Version: 7}
+			line := `{"aggregate":"order","id":"o1","command":"pay"}` + "\n"
+
+			r := f.do(http.MethodPost, "/v1/commands", line+line,
+				"Content-Type", ndjson, "Cqrs-Wait-For", "search").want(200)
+			assert.Equal(t, 2, strings.Count(r.body, `"behind":["search"]`), r.body)
+			assert.Equal(t, 2, strings.Count(r.body, `"state":{"id":"o1","version":7`), r.body)
+		})
+	})
 }

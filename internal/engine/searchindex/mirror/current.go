@@ -109,6 +109,17 @@ func (a *activeIndex) refresh(ctx context.Context) error {
 	})
 }
 
+// refreshAfterSwitch refreshes the active index if this process has last refreshed another one. A caller may have
+// waited for that former index, and expects to find the same documents in the new one.
+func (a *activeIndex) refreshAfterSwitch(ctx context.Context, active indexState) error {
+	last := a.refresher.last.Load()
+	if last == nil || last.name == active.name {
+		return nil
+	}
+
+	return a.refresh(ctx)
+}
+
 // Refresh makes all documents of the active version visible. It fails unless searches can use that version, also
 // through the alias of a custom index.
 func (x Index) Refresh(ctx context.Context, db pgschema.DB) error {

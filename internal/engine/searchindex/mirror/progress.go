@@ -63,8 +63,12 @@ func (s searchProgress) WaitUntilVisible(ctx context.Context, after []event.Posi
 }
 
 // refreshUntilSuccess repeats a refresh after any error, since an index that is being filled and a server that is down
-// can both recover. If ctx ends first, it returns the last refresh's error.
+// can both recover. If ctx ends first, it returns the error of the last refresh, or of ctx.
 func (s searchProgress) refreshUntilSuccess(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err // a refresh is shared with other callers, and would not end with ctx
+	}
+
 	for {
 		err := s.states.refresh(ctx)
 		if err == nil {

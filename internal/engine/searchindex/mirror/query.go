@@ -62,11 +62,8 @@ func (q *Queried) Bind(ctx context.Context, tenant string) (context.Context, err
 		return nil, err
 	}
 
-	// The caller may have waited for the version that this one has just replaced.
-	if last := q.refresher.last.Load(); last != nil && last.name != active.name {
-		if err := q.refresh(ctx); err != nil {
-			return nil, err
-		}
+	if err := q.refreshAfterSwitch(ctx, active); err != nil {
+		return nil, err
 	}
 
 	return context.WithValue(ctx, bindingKey{}, binding{index: q.index, active: active, tenant: tenant}), nil

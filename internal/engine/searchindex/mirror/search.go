@@ -190,6 +190,10 @@ func (s *States) sendSearch(
 		return response, errBehind
 	}
 
+	if err := s.refreshAfterSwitch(ctx, active); err != nil {
+		return response, err
+	}
+
 	queryHash := fnv.New32a() // so that all pages of a search use the same replicas
 	_, _ = queryHash.Write([]byte(listing.Query(filter.Words)))
 	preference := "q" + strconv.FormatUint(uint64(queryHash.Sum32()), 36)

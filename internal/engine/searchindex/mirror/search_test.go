@@ -259,6 +259,39 @@ func TestWaitUntilVisible(t *testing.T) {
 	server.FailRefresh(1)
 	require.NoError(t, progress.WaitUntilVisible(t.Context(), after))
 	assert.Equal(t, before+2, server.Refreshes(), "a failed refresh must be repeated")
+
+	// Each line of a batch waits, also after the deadline, and a refresh that hangs would take seconds for each.
+	next := s.Event("d", 1, searchtest.Sale("dora", "1.00", "USD", "Blue Train", ""))
+	require.NoError(t, s.Rows.Apply(t.Context(), searchtest.Batch(s.Rows, next)))
+	require.NoError(t, s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, next)))
+	after = []event.Position{next.Position()}
+	_, err := w.Of(s.States.SearchModel()).Wait(t.Context(), after)
+	require.NoError(t, err)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	before = server.Refreshes()
+	require.Error(t, progress.WaitUntilVisible(ended, after))
+	assert.Equal(t, before, server.Refreshes(), "no refresh may begin after the context has ended")
+}
+
+// A caller has waited for the former index. The new index has the same documents, but may not show them yet.
+func TestSearchRefreshesANewIndexOnce(t *testing.T) {
+	s, server, _ := indexed(t)
+	w := waiter(t, readstore.WaiterConfig{Pool: s.Store.Pool(), Recheck: time.Millisecond})
+	_, err := s.States.SearchProgress(w).Wait(t.Context(), []event.Position{{Aggregate: "lab-test", Offset: 1}})
+	require.NoError(t, err)
+
+	_, err = s.Index.Client.Create(t.Context(), s.Index.Client.Name("lab_tests_search-next"), s.Index.Layout())
+	require.NoError(t, err)
+	_, err = s.Store.Pool().Exec(t.Context(), `UPDATE cqrsflow_views.lab_tests_search SET suffix = 'next'`)
+	require.NoError(t, err)
+
+	before := server.Refreshes()
+	for range 2 {
+		_, err := s.States.List(t.Context(), forBlue(t, readstore.StateFilter{Limit: 5}))
+		require.NoError(t, err)
+		assert.Equal(t, before+1, server.Refreshes())
+	}
 }
 
 func must(t *testing.T, err error) {

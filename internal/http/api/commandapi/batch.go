@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -84,6 +85,9 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 
 	ctx, cancel := context.WithTimeout(call.Request.Context(), prefer.Timeout())
 	defer cancel()
+	renderCtx, cancelRender := context.WithTimeout(call.Request.Context(), prefer.Timeout()+renderGracePeriod)
+	defer cancelRender()
+
 	submissions := make([]submission, len(lines))
 	results := make([]chan result, len(lines))
 	// A result stays in memory until all earlier lines have been written, so the total size of the states is limited.
@@ -115,7 +119,7 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 	call.Writer.Header().Set("Content-Type", "application/x-ndjson")
 	call.Writer.Header().Set("Cache-Control", "no-store")
 	for i, sub := range submissions {
-		line := h.responseLine(ctx, call, sub, <-results[i], waitFor)
+		line := h.responseLine(ctx, renderCtx, call, sub, <-results[i], waitFor)
 		if _, err := call.Writer.Write(line); err != nil {
 			return nil // the caller has disconnected; the published commands are still decided
 		}
@@ -127,6 +131,10 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 
 	return nil
 }
+
+// renderGracePeriod is how long a batch may still read from the history after its wait has ended. One late line can use
+// up the whole wait, and the later lines still need their states.
+const renderGracePeriod = 5 * time.Second
 
 // stateBytes returns the total size of the states in an outcome.
 func stateBytes(o wire.Outcome) int64 {
@@ -148,9 +156,10 @@ func withoutStates(o wire.Outcome) wire.Outcome {
 	return o
 }
 
-// responseLine renders the result of one line of a batch.
+// responseLine renders the result of one line of a batch. waitCtx limits the wait for the read models in waitFor, and
+// renderCtx limits the lookups in the history.
 func (h *Handler) responseLine(
-	ctx context.Context,
+	waitCtx, renderCtx context.Context,
 	call *apicore.Call,
 	sub submission,
 	lineResult result,
@@ -163,11 +172,12 @@ func (h *Handler) responseLine(
 		return h.problemLine(call, sub, commandProblem(sub.command.ID, lineResult.err))
 	}
 
-	resp := h.buildResponse(ctx, sub, lineResult.outcome, waitFor, lineResult.outcome.Position)
+	resp := h.buildResponse(renderCtx, sub, lineResult.outcome)
 	if resp.accepted == nil {
 		return h.problemLine(call, sub, resp.problem)
 	}
 
+	resp.accepted.Behind = h.waitForModels(waitCtx, []event.Position{lineResult.outcome.Position}, waitFor)
 	resp.accepted.Status = http.StatusOK
 	line, err := apicore.Encode(resp.accepted)
 	if err != nil {

@@ -91,13 +91,16 @@ func (h *Handler) Send(call *apicore.Call) error {
 		positions = append(positions, last.Position)
 	}
 
-	resp := h.buildResponse(ctx, sub, outcome, waitFor, positions...)
+	// A wait may use up ctx, so the response is rendered without that deadline. Each lookup has its own timeout.
+	renderCtx := call.Request.Context()
+	resp := h.buildResponse(renderCtx, sub, outcome)
 	if resp.problem != nil {
 		return resp.problem
 	}
 
+	resp.accepted.Behind = h.waitForModels(ctx, positions, waitFor)
 	if last.Kind != 0 { // the wait for Cqrs-Await has ended with an outcome
-		if err := h.addAwaited(ctx, sub, resp.accepted, last, until.Events); err != nil {
+		if err := h.addAwaited(renderCtx, sub, resp.accepted, last, until.Events); err != nil {
 			return err
 		}
 	}
@@ -136,15 +139,8 @@ func (h *Handler) writePending(c *apicore.Call, s submission) error {
 	return c.WriteJSON(http.StatusAccepted, Pending{CommandID: s.command.ID})
 }
 
-// buildResponse renders an outcome. If the command was accepted, it also waits until the read models in waitFor have
-// reached the positions.
-func (h *Handler) buildResponse(
-	ctx context.Context,
-	sub submission,
-	outcome wire.Outcome,
-	waitFor []string,
-	positions ...event.Position,
-) response {
+// buildResponse renders an outcome. It reads from the history what the outcome lacks, such as a large state.
+func (h *Handler) buildResponse(ctx context.Context, sub submission, outcome wire.Outcome) response {
 	state := apicore.Null
 	if sub.command.ReturnState {
 		state = h.StateOf(ctx, sub.aggregate, outcome)
@@ -159,7 +155,6 @@ func (h *Handler) buildResponse(
 	resp := h.disclosedResponse(ctx, outcome, state)
 	if resp.accepted != nil {
 		resp.accepted.Streams = h.otherStreams(ctx, outcome)
-		resp.accepted.Behind = h.waitForModels(ctx, positions, waitFor)
 	} else {
 		resp.problem.Streams = h.otherStreams(ctx, outcome)
 	}
