@@ -325,7 +325,7 @@ func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
 
 type consumerSeekCmd struct {
 	consumerFlags
-	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue, such as 2026-01-31T09:00:00Z. An inbound topic also accepts committed, or offsets such as 0=17,2=40."`
+	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue, such as 2026-01-31T09:00:00Z; end skips all unread records. Inbound topics also accept committed, or offsets such as 0=17,2=40."`
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
