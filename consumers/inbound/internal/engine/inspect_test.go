@@ -329,13 +329,13 @@ func TestRecoveredLogIsNotAFirstStart(t *testing.T) {
 }
 
 func TestFailoverNeedsNoOperator(t *testing.T) {
-	start := func(t *testing.T) (f *fixture, failOver func()) {
+	start := func(t *testing.T) (f *fixture, failOver, stop func()) {
 		t.Parallel()
 		f = newFixture(t, 1)
 		f.cfg.MaxRepeatAge = time.Hour
 		f.reject("b1", "invalid")
 		f.write("a1", "b1")
-		f.start()
+		stop = f.start()
 		f.awaitStored(0, 1)
 		f.awaitCopied()
 		failOver = f.dumpDatabase()
@@ -343,24 +343,24 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 		f.write("a2", "c1")
 		f.awaitStored(1, 1)
 		f.awaitCopied()
-		return f, failOver
+		return f, failOver, stop
 	}
 
 	t.Run("recent records are read again", func(t *testing.T) {
-		f, failOver := start(t)
+		f, failOver, _ := start(t)
 		failOver()
 		f.write("a3")
 		f.awaitEffects("", "a1", "a2", "a3")
 		f.awaitStored(1, 1)
 	})
 	t.Run("not if the state is too old", func(t *testing.T) {
-		f, failOver := start(t)
+		f, failOver, _ := start(t)
 		f.exec(`UPDATE old_inbounds SET verified_at = verified_at - interval '2 hours'`)
 		failOver()
 		f.awaitProblem("PostgreSQL has an older state")
 	})
 	t.Run("drops survive", func(t *testing.T) {
-		f, failOver := start(t)
+		f, failOver, _ := start(t)
 		f.queue.Apply(jobs.Drop, f.unfinished()...)
 		f.reject("c1", "")
 		failOver()
@@ -369,10 +369,13 @@ func TestFailoverNeedsNoOperator(t *testing.T) {
 		f.awaitEffects("", "a1", "a2", "c2")
 	})
 	t.Run("not if a seek is lost", func(t *testing.T) {
-		f, failOver := start(t)
+		f, failOver, stop := start(t)
+		stop() // A seek needs a paused consumer.
 		f.seek("end")
-		f.awaitCopied()
 		failOver()
+		// The failover has brought back the lease of the stopped process, which would block the next one for a minute.
+		f.exec(`UPDATE {s}.inbounds SET lease_until = now()`)
+		f.start()
 		f.awaitProblem("PostgreSQL has an older state")
 	})
 }
