@@ -325,11 +325,16 @@ func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
 
 type consumerSeekCmd struct {
 	consumerFlags
-	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue, such as 2026-01-31T09:00:00Z; end skips all unread records. Inbound topics also accept committed, or offsets such as 0=17,2=40."`
+	To  string `required:"" placeholder:"TIME|start|end" help:"Where to continue, such as 2026-01-31T09:00:00Z. The value end skips all unread records."`
 	All bool   `help:"Move all partitions, even if only some of them wait for an operator."`
 	Yes bool   `help:"Move the consumer, which must be paused. Without this flag, nothing is changed."`
 
 	RepeatRejected string `placeholder:"CONFIRMATION" help:"Confirm the plan's list of rejected commands."`
+}
+
+// Help names the values of --to that only inbound topics accept.
+func (*consumerSeekCmd) Help() string {
+	return "An inbound topic also accepts --to committed (its first unread record), or offsets such as --to 0=17,2=40."
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {

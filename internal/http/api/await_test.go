@@ -129,20 +129,23 @@ func TestAwaitSeesOnlyWhatTheCallerMayRead(t *testing.T) {
 	}
 }
 
+// acceptWithoutState accepts a command at version 7, with an outcome that lacks the state.
+func acceptWithoutState(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
+	return wire.Outcome{
+		Aggregate: aggregate,
+		Stream:    c.Stream,
+		CommandID: c.ID,
+		Kind:      event.Accepted,
+		Version:   7,
+		Position:  event.Position{Aggregate: aggregate, Offset: 5},
+	}, nil
+}
+
 // A state that is too large for an outcome is read from the history.
 func TestLargeState(t *testing.T) {
 	f := newFixture(t)
 	f.history.snapshot = aggregates.Snapshot{State: f.processor.types["order"].Initial(), Version: 7}
-	f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
-		return wire.Outcome{
-			Aggregate: aggregate,
-			Stream:    c.Stream,
-			CommandID: c.ID,
-			Kind:      event.Accepted,
-			Version:   7,
-			Position:  event.Position{Aggregate: aggregate, Offset: 5},
-		}, nil
-	}
+	f.processor.override = acceptWithoutState
 	r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody).want(200)
 	if !strings.Contains(r.body, `"state":{"id":"o1","version":7`) || f.history.at.Version != 7 ||
 		wire.FormatPositions(f.models["history"].requested) != "order/0@5" {
@@ -170,16 +173,7 @@ func TestALateReadModelLeavesTheResponseComplete(t *testing.T) {
 			c.Progress["orders_search"] = stalled{}
 			c.Progress["history"] = timelyHistory{}
 		})
-		f.processor.override = func(c wire.Command, aggregate, _ string, _ []byte) (wire.Outcome, error) {
-			return wire.Outcome{
-				Aggregate: aggregate,
-				Stream:    c.Stream,
-				CommandID: c.ID,
-				Kind:      event.Accepted,
-				Version:   7,
-				Position:  event.Position{Aggregate: aggregate, Offset: 5},
-			}, nil
-		}
+		f.processor.override = acceptWithoutState
 		return f
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
 // Ends returns the end offset of the partition in each topic, including open transactions.
@@ -56,12 +57,9 @@ func Bounds(ctx context.Context, admin *kadm.Client, topics ...string) (starts, 
 		return nil, nil, nil
 	}
 
-	starts, err = admin.ListStartOffsets(ctx, topics...)
+	starts, err = kafkaclient.Complete(admin.ListStartOffsets(ctx, topics...))
 	if err == nil {
-		ends, err = admin.ListCommittedOffsets(ctx, topics...)
-	}
-	if err == nil {
-		err = errors.Join(starts.Error(), ends.Error())
+		ends, err = kafkaclient.Complete(admin.ListCommittedOffsets(ctx, topics...))
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: offsets of %s: %w", event.ErrUnavailable, strings.Join(topics, ", "), err)

@@ -85,7 +85,9 @@ func (h *Handler) SendBatch(call *apicore.Call) error {
 
 	ctx, cancel := context.WithTimeout(call.Request.Context(), prefer.Timeout())
 	defer cancel()
-	renderCtx, cancelRender := context.WithTimeout(call.Request.Context(), prefer.Timeout()+renderGracePeriod)
+
+	renderTimeout := prefer.Timeout() + renderGracePeriod
+	renderCtx, cancelRender := context.WithTimeout(call.Request.Context(), renderTimeout)
 	defer cancelRender()
 
 	submissions := make([]submission, len(lines))
@@ -177,7 +179,8 @@ func (h *Handler) responseLine(
 		return h.problemLine(call, sub, resp.problem)
 	}
 
-	resp.accepted.Behind = h.waitForModels(waitCtx, []event.Position{lineResult.outcome.Position}, waitFor)
+	positions := []event.Position{lineResult.outcome.Position}
+	resp.accepted.Behind = h.waitForModels(waitCtx, positions, waitFor)
 	resp.accepted.Status = http.StatusOK
 	line, err := apicore.Encode(resp.accepted)
 	if err != nil {
