@@ -80,6 +80,8 @@ func (c tearCase) run(t *testing.T) {
 	t.Parallel()
 	const orders = 14
 	log, cfg, target, count := c.setUp(t)
+
+	// The partition with the bad event is one batch, so it arrives in one poll and causes all parts of a transaction.
 	log.Append(t, "order", append(paidOrders(0, orders), logtest.Raw("bad", "order.v1.OrderPaid", []byte{0xff}))...)
 
 	var repairs atomic.Int32
@@ -115,6 +117,7 @@ func (c tearCase) tear(t *testing.T, log *logtest.Log, cfg reactors.Config, targ
 	injector := tear.New(log.Admin)
 	done := injector.Arm(tear.Plan{
 		Matches: func(_ string, partitions kadm.TopicsSet) bool {
+			t.Logf("a transaction writes to %v", partitions.Sorted())
 			return len(partitions) == 2 && len(partitions[target]) == 2
 		},
 		Aborts: func(topic string, partition int32) bool {

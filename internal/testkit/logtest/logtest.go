@@ -29,7 +29,7 @@ type Log struct {
 	Partitions int32
 	// Admin is a client without a group and a transactional ID.
 	Admin  *kgo.Client
-	writer *kgo.Client
+	writer *batchWriter
 
 	mu struct {
 		sync.Mutex
@@ -82,12 +82,7 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 	log := &Log{Cluster: cluster, Partitions: partitions}
 	log.mu.versions = map[string]event.Version{}
 	log.mu.commands = map[string]int64{}
-	log.writer, err = kafkaclient.New(append(log.Client(), kgo.TransactionalID("logtest"),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(log.writer.Close)
+	log.writer = log.newWriter(t, "logtest")
 
 	log.Admin, err = kafkaclient.New(log.Client()...)
 	if err != nil {
@@ -100,7 +95,8 @@ func New(t testing.TB, partitions int32, aggregates ...string) *Log {
 // Client returns the client options for connecting to the cluster.
 func (l *Log) Client() []kgo.Opt { return []kgo.Opt{kgo.SeedBrokers(l.Cluster.ListenAddrs()...)} }
 
-// Append appends the commands' events in one transaction, and returns them with their offsets.
+// Append appends the commands' events in one transaction, and returns them with their offsets. Each partition gets one
+// batch, unless its events exceed 1 MB.
 func (l *Log) Append(t testing.TB, aggregate string, commands ...Command) []event.Envelope {
 	t.Helper()
 	return l.transaction(t, kgo.TryCommit, aggregate, commands...)
@@ -115,12 +111,7 @@ func (l *Log) Abort(t testing.TB, aggregate string, commands ...Command) {
 // Begin writes the commands' events in a transaction of another producer, and leaves it open until commit is called.
 func (l *Log) Begin(t testing.TB, aggregate string, commands ...Command) (commit func()) {
 	t.Helper()
-	writer, err := kafkaclient.New(
-		append(l.Client(), kgo.TransactionalID("open"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(writer.Close)
+	writer := l.newWriter(t, "open")
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	const willCommit = true
@@ -154,7 +145,7 @@ func (l *Log) transaction(
 }
 
 // finish commits or aborts the writer's open transaction.
-func finish(t testing.TB, writer *kgo.Client, end kgo.TransactionEndTry) {
+func finish(t testing.TB, writer *batchWriter, end kgo.TransactionEndTry) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -166,7 +157,7 @@ func finish(t testing.TB, writer *kgo.Client, end kgo.TransactionEndTry) {
 // write begins a transaction and writes the commands' events. willCommit reports whether the caller will commit it.
 func (l *Log) write(
 	t testing.TB,
-	writer *kgo.Client,
+	writer *batchWriter,
 	willCommit bool,
 	aggregate string,
 	commands []Command,
@@ -193,16 +184,15 @@ func (l *Log) write(
 		}
 	}
 
-	results := writer.ProduceSync(ctx, recs...)
-	if err := results.FirstErr(); err != nil {
+	if err := writer.write(ctx, recs); err != nil {
 		t.Fatal(err)
 	}
 
 	offsetByID := map[string]int64{}
-	for _, r := range results {
-		for _, h := range r.Record.Headers {
+	for _, rec := range recs {
+		for _, h := range rec.Headers {
 			if h.Key == "ce_id" {
-				offsetByID[string(h.Value)] = r.Record.Offset
+				offsetByID[string(h.Value)] = rec.Offset
 			}
 		}
 	}
