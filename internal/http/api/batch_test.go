@@ -181,6 +181,19 @@ func TestBadBatches(t *testing.T) {
 	}
 }
 
+func TestABatchNamesTheFieldThatReplacesAHeader(t *testing.T) {
+	f := newFixture(t)
+	for header, field := range map[string]string{
+		"Idempotency-Key": "commandId",
+		"If-Match":        "expectedVersion",
+		"If-None-Match":   "expectedVersion",
+		"Cqrs-Unit":       "unit",
+	} {
+		refusal := f.do(http.MethodPost, "/v1/commands", "", "Content-Type", ndjson, header, "1").want(400).problem()
+		assert.Contains(t, refusal.Detail, "set "+field+" on each line", header)
+	}
+}
+
 func TestARefusalBeforeTheProcessorLeavesEarlierAttemptsOpen(t *testing.T) {
 	f := newFixture(t)
 	const path = "/v1/orders/o1/pay"

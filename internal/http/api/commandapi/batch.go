@@ -38,6 +38,14 @@ type BatchLine struct {
 	Data            json.RawMessage   `json:"data,omitempty" doc:"The command's body."`
 }
 
+// singleCommandHeaders are the headers that a batch refuses, each with the field of a BatchLine that replaces it.
+var singleCommandHeaders = []struct{ header, field string }{
+	{"Idempotency-Key", "commandId"},
+	{"If-Match", "expectedVersion"},
+	{"If-None-Match", "expectedVersion"},
+	{UnitHeader, "unit"},
+}
+
 // result is the outcome of one line, or the error that prevented an outcome.
 type result struct {
 	outcome wire.Outcome
@@ -48,9 +56,10 @@ type result struct {
 // lists their results in the same order. A line that cannot be read gets a problem. The other lines are still
 // published.
 func (h *Handler) SendBatch(call *apicore.Call) error {
-	for _, header := range []string{"Idempotency-Key", "If-Match", "If-None-Match", UnitHeader} {
-		if call.Request.Header.Get(header) != "" {
-			return apicore.Malformed(header, "a batch sets it on each line, as commandId, expectedVersion or unit")
+	for _, refused := range singleCommandHeaders {
+		if call.Request.Header.Get(refused.header) != "" {
+			return apicore.Malformed(refused.header,
+				"a batch does not accept this header; set "+refused.field+" on each line instead")
 		}
 	}
 
