@@ -14,13 +14,11 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type consumerCmd struct {
@@ -86,18 +84,20 @@ func changeConsumer(ctx context.Context, api subcommand.Pipeline, action string,
 }
 
 // fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(ctx context.Context, api subcommand.Pipeline, name string) (all []pipelineapi.Consumer, err error) {
+func fetchConsumers(
+	ctx context.Context, api subcommand.Pipeline, name string,
+) (all []operator.ConsumerStatus, err error) {
 	if !api.IsUser {
 		err = api.Call(ctx, http.MethodGet, "/consumers", url.Values{"consumer": {name}}, nil, &all)
 		return all, err
 	}
 
-	all, err = subcommand.AllPages[pipelineapi.Consumer](ctx, api.Client, "/consumers", url.Values{})
+	all, err = subcommand.AllPages[operator.ConsumerStatus](ctx, api.Client, "/consumers", url.Values{})
 	if err != nil || name == "" {
 		return all, err
 	}
 
-	all = slices.DeleteFunc(all, func(status pipelineapi.Consumer) bool { return status.Name != name })
+	all = slices.DeleteFunc(all, func(status operator.ConsumerStatus) bool { return status.Name != name })
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: there is no consumer %q; `consumer list` shows the names", event.ErrNotFound, name)
 	}
@@ -134,13 +134,13 @@ func (c *consumerListCmd) Run(env *subcommand.Env) error {
 }
 
 // remarkOn returns the problem of a consumer, or else explains its state.
-func remarkOn(status pipelineapi.Consumer) string {
+func remarkOn(status operator.ConsumerStatus) string {
 	switch {
-	case status.State == pipelineapi.StateRemoved:
+	case status.State == operator.StateRemoved:
 		return "it is not in the program; `consumer forget " + status.Name + "` deletes its state"
 	case status.Pause != nil:
 		return strings.TrimSuffix(describePause(*status.Pause)+"; "+status.Problem, "; ")
-	case status.State == pipelineapi.StateStopped:
+	case status.State == operator.StateStopped:
 		return "no process runs it"
 	case len(status.FailingKeys) > 0:
 		key := status.FailingKeys[0]
@@ -174,7 +174,7 @@ func describePause(pause consumerstate.Pause) string {
 	return text
 }
 
-func printFailingKeys(w io.Writer, keys []pipelineapi.FailingKey) {
+func printFailingKeys(w io.Writer, keys []operator.FailingKey) {
 	if len(keys) == 0 {
 		return
 	}
@@ -205,7 +205,7 @@ func (c *consumerPauseCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	request := consumeradmin.PauseRequest{Consumer: c.Name, Reason: c.Reason}
+	request := operator.PauseRequest{Consumer: c.Name, Reason: c.Reason}
 	if err := changeConsumer(env.Ctx, api, "pause", request, nil); err != nil {
 		return err
 	}
@@ -266,8 +266,8 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 	}
 
 	for _, name := range names {
-		var resumed consumeradmin.ConsumerRequest
-		request := pipelineapi.ResumeRequest{Consumer: name, Yes: c.Yes}
+		var resumed operator.Changed
+		request := operator.ResumeRequest{Consumer: name, Yes: c.Yes}
 		if err := changeConsumer(env.Ctx, api, "resume", request, &resumed); err != nil {
 			return err
 		}
@@ -314,8 +314,8 @@ type consumerForgetCmd struct {
 }
 
 func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
-	var forgotten consumeradmin.ConsumerRequest
-	request := pipelineapi.ForgetRequest{Consumer: c.Name, Yes: c.Yes}
+	var forgotten operator.Changed
+	request := operator.ForgetRequest{Consumer: c.Name, Yes: c.Yes}
 	if err := c.post(env, "forget", request, &forgotten); err != nil {
 		return err
 	}
@@ -338,8 +338,8 @@ func (*consumerSeekCmd) Help() string {
 }
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
-	var plan seek.Plan
-	request := pipelineapi.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
+	var plan operator.SeekPlan
+	request := operator.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
 	request.RepeatRejected = c.RepeatRejected
 	if err := c.post(env, "seek", request, &plan); err != nil {
 		return err
@@ -348,7 +348,7 @@ func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
 	return c.Print(env, plan, func(w io.Writer) { printPlan(w, c.Name, plan) })
 }
 
-func printPlan(w io.Writer, consumer string, plan seek.Plan) {
+func printPlan(w io.Writer, consumer string, plan operator.SeekPlan) {
 	fmt.Fprintln(w, "PARTITION\tFROM\tTO\tREPEATS\tSKIPS")
 	for _, move := range plan.Moves {
 		from := "unknown"

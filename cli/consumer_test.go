@@ -5,11 +5,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 func TestRemarkOnWaitingEvents(t *testing.T) {
-	assert.Equal(t, "-", remarkOn(pipelineapi.Consumer{Name: "mail"}))
-	assert.Contains(t, remarkOn(pipelineapi.Consumer{Name: "mail", Waiting: 2}), "`jobs list --consumer mail`")
-	assert.Equal(t, "no route", remarkOn(pipelineapi.Consumer{Name: "mail", Waiting: 2, Problem: "no route"}))
+	assert.Equal(t, "-", remarkOn(operator.ConsumerStatus{Name: "mail"}))
+	assert.Contains(t, remarkOn(operator.ConsumerStatus{Name: "mail", Waiting: 2}), "`jobs list --consumer mail`")
+	assert.Equal(t, "no route", remarkOn(operator.ConsumerStatus{Name: "mail", Waiting: 2, Problem: "no route"}))
 }

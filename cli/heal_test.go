@@ -12,8 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
@@ -83,8 +82,8 @@ func TestDevKilledWhileRebuilding(t *testing.T) {
 
 	for _, projection := range []string{"orders", "customers", "daily_sales", "history"} {
 		for deadline := time.Now().Add(time.Minute); !slices.ContainsFunc(versionsOf(t, d),
-			func(v consumeradmin.ProjectionVersion) bool {
-				return v.Projection == projection && v.Version == 2 && v.State == rebuild.Active
+			func(v operator.ProjectionVersion) bool {
+				return v.Projection == projection && v.Version == 2 && v.State == operator.VersionActive
 			}); {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s is not rebuilt: %+v", projection, versionsOf(t, d))
@@ -111,7 +110,7 @@ func TestDevKilledWhileRebuilding(t *testing.T) {
 }
 
 // versionsOf lists the versions of read models. Even during many writes, done and lag must add up to the total.
-func versionsOf(t *testing.T, d *running) (versions []consumeradmin.ProjectionVersion) {
+func versionsOf(t *testing.T, d *running) (versions []operator.ProjectionVersion) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(d.client(0, "projection", "list", "--json")), &versions); err != nil {
 		t.Fatal(err)

@@ -7,9 +7,8 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type projectionCmd struct {
@@ -49,7 +48,7 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 		fmt.Fprintln(w, "PROJECTION\tVERSION\tSTATE\tGROUP\tGROUP IS\tMEMBERS\tDONE\tLAG")
 		for _, version := range versions {
 			state := string(version.State)
-			if version.State == rebuild.Building {
+			if version.State == operator.VersionBuilding {
 				state = fmt.Sprintf("%s, %d %%", version.State, percentDone(version))
 			}
 
@@ -58,17 +57,17 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 				version.Done, version.Total, version.Lag)
 		}
 
-		if slices.ContainsFunc(versions, func(v consumeradmin.ProjectionVersion) bool { return v.Lag > 0 }) {
+		if slices.ContainsFunc(versions, func(v operator.ProjectionVersion) bool { return v.Lag > 0 }) {
 			fmt.Fprintln(w, "\nLAG includes records that a projection skips, such as Kafka's transaction markers.\n"+
 				"A small lag can therefore remain until the projection applies its next event.")
 		}
 	})
 }
 
-func percentDone(v consumeradmin.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
+func percentDone(v operator.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
-func fetchProjectionVersions(ctx context.Context, api subcommand.Client) ([]consumeradmin.ProjectionVersion, error) {
-	var versions []consumeradmin.ProjectionVersion
+func fetchProjectionVersions(ctx context.Context, api subcommand.Client) ([]operator.ProjectionVersion, error) {
+	var versions []operator.ProjectionVersion
 	err := api.Call(ctx, http.MethodGet, "/projections", nil, nil, &versions)
 	return versions, err
 }
@@ -79,7 +78,7 @@ type projectionCancelCmd struct {
 }
 
 func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
-	request := consumeradmin.VersionRequest{Projection: c.Projection}
+	request := operator.VersionRequest{Projection: c.Projection}
 	return postVersionRequest(c.OpsFlags, env, "cancel", request,
 		"%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
 }
@@ -91,7 +90,7 @@ type projectionDropCmd struct {
 }
 
 func (c *projectionDropCmd) Run(env *subcommand.Env) error {
-	request := consumeradmin.VersionRequest{Projection: c.Projection, Version: c.Version}
+	request := operator.VersionRequest{Projection: c.Projection, Version: c.Version}
 	return postVersionRequest(c.OpsFlags, env, "drop", request, "%s: version %d is removed\n")
 }
 
@@ -101,7 +100,7 @@ func postVersionRequest(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
 	action string,
-	request consumeradmin.VersionRequest,
+	request operator.VersionRequest,
 	format string,
 ) error {
 	api, err := flags.Ops(env, "projection "+action)
@@ -109,7 +108,7 @@ func postVersionRequest(
 		return err
 	}
 
-	var result consumeradmin.VersionResult
+	var result operator.VersionResult
 	if err := api.Post(env.Ctx, "/projections/"+action, request, &result); err != nil {
 		return err
 	}

@@ -11,12 +11,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type rebuildCmd struct {
@@ -31,11 +29,11 @@ type rebuildResult struct {
 	Projection string `json:"projection"`
 	Version    int    `json:"version"`
 	// State is active, or building if the subcommand did not wait.
-	State rebuild.State `json:"state"`
+	State operator.VersionState `json:"state"`
 	// DeadLetters is the number of events that the version has dead-lettered.
 	DeadLetters int `json:"deadLetters"`
 	// Tables compares the numbers of rows with those of the version that was replaced.
-	Tables []pgstore.Count `json:"tables,omitempty"`
+	Tables []operator.RowCount `json:"tables,omitempty"`
 }
 
 const (
@@ -76,13 +74,13 @@ func (c *rebuildCmd) Run(env *subcommand.Env) error {
 
 	results := make([]*rebuildResult, len(names))
 	for i, name := range names {
-		var response consumeradmin.VersionResult
-		request := consumeradmin.VersionRequest{Projection: name}
+		var response operator.VersionResult
+		request := operator.VersionRequest{Projection: name}
 		if err := api.Post(env.Ctx, "/projections/rebuild", request, &response); err != nil {
 			return fmt.Errorf("rebuild %s: %w", name, err)
 		}
 
-		results[i] = &rebuildResult{Projection: name, Version: response.Version, State: rebuild.Building}
+		results[i] = &rebuildResult{Projection: name, Version: response.Version, State: operator.VersionBuilding}
 		if !response.Began {
 			fmt.Fprintf(env.Stderr, "%s: version %d was already being built\n", name, response.Version)
 		}
@@ -102,13 +100,13 @@ func (c *rollbackCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	var response consumeradmin.VersionResult
-	request := consumeradmin.VersionRequest{Projection: c.Projection}
+	var response operator.VersionResult
+	request := operator.VersionRequest{Projection: c.Projection}
 	if err := api.Post(env.Ctx, "/projections/rollback", request, &response); err != nil {
 		return fmt.Errorf("roll back %s: %w", c.Projection, err)
 	}
 
-	result := &rebuildResult{Projection: c.Projection, Version: response.Version, State: rebuild.Building}
+	result := &rebuildResult{Projection: c.Projection, Version: response.Version, State: operator.VersionBuilding}
 	const wait = true
 	return reportRebuilds(c.OpsFlags, env, api, []*rebuildResult{result}, wait)
 }
@@ -139,7 +137,7 @@ func reportRebuilds(
 	return flags.Print(env, results, func(w io.Writer) {
 		for _, result := range results {
 			switch {
-			case result.State == rebuild.Building:
+			case result.State == operator.VersionBuilding:
 				fmt.Fprintf(w, "%s: version %d is being built; `cqrsflow projection list` shows its progress\n",
 					result.Projection, result.Version)
 			case result.DeadLetters > 0:
@@ -170,7 +168,7 @@ func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildRes
 			}
 		}
 
-		request := consumeradmin.VersionRequest{Projection: result.Projection}
+		request := operator.VersionRequest{Projection: result.Projection}
 		if err := api.Post(env.Ctx, "/projections/count", request, &result.Tables); err != nil {
 			fmt.Fprintf(env.Stderr, "%s: its rows could not be counted: %v\n", result.Projection, err)
 		}
@@ -206,7 +204,7 @@ func (r *rebuildResult) printTables(w io.Writer) {
 func printUnfinished(env *subcommand.Env, results []*rebuildResult) {
 	var names []string
 	for _, r := range results {
-		if r.State == rebuild.Building {
+		if r.State == operator.VersionBuilding {
 			names = append(names, r.Projection)
 		}
 	}
@@ -246,7 +244,7 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 		pending := 0
 		allHaveBuilders := true
 		for i, result := range results {
-			if result.State == rebuild.Active {
+			if result.State == operator.VersionActive {
 				continue
 			}
 
@@ -262,11 +260,11 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 			}
 
 			if version.NewDeadLetters > 0 {
-				return pgstore.ExplainNewDeadLetters(result.Projection, version.NewDeadLetters)
+				return operator.ExplainNewDeadLetters(result.Projection, version.NewDeadLetters)
 			}
 
 			bars[i].Set(version.Done, version.Total)
-			if version.State == rebuild.Building {
+			if version.State == operator.VersionBuilding {
 				pending++
 				allHaveBuilders = allHaveBuilders && version.Members > 0
 				if stalls[i].observe(version, time.Now()) {
@@ -276,7 +274,7 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 				continue
 			}
 
-			result.State = rebuild.Active // A later rebuild may already have retired the version.
+			result.State = operator.VersionActive // A later rebuild may already have retired the version.
 			bars[i].Done()
 		}
 
@@ -300,12 +298,12 @@ func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuil
 }
 
 // findVersion returns the projection version that a rebuild creates, and whether that version exists.
-func findVersion(versions []consumeradmin.ProjectionVersion, r *rebuildResult) (consumeradmin.ProjectionVersion, bool) {
-	i := slices.IndexFunc(versions, func(v consumeradmin.ProjectionVersion) bool {
+func findVersion(versions []operator.ProjectionVersion, r *rebuildResult) (operator.ProjectionVersion, bool) {
+	i := slices.IndexFunc(versions, func(v operator.ProjectionVersion) bool {
 		return v.Projection == r.Projection && v.Version == r.Version
 	})
 	if i < 0 {
-		return consumeradmin.ProjectionVersion{}, false
+		return operator.ProjectionVersion{}, false
 	}
 
 	return versions[i], true

@@ -9,21 +9,20 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // operations implements the parts of the operations port that a rebuild uses.
 type operations struct {
 	mu        sync.Mutex
-	versions  []consumeradmin.ProjectionVersion
+	versions  []operator.ProjectionVersion
 	requested []string
 	// onList, if not nil, is called before each list, with its number. It can respond to the request itself.
 	onList func(n int, w http.ResponseWriter) (responded bool)
 	lists  int
-	counts []pgstore.Count
+	counts []operator.RowCount
 }
 
 func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -39,10 +38,10 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 		_ = json.NewEncoder(w).Encode(o.versions)
 	case "/projections/rebuild":
-		var in consumeradmin.VersionRequest
+		var in operator.VersionRequest
 		_ = json.NewDecoder(r.Body).Decode(&in)
 		o.requested = append(o.requested, in.Projection)
-		_ = json.NewEncoder(w).Encode(consumeradmin.VersionResult{Projection: in.Projection, Version: 2, Began: true})
+		_ = json.NewEncoder(w).Encode(operator.VersionResult{Projection: in.Projection, Version: 2, Began: true})
 	case "/projections/count":
 		_ = json.NewEncoder(w).Encode(o.counts)
 	case "/jobs":
@@ -70,8 +69,8 @@ func (o *operations) run(ctx context.Context, t *testing.T, args ...string) (cod
 	return code, out.String(), errs.String()
 }
 
-func two() []consumeradmin.ProjectionVersion {
-	return []consumeradmin.ProjectionVersion{
+func two() []operator.ProjectionVersion {
+	return []operator.ProjectionVersion{
 		{Projection: "orders", Version: 1, State: "active"},
 		{Projection: "orders", Version: 2, State: "building", Members: 1, Done: 43, Total: 100},
 	}
@@ -134,7 +133,7 @@ func TestRebuildCancelledMeanwhile(t *testing.T) {
 
 func TestRebuildAllWithoutWaiting(t *testing.T) {
 	o := &operations{
-		versions: append(two(), consumeradmin.ProjectionVersion{Projection: "history", Version: 1, State: "active"}),
+		versions: append(two(), operator.ProjectionVersion{Projection: "history", Version: 1, State: "active"}),
 	}
 	code, out, errs := o.run(t.Context(), t, "projection", "rebuild", "--all", "--no-wait", "--json")
 	if code != 0 || strings.Join(o.requested, " ") != "orders history" ||

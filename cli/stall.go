@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // stallWarningDelay is how long a rebuild may make no progress before a warning is printed.
@@ -20,7 +20,7 @@ type stallDetector struct {
 
 // observe records the progress of a version that is being built. It returns true once for each period in which the
 // version has had a builder and unprocessed records, but has made no progress for stallWarningDelay.
-func (d *stallDetector) observe(version consumeradmin.ProjectionVersion, now time.Time) bool {
+func (d *stallDetector) observe(version operator.ProjectionVersion, now time.Time) bool {
 	shouldProgress := version.Members > 0 && version.Lag > 0
 	if !shouldProgress || version.Done != d.done || d.lastProgress.IsZero() {
 		*d = stallDetector{done: version.Done, lastProgress: now}

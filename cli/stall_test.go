@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 func TestStallDetector(t *testing.T) {
-	type version = consumeradmin.ProjectionVersion
+	type version = operator.ProjectionVersion
 	var detector stallDetector
 	now := time.Now()
 	for _, step := range []struct {

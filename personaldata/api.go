@@ -12,9 +12,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
@@ -36,7 +36,7 @@ const (
 )
 
 // operations returns the HTTP operations.
-func (s service) operations() []pipelineapi.Operation {
+func (s service) operations() []operator.Operation {
 	const (
 		aboutSubject = "The ID of the data subject."
 		aboutWait    = "How long to wait for commands and read models, from 1s to 50s. The default is 30s."
@@ -76,7 +76,7 @@ func (s service) operations() []pipelineapi.Operation {
 		Response: exampleData(),
 		Problems: []string{apicore.CodeBehind},
 	})
-	return []pipelineapi.Operation{erase, preview, export}
+	return []operator.Operation{erase, preview, export}
 }
 
 // recordAndErase records who has requested an erasure. The record leaves the target out, because it is kept forever,
@@ -103,7 +103,7 @@ func newOperation[Result any](
 	s service,
 	run func(context.Context, erasure.Target, time.Duration) (Result, error),
 	description apidoc.Operation,
-) pipelineapi.Operation {
+) operator.Operation {
 	description.Tag = "personal data"
 	description.Private = true
 	description.Status = http.StatusOK
@@ -129,7 +129,7 @@ func newOperation[Result any](
 		return result, err
 	}
 
-	return pipelineapi.Operation{Operation: description, ChecksPermission: true, Handle: handle}
+	return operator.Operation{Operation: description, ChecksPermission: true, Handle: handle}
 }
 
 // parseTarget returns the target that the parameters "subject" and "stream" select.

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -148,7 +149,7 @@ func (a *attempt) whyBehind(
 	}
 
 	for _, version := range versions {
-		if version.State != rebuild.Active && version.State != rebuild.Building {
+		if version.State != operator.VersionActive && version.State != operator.VersionBuilding {
 			continue
 		}
 
@@ -160,7 +161,7 @@ func (a *attempt) whyBehind(
 			return "has rows from before the log lost data, which no erasure reaches; rebuild it"
 		case hasPassed(projection.Runner, checkpoints, lastOffsets):
 			continue
-		case version.State == rebuild.Building:
+		case version.State == operator.VersionBuilding:
 			return "is being rebuilt, and its new version has not reached the erasure"
 		default:
 			return "has not reached the erasure; `cqrsflow consumer list` shows its state"

@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -118,7 +119,7 @@ func (s service) awaitRebuildAfterLoss(ctx context.Context) (bool, error) {
 // activeCheckpoints returns the checkpoints of a consumer's active version, or nil if it has no such version.
 func activeCheckpoints(ctx context.Context, store rebuild.Store) ([]rebuild.Checkpoint, error) {
 	versions, err := store.Versions(ctx)
-	active := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == rebuild.Active })
+	active := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == operator.VersionActive })
 	if err != nil || active < 0 {
 		return nil, err
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -198,7 +198,7 @@ func (s service) rebuildIfOutdated(ctx context.Context) (outdated bool, err erro
 		return false, err
 	}
 
-	result, err := s.Consumers().RebuildUnrecorded(ctx, consumeradmin.VersionRequest{Projection: erasure.Name})
+	result, err := s.Consumers().RebuildUnrecorded(ctx, operator.VersionRequest{Projection: erasure.Name})
 	if result.Began {
 		s.Log.Info("further fields are marked as personal; searching the log for their unencrypted values",
 			"projection", erasure.Name, "version", result.Version)

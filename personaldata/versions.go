@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // A version of a read model that nothing updates receives no Forgotten events. Retired versions, and the versions of
@@ -167,7 +167,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 	case version.SchemaVersion != consumer.Model.SchemaVersion():
 		return describe("belongs to another release. Unless that release still runs, the version keeps the data " +
 			"until it is replaced and dropped.")
-	case version.State == rebuild.Building:
+	case version.State == operator.VersionBuilding:
 		return describe("is being built, and can have the data until it has caught up with the log.")
 	case consumer.IsIndex():
 		return Remainder{

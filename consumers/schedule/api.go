@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // schedulesPath is below /v1/pipeline, so that an application can still have an aggregate type called "schedule".
@@ -26,8 +27,8 @@ type scheduleList struct {
 }
 
 // operations returns the HTTP operations for operators, which the subcommand and the console use.
-func operations(schedules *scheduler.Scheduler, admin *consumeradmin.Admin) []pipelineapi.Operation {
-	list := pipelineapi.Operation{
+func operations(schedules *scheduler.Scheduler, admin *consumeradmin.Admin) []operator.Operation {
+	list := operator.Operation{
 		Operation: apidoc.Operation{
 			Method:   http.MethodGet,
 			Path:     schedulesPath,
@@ -64,7 +65,7 @@ func operations(schedules *scheduler.Scheduler, admin *consumeradmin.Admin) []pi
 		})
 	reset.About = "Gives up all occurrences that are due. If the application still has the schedule, it starts now."
 
-	return []pipelineapi.Operation{list, run, skip, reset}
+	return []operator.Operation{list, run, skip, reset}
 }
 
 // exampleStatus is shown in the API documentation.
@@ -81,8 +82,8 @@ func action(
 	admin *consumeradmin.Admin,
 	verb, summary string,
 	change func(ctx context.Context, args map[string]string) (scheduler.ScheduleStatus, error),
-) pipelineapi.Operation {
-	return pipelineapi.Operation{
+) operator.Operation {
+	return operator.Operation{
 		Operation: apidoc.Operation{
 			Method:   http.MethodPost,
 			Path:     schedulesPath + "/{name}/" + verb,

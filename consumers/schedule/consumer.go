@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // consumer is a schedule as a consumeradmin.Consumer. A failing occurrence is repeated, so there are no dead letters.
@@ -30,10 +30,10 @@ func (c consumer) Groups() []consumerstate.Group {
 }
 
 // Status counts an occurrence that is due as waiting.
-func (c consumer) Status(ctx context.Context, m *consumeradmin.Measurement) (pipelineapi.Consumer, error) {
+func (c consumer) Status(ctx context.Context, m *consumeradmin.Measurement) (operator.ConsumerStatus, error) {
 	all, err := c.schedules.List(ctx)
 	if err != nil {
-		return pipelineapi.Consumer{}, err
+		return operator.ConsumerStatus{}, err
 	}
 
 	var own scheduler.ScheduleStatus
@@ -43,7 +43,7 @@ func (c consumer) Status(ctx context.Context, m *consumeradmin.Measurement) (pip
 
 	// This process runs every schedule of the program that is not paused.
 	isRunning := own.Owner != "" || (own.State != "removed" && !m.IsPaused(c.name))
-	status := pipelineapi.Consumer{Running: isRunning, Problem: own.Error}
+	status := operator.ConsumerStatus{Running: isRunning, Problem: own.Error}
 	if own.State == "due" || own.State == "failing" {
 		status.Waiting = 1
 	}
@@ -60,8 +60,8 @@ func (c consumer) report() consumeradmin.Report {
 	return report
 }
 
-func (c consumer) Seek(context.Context, seek.Request) (seek.Plan, error) {
-	return seek.Plan{}, fmt.Errorf("%w: %s is a schedule, which has occurrences instead of a position; use "+
+func (c consumer) Seek(context.Context, seek.Request) (operator.SeekPlan, error) {
+	return operator.SeekPlan{}, fmt.Errorf("%w: %s is a schedule, which has occurrences instead of a position; use "+
 		"`cqrsflow schedule run`, `skip` or `reset`", event.ErrInvalid, c.name)
 }
 

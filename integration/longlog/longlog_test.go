@@ -21,7 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
@@ -175,13 +175,13 @@ func (l *longLogSystem) applied(ctx context.Context, projections ...string) erro
 		return err
 	}
 
-	var list []consumeradmin.ProjectionVersion
+	var list []operator.ProjectionVersion
 	if err := json.Unmarshal(a.Body, &list); err != nil {
 		return fmt.Errorf("%w: %s", err, a)
 	}
 
 	for _, name := range projections {
-		i := slices.IndexFunc(list, func(v consumeradmin.ProjectionVersion) bool { return v.Projection == name })
+		i := slices.IndexFunc(list, func(v operator.ProjectionVersion) bool { return v.Projection == name })
 		if i < 0 || list[i].Total == 0 || list[i].Lag > 2*partitions {
 			return fmt.Errorf("%s has not applied everything: %+v", name, list)
 		}

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -171,7 +171,7 @@ func (s system) awaitAgreement(t *testing.T) map[string]stay {
 	return want
 }
 
-func (s system) consumers(t *testing.T, name ...string) (all []pipelineapi.Consumer) {
+func (s system) consumers(t *testing.T, name ...string) (all []operator.ConsumerStatus) {
 	t.Helper()
 	result := s.Must(t, append([]string{"consumer", "list", "--json"}, name...)...)
 	require.NoError(t, json.Unmarshal([]byte(result.Stdout), &all))

@@ -26,8 +26,8 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -104,7 +104,8 @@ func TestForeignRecordsUnderFaults(t *testing.T) {
 	first.start()
 	live.serve(roles)
 	ownerAt := func(percentage int) *process {
-		status := live.await("credits", fmt.Sprint(percentage, " % are read"), func(status pipelineapi.Consumer) bool {
+		goal := fmt.Sprint(percentage, " % are read")
+		status := live.await("credits", goal, func(status operator.ConsumerStatus) bool {
 			return status.Running && status.Inbound.Read >= int64(count*percentage/100)
 		})
 		t.Logf("fault at %d records, with a lag of %d and %d waiting",
@@ -134,7 +135,7 @@ func TestForeignRecordsUnderFaults(t *testing.T) {
 		slices.Reverse(live.processes)
 	}
 
-	live.await("credits", "another owner", func(status pipelineapi.Consumer) bool {
+	live.await("credits", "another owner", func(status operator.ConsumerStatus) bool {
 		return status.Running && status.Inbound.Partitions[0].Owner != frozen.name
 	})
 	team.must(syscall.Kill(frozen.PID(), syscall.SIGCONT))
@@ -279,7 +280,7 @@ func (s *system) awaitOutbound() {
 	began := time.Now()
 	poll.Eventually(s.t, longTimeout, "the outbound topic has caught up", func() error {
 		return harness.Target{API: s.processes[0].api}.Get(s.t.Context(), "/v1/pipeline", func(body []byte) error {
-			var status pipelineapi.PipelineStatus
+			var status operator.PipelineStatus
 			if err := json.Unmarshal(body, &status); err != nil {
 				return err
 			}

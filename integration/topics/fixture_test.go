@@ -21,7 +21,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -173,15 +173,15 @@ func (s *system) operator() harness.Target {
 }
 
 // status returns the status of an inbound, as the first process reports it.
-func (s *system) status(inbound string) (status pipelineapi.Consumer, err error) {
+func (s *system) status(inbound string) (status operator.ConsumerStatus, err error) {
 	path := "/consumers?consumer=" + inbound
 	err = harness.Target{API: s.processes[0].ops}.Get(s.t.Context(), path, func(body []byte) error {
-		var all []pipelineapi.Consumer
+		var all []operator.ConsumerStatus
 		if err := json.Unmarshal(body, &all); err != nil {
 			return err
 		}
 
-		status = all[slices.IndexFunc(all, func(c pipelineapi.Consumer) bool { return c.Name == inbound })]
+		status = all[slices.IndexFunc(all, func(c operator.ConsumerStatus) bool { return c.Name == inbound })]
 		return nil
 	})
 	return status, err
@@ -190,8 +190,8 @@ func (s *system) status(inbound string) (status pipelineapi.Consumer, err error)
 // await waits until the status of an inbound satisfies a condition.
 func (s *system) await(
 	inbound, description string,
-	condition func(pipelineapi.Consumer) bool,
-) (status pipelineapi.Consumer) {
+	condition func(operator.ConsumerStatus) bool,
+) (status operator.ConsumerStatus) {
 	s.t.Helper()
 	poll.Eventually(s.t, longTimeout, inbound+": "+description, func() (err error) {
 		status, err = s.status(inbound)
@@ -207,7 +207,7 @@ func (s *system) await(
 // awaitRead waits until an inbound has read its whole topic, and has the given number of waiting records.
 func (s *system) awaitRead(inbound string, waiting int) {
 	s.t.Helper()
-	s.await(inbound, fmt.Sprintf("no lag, and %d waiting records", waiting), func(status pipelineapi.Consumer) bool {
+	s.await(inbound, fmt.Sprintf("no lag, and %d waiting records", waiting), func(status operator.ConsumerStatus) bool {
 		return len(status.Inbound.Partitions) > 0 && status.Lag == 0 && status.Waiting == waiting
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -147,7 +147,7 @@ func TestMissingTopicStopsNothingElse(t *testing.T) {
 	s.serve(strings.Join(harness.AllRoles, ","))
 	team.open("ada")
 	s.awaitRead("openings", 0)
-	s.await("credits", missing, func(status pipelineapi.Consumer) bool {
+	s.await("credits", missing, func(status operator.ConsumerStatus) bool {
 		return strings.Contains(status.Problem, missing)
 	})
 

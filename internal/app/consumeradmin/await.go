@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // awaitInterval is the time between two reads of a projection's checkpoints in AwaitReadModels.
@@ -89,7 +90,8 @@ func (s *Stored) nextOffset(ctx context.Context, end runner.End) (int64, error) 
 	}
 
 	var checkpoints []rebuild.Checkpoint
-	if i := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == rebuild.Active }); i >= 0 {
+	isActive := func(v rebuild.Version) bool { return v.State == operator.VersionActive }
+	if i := slices.IndexFunc(versions, isActive); i >= 0 {
 		checkpoints, err = s.Store.Checkpoints(ctx, versions[i].Number)
 		if err != nil {
 			return 0, err

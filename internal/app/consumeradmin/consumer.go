@@ -7,9 +7,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Consumer is a consumer of any kind, as operators see it. Its methods work on the state in Kafka and PostgreSQL, so
@@ -24,9 +24,9 @@ type Consumer interface {
 	Groups() []consumerstate.Group
 	// Status measures the progress. Admin completes the name, the kind, the state, the pause and the total lag, and the
 	// problem unless it is set.
-	Status(context.Context, *Measurement) (pipelineapi.Consumer, error)
+	Status(context.Context, *Measurement) (operator.ConsumerStatus, error)
 	// Seek moves the consumer's position, or only plans that.
-	Seek(context.Context, seek.Request) (seek.Plan, error)
+	Seek(context.Context, seek.Request) (operator.SeekPlan, error)
 	// Forget deletes the state of a consumer that was removed from the program, except for its Groups. No process runs
 	// the consumer.
 	Forget(context.Context) error

@@ -8,8 +8,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Due is the Consumer for a deadline. A deadline stores nothing: the rows of its list say which streams are due. Every
@@ -28,10 +28,10 @@ func (Due) Kind() contract.Kind { return contract.Deadline }
 func (Due) Groups() []consumerstate.Group { return nil }
 
 // Status implements Consumer.
-func (d Due) Status(_ context.Context, m *Measurement) (pipelineapi.Consumer, error) {
+func (d Due) Status(_ context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	// A deadline follows its log through the list, so it has no partitions and no lag of its own.
 	log := d.Scheduler.Deadline.List.Type.Log()
-	status := pipelineapi.Consumer{Reads: []pipelineapi.ConsumerOf{newInput(log, []pipelineapi.FlowPartition{})}}
+	status := operator.ConsumerStatus{Reads: []operator.ConsumerOf{newInput(log, []operator.FlowPartition{})}}
 	if !m.IsPaused(d.Name()) {
 		status.Running = true
 		status.Waiting = d.Report().Waiting
@@ -47,9 +47,10 @@ func (d Due) Report() Report {
 }
 
 // Seek implements Consumer.
-func (d Due) Seek(context.Context, seek.Request) (seek.Plan, error) {
-	return seek.Plan{}, fmt.Errorf("%w: %s is a deadline, which has no position; only an event can move the due time "+
-		"of a stream", event.ErrInvalid, d.Name())
+func (d Due) Seek(context.Context, seek.Request) (operator.SeekPlan, error) {
+	return operator.SeekPlan{}, fmt.Errorf(
+		"%w: %s is a deadline, which has no position; only an event can move the due time "+
+			"of a stream", event.ErrInvalid, d.Name())
 }
 
 // Forget implements Consumer.

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -22,7 +22,7 @@ import (
 //
 // A measurement is no snapshot, so work can move from one consumer to another unseen. Such work appends to a topic.
 // So the system is idle if two measurements in a row find no work, and the same ends of all topics.
-func (a *Admin) AwaitIdle(ctx context.Context) ([]pipelineapi.Consumer, error) {
+func (a *Admin) AwaitIdle(ctx context.Context) ([]operator.ConsumerStatus, error) {
 	var idleAt kadm.ListedOffsets
 	reason := errors.New("records keep arriving")
 	for {
@@ -43,7 +43,7 @@ func (a *Admin) AwaitIdle(ctx context.Context) ([]pipelineapi.Consumer, error) {
 }
 
 // checkIdle makes one measurement, and returns an error if it finds work.
-func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []pipelineapi.Consumer, error) {
+func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.ConsumerStatus, error) {
 	// The stored consumers come first, because their events move from the log to their jobs.
 	for _, stored := range a.Stored() {
 		if err := stored.checkCaughtUp(ctx); err != nil {
@@ -93,7 +93,7 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []pipelineapi.Cons
 
 // checkNoneWaiting returns an error if the status of a consumer has waiting jobs. The failed commands of a reactor do
 // not count, because they wait for another release for more than an hour.
-func (a *Admin) checkNoneWaiting(ctx context.Context, status pipelineapi.Consumer) error {
+func (a *Admin) checkNoneWaiting(ctx context.Context, status operator.ConsumerStatus) error {
 	if status.Waiting == 0 {
 		return nil
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // group describes a consumer group.
@@ -153,12 +153,12 @@ func (c *lagCounter) count(ctx context.Context, client *kgo.Client, key groupPar
 	return sample.lag
 }
 
-func comparePartitions(a, b pipelineapi.FlowPartition) int {
+func comparePartitions(a, b operator.FlowPartition) int {
 	return cmp.Compare(a.Partition, b.Partition)
 }
 
 // TotalLag returns the sum of the lags of the partitions.
-func TotalLag(partitions []pipelineapi.FlowPartition) int64 {
+func TotalLag(partitions []operator.FlowPartition) int64 {
 	var total int64
 	for _, partition := range partitions {
 		total += partition.Lag

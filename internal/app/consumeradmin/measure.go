@@ -15,9 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -155,8 +155,8 @@ func (m *Measurement) IsPaused(consumer string) bool {
 }
 
 // Lag returns the lag in each partition of a topic, for a consumer group whose progress is in Kafka.
-func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []pipelineapi.FlowPartition {
-	partitions := []pipelineapi.FlowPartition{}
+func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []operator.FlowPartition {
+	partitions := []operator.FlowPartition{}
 	for number, end := range m.Ends[topic] {
 		var next int64
 		if committed, ok := m.offsets[groupID].Fetched.Lookup(topic, number); ok {
@@ -164,7 +164,7 @@ func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []pipeline
 		}
 
 		key := groupPartition{group: groupID, topic: topic, partition: number}
-		partitions = append(partitions, pipelineapi.FlowPartition{
+		partitions = append(partitions, operator.FlowPartition{
 			Partition: number,
 			Owner:     m.groups[groupID].owners[topic][number],
 			Lag:       m.admin.lags.count(ctx, m.admin.Client, key, next, end.Offset),
@@ -177,8 +177,8 @@ func (m *Measurement) Lag(ctx context.Context, groupID, topic string) []pipeline
 
 // Statuses returns the statuses of the consumers in the scope. It measures them concurrently, because each may have to
 // wait for a timeout.
-func (m *Measurement) Statuses(ctx context.Context) ([]pipelineapi.Consumer, error) {
-	statuses := make([]pipelineapi.Consumer, len(m.Consumers))
+func (m *Measurement) Statuses(ctx context.Context) ([]operator.ConsumerStatus, error) {
+	statuses := make([]operator.ConsumerStatus, len(m.Consumers))
 	var reads errgroup.Group
 	for i, consumer := range m.Consumers {
 		reads.Go(func() (err error) {
@@ -211,10 +211,10 @@ func (m *Measurement) countRefused(ctx context.Context, consumer Consumer) int {
 }
 
 // complete sets the parts of a status that are the same for every kind.
-func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) {
+func (m *Measurement) complete(consumer Consumer, status *operator.ConsumerStatus) {
 	status.Name = consumer.Name()
 	status.Kind = string(consumer.Kind())
-	status.Reads = append([]pipelineapi.ConsumerOf{}, status.Reads...)
+	status.Reads = append([]operator.ConsumerOf{}, status.Reads...)
 	for _, input := range status.Reads {
 		status.Lag += input.Lag
 	}
@@ -228,29 +228,29 @@ func (m *Measurement) complete(consumer Consumer, status *pipelineapi.Consumer) 
 
 	switch {
 	case !slices.Contains(m.admin.Names, status.Name):
-		status.State = pipelineapi.StateRemoved
+		status.State = operator.StateRemoved
 	case status.Pause != nil && status.Running:
-		status.State = pipelineapi.StatePausing
+		status.State = operator.StatePausing
 	case status.Pause != nil:
-		status.State = pipelineapi.StatePaused
+		status.State = operator.StatePaused
 	case status.Problem != "":
-		status.State = pipelineapi.StateFailing
+		status.State = operator.StateFailing
 	case !status.Running:
-		status.State = pipelineapi.StateStopped
+		status.State = operator.StateStopped
 	default:
-		status.State = pipelineapi.StateRunning
+		status.State = operator.StateRunning
 	}
 }
 
-func setCounts(status *pipelineapi.Consumer, counts jobs.Counts) {
+func setCounts(status *operator.ConsumerStatus, counts jobs.Counts) {
 	status.Waiting = counts.Waiting
 	status.Blocked = counts.Blocked
 	status.DeadLettered = counts.Dead
 }
 
 // newInput returns the progress of a consumer in one of the logs that it reads.
-func newInput(aggregate string, partitions []pipelineapi.FlowPartition) pipelineapi.ConsumerOf {
-	return pipelineapi.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
+func newInput(aggregate string, partitions []operator.FlowPartition) operator.ConsumerOf {
+	return operator.ConsumerOf{Aggregate: aggregate, Lag: TotalLag(partitions), Partitions: partitions}
 }
 
 // Followers returns the command processors that follow all partitions, by name, each with its cold stores. The scope

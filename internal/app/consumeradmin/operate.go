@@ -10,15 +10,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 var errNoKafka = fmt.Errorf("%w: this process does not use Kafka; use a process with the role api", event.ErrNotFound)
 
 // List returns the status of one consumer or, if the name is empty, of all consumers, including the removed ones.
-func (a *Admin) List(ctx context.Context, name string) ([]pipelineapi.Consumer, error) {
+func (a *Admin) List(ctx context.Context, name string) ([]operator.ConsumerStatus, error) {
 	consumers, err := a.oneOrAll(ctx, name)
 	if err != nil {
 		return nil, err
@@ -32,20 +32,9 @@ func (a *Admin) List(ctx context.Context, name string) ([]pipelineapi.Consumer, 
 	return m.Statuses(ctx)
 }
 
-// PauseRequest asks to pause a consumer.
-type PauseRequest struct {
-	Consumer string `json:"consumer"`
-	Reason   string `json:"reason,omitempty"`
-}
-
-// ConsumerRequest names a consumer.
-type ConsumerRequest struct {
-	Consumer string `json:"consumer"`
-}
-
 // Pause records that a consumer must not run, and returns the pause. All processes stop the consumer soon afterwards.
 // It needs only Kafka. A consumer that an operator has paused already keeps its pause.
-func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.Pause, error) {
+func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (consumerstate.Pause, error) {
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
 	if err != nil {
 		return pause, err
@@ -86,7 +75,7 @@ func (a *Admin) Pause(ctx context.Context, request PauseRequest) (consumerstate.
 
 // Resume removes the pause of a consumer. It does nothing if the consumer is not paused. After a loss, it needs
 // request.Yes. Without that, the error says what may repeat.
-func (a *Admin) Resume(ctx context.Context, request pipelineapi.ResumeRequest) (pipelineapi.ResumeRequest, error) {
+func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (operator.ResumeRequest, error) {
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
 	if err == nil && !isPaused && !slices.Contains(a.Names, request.Consumer) {
 		_, _, err = a.find(ctx, request.Consumer)
@@ -139,7 +128,7 @@ var repetitions = map[contract.Kind]string{
 }
 
 // describeRepetitions returns the value of MayRepeat for a status.
-func describeRepetitions(status pipelineapi.Consumer) string {
+func describeRepetitions(status operator.ConsumerStatus) string {
 	if status.Pause == nil || status.Pause.Loss == "" {
 		return ""
 	}
@@ -181,8 +170,8 @@ func (a *Admin) requireStopped(ctx context.Context, name string) error {
 
 // Forget deletes the progress, the dead letters and the pause of a consumer that was removed from the program.
 // Without request.Yes, it changes nothing, and the error says what would be deleted.
-func (a *Admin) Forget(ctx context.Context, request pipelineapi.ForgetRequest) (ConsumerRequest, error) {
-	result := ConsumerRequest{Consumer: request.Consumer}
+func (a *Admin) Forget(ctx context.Context, request operator.ForgetRequest) (operator.Changed, error) {
+	result := operator.Changed{Consumer: request.Consumer}
 	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
 		return result, err

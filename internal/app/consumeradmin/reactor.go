@@ -9,9 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 const (
@@ -55,9 +55,9 @@ func (t *Transactional) Groups() []consumerstate.Group {
 }
 
 // Status implements Consumer.
-func (t *Transactional) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
+func (t *Transactional) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	group := t.reactor.Group()
-	status := pipelineapi.Consumer{Running: m.groups[group].members > 0, Topic: t.reactor.Topic()}
+	status := operator.ConsumerStatus{Running: m.groups[group].members > 0, Topic: t.reactor.Topic()}
 	for _, log := range m.admin.Logs {
 		topic := m.topicsOf(log).Events
 		if _, readsTopic := m.offsets[group].Fetched[topic]; readsTopic {
@@ -128,7 +128,7 @@ func (t *Transactional) Report() Report {
 }
 
 // Seek implements Consumer.
-func (t *Transactional) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
+func (t *Transactional) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
 	defer t.expire()
 	plan, err := t.reactor.Seek(ctx, request)
 	if plan.Repeats > 0 && t.Kind() == contract.Outbound {

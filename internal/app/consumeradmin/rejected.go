@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -28,7 +29,7 @@ import (
 const (
 	// historyTimeout limits the wait for the latest rejections.
 	historyTimeout = 10 * time.Second
-	// maxListedRejections limits seek.Rejected.Commands.
+	// maxListedRejections limits operator.Rejected.Commands.
 	maxListedRejections = 1000
 	// maxComparedEvents limits the events that are read to find the causes of rejections. If a seek repeats more, all
 	// rejections since its first event count.
@@ -37,7 +38,7 @@ const (
 
 // findRejected returns the rejected commands that a plan makes a reactor send again, as far as the history has them. It
 // returns nil if there are none.
-func (a *Admin) findRejected(ctx context.Context, reactor string, plan seek.Plan) (*seek.Rejected, error) {
+func (a *Admin) findRejected(ctx context.Context, reactor string, plan operator.SeekPlan) (*operator.Rejected, error) {
 	if plan.Repeats == 0 {
 		return nil, nil
 	}
@@ -59,13 +60,13 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan seek.Plan
 		return nil, err
 	}
 
-	rejected := &seek.Rejected{Count: len(rejections)}
+	rejected := &operator.Rejected{Count: len(rejections)}
 	digest := sha256.New()
 	for _, r := range rejections {
 		stream := event.Address{Tenant: r.Tenant, Aggregate: r.Aggregate, Stream: event.StreamID(r.Stream)}.String()
 		fmt.Fprintln(digest, stream, r.CommandID)
 		if len(rejected.Commands) < maxListedRejections {
-			command := seek.RejectedCommand{
+			command := operator.RejectedCommand{
 				Stream: stream, ID: r.CommandID, Type: r.Command, Code: r.Code,
 				Time: r.Time.UTC(),
 			}
@@ -79,7 +80,7 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan seek.Plan
 
 // repeatedSpans returns the ranges that a plan repeats, by log, and the time of their first event.
 func (a *Admin) repeatedSpans(
-	ctx context.Context, plan seek.Plan,
+	ctx context.Context, plan operator.SeekPlan,
 ) (spans map[string][]partitionlog.Span, since time.Time, _ error) {
 	spans = map[string][]partitionlog.Span{}
 	since = a.Now()

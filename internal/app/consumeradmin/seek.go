@@ -9,31 +9,32 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Seek returns the plan for moving a consumer. If request.Yes is set, it also executes the plan, which needs a pause.
-func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek.Plan, error) {
+func (a *Admin) Seek(ctx context.Context, request operator.SeekRequest) (operator.SeekPlan, error) {
 	consumer, isRemoved, err := a.find(ctx, request.Consumer)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	if isRemoved {
-		return seek.Plan{}, fmt.Errorf("%w: %s has been removed from the program", event.ErrInvalid, request.Consumer)
+		return operator.SeekPlan{}, fmt.Errorf(
+			"%w: %s has been removed from the program", event.ErrInvalid, request.Consumer)
 	}
 
 	planned := seek.Request{All: request.All}
 	if planned.To, err = seek.ParseTarget(request.To, a.Now()); err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	// The plan comes first, so that a consumer that cannot be moved is not paused in vain.
 	plan, err := planSeek(ctx, consumer, planned)
 	if err == nil && request.Yes {
 		if err := a.requireStopped(ctx, request.Consumer); err != nil {
-			return seek.Plan{}, err
+			return operator.SeekPlan{}, err
 		}
 
 		plan, err = planSeek(ctx, consumer, planned) // The consumer may have advanced until it stopped.
@@ -47,13 +48,14 @@ func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek
 	}
 
 	if plan.Rejected != nil && plan.Rejected.Confirmation != request.RepeatRejected {
-		return seek.Plan{}, fmt.Errorf("%w: nothing was changed, because %d rejected commands would be decided again; "+
-			"choose a later time, or read their current list without --yes, and give --repeat-rejected (in the API, "+
-			"repeatRejected) exactly the value that is printed with it", event.ErrInvalid, plan.Rejected.Count)
+		return operator.SeekPlan{}, fmt.Errorf(
+			"%w: nothing was changed, because %d rejected commands would be decided again; "+
+				"choose a later time, or read their current list without --yes, and give --repeat-rejected (in the API, "+
+				"repeatRejected) exactly the value that is printed with it", event.ErrInvalid, plan.Rejected.Count)
 	}
 
 	if err := a.Record(ctx, seekAction(request, plan)); err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	planned.Execute = true
@@ -64,21 +66,22 @@ func (a *Admin) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek
 
 // planSeek returns the plan of a seek. A subscriber or a reactor goes back only where its position was lost, because a
 // redo repeats events without repeating all later ones.
-func planSeek(ctx context.Context, consumer Consumer, request seek.Request) (seek.Plan, error) {
+func planSeek(ctx context.Context, consumer Consumer, request seek.Request) (operator.SeekPlan, error) {
 	plan, err := consumer.Seek(ctx, request)
 	if err != nil || !canRedo(consumer.Kind()) {
 		return plan, err
 	}
 
-	if slices.ContainsFunc(plan.Moves, func(move seek.Move) bool { return move.From != nil && move.Repeats > 0 }) {
-		return seek.Plan{}, fmt.Errorf("%w: %[2]s would repeat events, and a seek does that only where a position was "+
-			"lost; to repeat selected events, run `cqrsflow jobs redo %[2]s`", event.ErrInvalid, consumer.Name())
+	if slices.ContainsFunc(plan.Moves, func(move operator.Move) bool { return move.From != nil && move.Repeats > 0 }) {
+		return operator.SeekPlan{}, fmt.Errorf(
+			"%w: %[2]s would repeat events, and a seek does that only where a position was "+
+				"lost; to repeat selected events, run `cqrsflow jobs redo %[2]s`", event.ErrInvalid, consumer.Name())
 	}
 
 	return plan, nil
 }
 
-func seekAction(request pipelineapi.SeekRequest, plan seek.Plan) jobs.Action {
+func seekAction(request operator.SeekRequest, plan operator.SeekPlan) jobs.Action {
 	details := "--to " + request.To
 	if request.All {
 		details += " --all"
@@ -105,7 +108,7 @@ const (
 )
 
 // explain adds the notes that all kinds of consumers share.
-func (a *Admin) explain(plan *seek.Plan, request seek.Request, kind contract.Kind) {
+func (a *Admin) explain(plan *operator.SeekPlan, request seek.Request, kind contract.Kind) {
 	if at := request.To.Time; !at.IsZero() { // This reveals a wrong date or time zone.
 		plan.Note("The time is %s, which was %v ago.",
 			at.UTC().Format(time.RFC3339), a.Now().Sub(at).Round(time.Second))

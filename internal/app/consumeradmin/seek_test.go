@@ -8,31 +8,32 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // plannedConsumer answers each seek with one move.
 type plannedConsumer struct {
 	*Stored
-	move seek.Move
+	move operator.Move
 }
 
-func (c plannedConsumer) Seek(context.Context, seek.Request) (seek.Plan, error) {
-	return seek.Plan{Moves: []seek.Move{c.move}}, nil
+func (c plannedConsumer) Seek(context.Context, seek.Request) (operator.SeekPlan, error) {
+	return operator.SeekPlan{Moves: []operator.Move{c.move}}, nil
 }
 
 func TestASeekDoesNotReplaceARedo(t *testing.T) {
-	back := seek.Move{From: new(int64(5)), Repeats: 5}
+	back := operator.Move{From: new(int64(5)), Repeats: 5}
 	for name, test := range map[string]struct {
 		kind      contract.Kind
-		move      seek.Move
+		move      operator.Move
 		isRefused bool
 	}{
 		"a subscriber goes back":      {contract.Subscriber, back, true},
 		"a reactor goes back":         {contract.Reactor, back, true},
 		"an outbound topic goes back": {contract.Outbound, back, false},
 		"an inbound topic goes back":  {contract.Inbound, back, false},
-		"a position was lost":         {contract.Reactor, seek.Move{Repeats: 5}, false},
-		"a subscriber skips":          {contract.Subscriber, seek.Move{From: back.From, To: 9, Skips: 4}, false},
+		"a position was lost":         {contract.Reactor, operator.Move{Repeats: 5}, false},
+		"a subscriber skips":          {contract.Subscriber, operator.Move{From: back.From, To: 9, Skips: 4}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := planSeek(t.Context(), plannedConsumer{&Stored{kind: test.kind}, test.move}, seek.Request{})

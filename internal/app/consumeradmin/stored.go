@@ -14,8 +14,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -72,8 +72,8 @@ func (s *Stored) groupID(version int) string {
 }
 
 // Status implements Consumer.
-func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consumer, error) {
-	status := pipelineapi.Consumer{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
+func (s *Stored) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
+	status := operator.ConsumerStatus{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
 	s.addProgress(ctx, m, &status)
 	if s.kind == contract.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
 		status.Problem = s.findDoubt(ctx)
@@ -97,7 +97,7 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consum
 
 	keys, err := s.admin.Queue.FailingKeys(ctx, s.Name(), maxListedKeys)
 	for _, key := range keys {
-		status.FailingKeys = append(status.FailingKeys, pipelineapi.FailingKey{
+		status.FailingKeys = append(status.FailingKeys, operator.FailingKey{
 			Key:       key.Key,
 			Aggregate: key.Aggregate,
 			Stream:    string(key.Stream),
@@ -111,9 +111,9 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (pipelineapi.Consum
 }
 
 // addProgress sets the fields Running, Reads, Rebuild and Problem.
-func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *pipelineapi.Consumer) {
+func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) {
 	// A partition's lag is the sum over its sources, events and outcomes.
-	byAggregate := map[string]map[int32]pipelineapi.FlowPartition{}
+	byAggregate := map[string]map[int32]operator.FlowPartition{}
 	for _, progress := range m.progress {
 		if progress.Consumer != s.Name() {
 			continue
@@ -123,9 +123,9 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *pipeli
 		status.Running = status.Running || group.members > 0
 		topic := sourceTopic(m.topicsOf(progress.Aggregate), progress.Source)
 		end, _ := m.Ends.Lookup(topic, progress.Partition)
-		if progress.State == rebuild.Building {
+		if progress.State == operator.VersionBuilding {
 			if status.Rebuild == nil {
-				status.Rebuild = &pipelineapi.Rebuild{Version: progress.Version}
+				status.Rebuild = &operator.Rebuild{Version: progress.Version}
 			}
 
 			if group.members == 0 && s.belongsToAnotherRelease(progress) {
@@ -143,7 +143,7 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *pipeli
 		}
 
 		if byAggregate[progress.Aggregate] == nil {
-			byAggregate[progress.Aggregate] = map[int32]pipelineapi.FlowPartition{}
+			byAggregate[progress.Aggregate] = map[int32]operator.FlowPartition{}
 		}
 
 		key := groupPartition{group: group.id, topic: topic, partition: progress.Partition}
@@ -221,19 +221,20 @@ func (s *Stored) Report() Report {
 }
 
 // Seek implements Consumer.
-func (s *Stored) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
+func (s *Stored) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
 	if s.kind.IsReadModel() {
-		return seek.Plan{}, fmt.Errorf("%w: %[2]s is a read model, whose rows would no longer match its position; to "+
-			"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
+		return operator.SeekPlan{}, fmt.Errorf(
+			"%w: %[2]s is a read model, whose rows would no longer match its position; to "+
+				"apply the events again, run `cqrsflow projection rebuild %[2]s`", event.ErrInvalid, s.Name())
 	}
 
 	cfg, err := s.subscriberConfig(ctx)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	if err := s.checkErasures(ctx, cfg, request); err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	plan, err := runner.Seek(ctx, cfg, s.admin.Client, request)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 func TestAbandonedRebuildIsReported(t *testing.T) {
@@ -38,8 +38,8 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 			measured := &Measurement{
 				admin: admin,
 				progress: []pgstore.Progress{
-					{Consumer: "orders", Version: 4, SchemaVersion: ownSchemaVersion, State: rebuild.Active},
-					{Consumer: "orders", Version: 5, SchemaVersion: c.schemaVersion, State: rebuild.Building},
+					{Consumer: "orders", Version: 4, SchemaVersion: ownSchemaVersion, State: operator.VersionActive},
+					{Consumer: "orders", Version: 5, SchemaVersion: c.schemaVersion, State: operator.VersionBuilding},
 				},
 				groups: map[string]group{
 					stored.groupID(4): {members: 1},

@@ -8,11 +8,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -20,7 +19,7 @@ import (
 // paused consumer has not read is no job yet, so it would otherwise look like finished work.
 func (m *Measurement) SetFirstUnread(
 	ctx context.Context,
-	statuses []pipelineapi.Consumer,
+	statuses []operator.ConsumerStatus,
 	log string,
 	stream event.StreamKey,
 ) error {
@@ -33,7 +32,7 @@ func (m *Measurement) SetFirstUnread(
 
 	partition := topology.PartitionOf(typ.RecordKey(stream.In(log)), int32(len(ends)))
 	for _, consumer := range m.Consumers {
-		i := slices.IndexFunc(statuses, func(s pipelineapi.Consumer) bool { return s.Name == consumer.Name() })
+		i := slices.IndexFunc(statuses, func(s operator.ConsumerStatus) bool { return s.Name == consumer.Name() })
 		if i < 0 || !m.IsPaused(consumer.Name()) || !readsEvents(statuses[i], log) {
 			continue
 		}
@@ -57,8 +56,8 @@ func (m *Measurement) SetFirstUnread(
 }
 
 // readsEvents is false for a deadline, which has a log but no partitions.
-func readsEvents(status pipelineapi.Consumer, log string) bool {
-	return slices.ContainsFunc(status.Reads, func(input pipelineapi.ConsumerOf) bool {
+func readsEvents(status operator.ConsumerStatus, log string) bool {
+	return slices.ContainsFunc(status.Reads, func(input operator.ConsumerOf) bool {
 		return input.Aggregate == log && len(input.Partitions) > 0
 	})
 }
@@ -72,7 +71,7 @@ func (m *Measurement) nextEventOffset(consumer Consumer, log string, partition i
 
 	for _, progress := range m.progress {
 		isOfTopic := progress.Aggregate == log && progress.Source == runner.Events
-		isOfActiveVersion := progress.Consumer == consumer.Name() && progress.State != rebuild.Building
+		isOfActiveVersion := progress.Consumer == consumer.Name() && progress.State != operator.VersionBuilding
 		if isOfTopic && isOfActiveVersion && progress.Partition == partition {
 			return progress.Next
 		}

@@ -4,59 +4,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// ProjectionVersion is a version of a projection in the API of the operations port.
-type ProjectionVersion struct {
-	Projection string `json:"projection"`
-	Version    int    `json:"version"`
-	// SchemaVersion is the schema version of the program that writes this version.
-	SchemaVersion int           `json:"schemaVersion"`
-	State         rebuild.State `json:"state"`
-	// Done is the number of records that the version has processed, Total is the number of records in the log, and Lag
-	// is their difference. The numbers include Kafka's transaction markers.
-	//
-	// Done comes from the checkpoints in the store, not from the consumer group's committed offsets. Those offsets are
-	// from a different moment, and would not match under a high write load.
-	Done  int64 `json:"done"`
-	Total int64 `json:"total"`
-	Lag   int64 `json:"lag"`
-	// Group is the consumer group that writes this version. GroupState and Members describe that group.
-	Group      string `json:"group"`
-	GroupState string `json:"groupState"`
-	Members    int    `json:"members"`
-	// NewDeadLetters is the number of dead letters that keep the version from becoming active.
-	NewDeadLetters int `json:"newDeadLetters,omitempty"`
-	// Began is when this version was requested.
-	Began time.Time `json:"beganAt"`
-	// Switched is when this version became active, or nil if it has not.
-	Switched *time.Time `json:"switchedAt,omitempty"`
-}
-
-// VersionRequest names a projection. Version is the version to drop.
-type VersionRequest struct {
-	Projection string `json:"projection"`
-	Version    int    `json:"version,omitempty"`
-}
-
-// VersionResult names the version that was requested, cancelled or dropped.
-type VersionResult struct {
-	Projection string `json:"projection"`
-	Version    int    `json:"version"`
-	// Began is false if the version was already being built.
-	Began bool `json:"began,omitempty"`
-}
-
 // listVersions returns the versions of all projections and search indexes.
-func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
-	list := []ProjectionVersion{}
+func (a *Admin) listVersions(ctx context.Context) ([]operator.ProjectionVersion, error) {
+	list := []operator.ProjectionVersion{}
 	for _, stored := range a.Stored() {
 		if !stored.Kind().IsReadModel() {
 			continue
@@ -74,7 +32,7 @@ func (a *Admin) listVersions(ctx context.Context) ([]ProjectionVersion, error) {
 }
 
 // versionsOf returns the versions of one projection, without the states of their consumer groups.
-func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]ProjectionVersion, error) {
+func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]operator.ProjectionVersion, error) {
 	versions, err := projection.Store.Versions(ctx)
 	if err != nil {
 		return nil, err
@@ -85,16 +43,16 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]Projectio
 		return nil, err
 	}
 
-	var list []ProjectionVersion
+	var list []operator.ProjectionVersion
 	for _, version := range versions {
 		// A version that is being created or dropped may have no checkpoints.
 		checkpoints, err := projection.Store.Checkpoints(ctx, version.Number)
-		if err != nil && version.State == rebuild.Active {
+		if err != nil && version.State == operator.VersionActive {
 			return nil, err
 		}
 
 		done, total := rebuild.Progress(ends, checkpoints)
-		item := ProjectionVersion{
+		item := operator.ProjectionVersion{
 			Projection:    projection.Runner.Name,
 			Version:       version.Number,
 			SchemaVersion: version.SchemaVersion,
@@ -109,7 +67,7 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]Projectio
 			item.Switched = new(version.Switched.UTC())
 		}
 
-		if version.State == rebuild.Building {
+		if version.State == operator.VersionBuilding {
 			if item.NewDeadLetters, err = a.Store.NewDeadLetters(ctx, item.Projection); err != nil {
 				return nil, err
 			}
@@ -122,7 +80,7 @@ func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]Projectio
 }
 
 // addGroupStates sets GroupState and Members of each version.
-func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion) error {
+func (a *Admin) addGroupStates(ctx context.Context, versions []operator.ProjectionVersion) error {
 	var ids []string
 	for _, version := range versions {
 		ids = append(ids, version.Group)
@@ -143,15 +101,17 @@ func (a *Admin) addGroupStates(ctx context.Context, versions []ProjectionVersion
 }
 
 // Rebuild requests a new version of a projection for the author of ctx, unless a version is already being built.
-func (a *Admin) Rebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
+func (a *Admin) Rebuild(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	return a.changeVersion(ctx, "projection rebuild", request, (*Stored).beginRebuild)
 }
 
 // RebuildUnrecorded is like Rebuild, for a rebuild that no operator has asked for.
-func (a *Admin) RebuildUnrecorded(ctx context.Context, request VersionRequest) (VersionResult, error) {
+func (a *Admin) RebuildUnrecorded(
+	ctx context.Context, request operator.VersionRequest,
+) (operator.VersionResult, error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
-		return VersionResult{}, err
+		return operator.VersionResult{}, err
 	}
 
 	defer projection.wakeDriver()
@@ -159,12 +119,12 @@ func (a *Admin) RebuildUnrecorded(ctx context.Context, request VersionRequest) (
 }
 
 // rollBack requests that queries return to the previous version of a projection.
-func (a *Admin) rollBack(ctx context.Context, request VersionRequest) (VersionResult, error) {
+func (a *Admin) rollBack(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	return a.changeVersion(ctx, "projection rollback", request, (*Stored).rollBack)
 }
 
 // cancelRebuild cancels the version of a projection that is being built.
-func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (VersionResult, error) {
+func (a *Admin) cancelRebuild(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	return a.changeVersion(ctx, "projection cancel", request, (*Stored).cancelRebuild)
 }
 
@@ -172,9 +132,9 @@ func (a *Admin) cancelRebuild(ctx context.Context, request VersionRequest) (Vers
 func (a *Admin) changeVersion(
 	ctx context.Context,
 	verb jobs.Verb,
-	request VersionRequest,
-	change func(*Stored, context.Context) (VersionResult, error),
-) (result VersionResult, _ error) {
+	request operator.VersionRequest,
+	change func(*Stored, context.Context) (operator.VersionResult, error),
+) (result operator.VersionResult, _ error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return result, err
@@ -188,24 +148,24 @@ func (a *Admin) changeVersion(
 	return result, err
 }
 
-func (s *Stored) beginRebuild(ctx context.Context) (VersionResult, error) {
+func (s *Stored) beginRebuild(ctx context.Context) (operator.VersionResult, error) {
 	version, began, err := s.Store.Begin(ctx)
-	return VersionResult{Projection: s.Name(), Version: version.Number, Began: began}, err
+	return operator.VersionResult{Projection: s.Name(), Version: version.Number, Began: began}, err
 }
 
-func (s *Stored) rollBack(ctx context.Context) (VersionResult, error) {
+func (s *Stored) rollBack(ctx context.Context) (operator.VersionResult, error) {
 	version, err := s.Store.Rollback(ctx)
-	return VersionResult{Projection: s.Name(), Version: version, Began: true}, err
+	return operator.VersionResult{Projection: s.Name(), Version: version, Began: true}, err
 }
 
-func (s *Stored) cancelRebuild(ctx context.Context) (VersionResult, error) {
+func (s *Stored) cancelRebuild(ctx context.Context) (operator.VersionResult, error) {
 	version, err := s.Store.Cancel(ctx)
-	return VersionResult{Projection: s.Name(), Version: version}, err
+	return operator.VersionResult{Projection: s.Name(), Version: version}, err
 }
 
 // countRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
 // returns nil for a search index.
-func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstore.Count, error) {
+func (a *Admin) countRows(ctx context.Context, request operator.VersionRequest) ([]operator.RowCount, error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return nil, err
@@ -219,15 +179,15 @@ func (a *Admin) countRows(ctx context.Context, request VersionRequest) ([]pgstor
 }
 
 // dropVersion drops one retired version of a projection.
-func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (VersionResult, error) {
+func (a *Admin) dropVersion(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
-		return VersionResult{}, fmt.Errorf("%w; to delete a consumer that was removed from the program, run "+
+		return operator.VersionResult{}, fmt.Errorf("%w; to delete a consumer that was removed from the program, run "+
 			"`cqrsflow consumer forget`", err)
 	}
 
 	if request.Version == 0 {
-		return VersionResult{}, fmt.Errorf(
+		return operator.VersionResult{}, fmt.Errorf(
 			"%w: %s is part of the program, so only a retired version can be dropped: name it with --version",
 			event.ErrInvalid, request.Projection)
 	}
@@ -238,11 +198,11 @@ func (a *Admin) dropVersion(ctx context.Context, request VersionRequest) (Versio
 		Details:  fmt.Sprintf("version %d", request.Version),
 	}
 	if err := a.Perform(ctx, action, func() error { return projection.Store.Drop(ctx, request.Version) }); err != nil {
-		return VersionResult{}, err
+		return operator.VersionResult{}, err
 	}
 
 	a.deleteGroup(ctx, request.Projection, request.Version)
-	return VersionResult{Projection: request.Projection, Version: request.Version}, nil
+	return operator.VersionResult{Projection: request.Projection, Version: request.Version}, nil
 }
 
 // deleteGroup deletes the consumer group of a dropped version. If that fails, Kafka removes the group after a while.

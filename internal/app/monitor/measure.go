@@ -9,21 +9,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // measure reads the current state from PostgreSQL and Kafka, and builds the status. The caller must hold mu.
-func (m *Monitor) measure(ctx context.Context) (*pipelineapi.PipelineStatus, error) {
+func (m *Monitor) measure(ctx context.Context) (*operator.PipelineStatus, error) {
 	scope := consumeradmin.Scope{Consumers: m.consumers.Consumers, Groups: []string{m.commandGroup()}}
 	measurement, err := m.consumers.Measure(ctx, scope)
 	if err != nil {
 		return nil, err
 	}
 
-	status := &pipelineapi.PipelineStatus{Time: time.Now().UTC()}
+	status := &operator.PipelineStatus{Time: time.Now().UTC()}
 	for _, log := range m.consumers.Logs {
 		status.Aggregates = append(status.Aggregates, m.aggregateStatus(ctx, measurement, log))
 	}
@@ -45,10 +44,10 @@ func (m *Monitor) topicsOf(aggregate string) topology.Topics {
 // aggregateStatus returns the statistics of an aggregate type's commands, and the lag of the command processor.
 func (m *Monitor) aggregateStatus(
 	ctx context.Context, measurement *consumeradmin.Measurement, aggregate string,
-) pipelineapi.AggregateFlow {
+) operator.AggregateFlow {
 	stats := m.commands.Of(aggregate)
 	partitions := measurement.Lag(ctx, m.commandGroup(), m.topicsOf(aggregate).Commands)
-	status := pipelineapi.AggregateFlow{
+	status := operator.AggregateFlow{
 		Aggregate:          aggregate,
 		BuiltIn:            slices.Contains(m.builtInLogs, aggregate),
 		Commands:           stats.Commands,
@@ -57,14 +56,14 @@ func (m *Monitor) aggregateStatus(
 		P50:                stats.P50.Seconds(),
 		P99:                stats.P99.Seconds(),
 		Unsuccessful:       stats.Unsuccessful,
-		LatestUnsuccessful: []apicore.UnsuccessfulCommand{},
+		LatestUnsuccessful: []operator.UnsuccessfulCommand{},
 		Partitions:         partitions,
 		Followers:          followedStores(aggregate, partitions, measurement.Followers(m.commandGroup())),
 		Waiting:            consumeradmin.TotalLag(partitions),
 	}
 	for i := range stats.LatestUnsuccessful {
 		outcome := &stats.LatestUnsuccessful[i]
-		unsuccessful := apicore.UnsuccessfulCommandOf(outcome)
+		unsuccessful := operator.UnsuccessfulCommandOf(outcome)
 		unsuccessful.Stream = string(outcome.Address().Key()) // The status names a stream by its key in this log.
 		status.LatestUnsuccessful = append(status.LatestUnsuccessful, unsuccessful)
 	}
@@ -74,15 +73,15 @@ func (m *Monitor) aggregateStatus(
 
 // followedStores returns a store for each partition of a log and each following process that does not own it.
 func followedStores(
-	aggregate string, partitions []pipelineapi.FlowPartition, followers map[string][]consumerstate.ColdStore,
-) (stores []pipelineapi.FollowedStore) {
+	aggregate string, partitions []operator.FlowPartition, followers map[string][]consumerstate.ColdStore,
+) (stores []operator.FollowedStore) {
 	for _, partition := range partitions {
 		for _, process := range slices.Sorted(maps.Keys(followers)) {
 			if process == partition.Owner {
 				continue
 			}
 
-			store := pipelineapi.FollowedStore{Partition: partition.Partition, Process: process, Warm: true}
+			store := operator.FollowedStore{Partition: partition.Partition, Process: process, Warm: true}
 			for _, cold := range followers[process] {
 				if cold.Aggregate == aggregate && cold.Partition == partition.Partition {
 					store.Warm = false
@@ -99,7 +98,7 @@ func followedStores(
 }
 
 // addRates sets each consumer's rate since the last measurement, and the delay until its data can be read.
-func (m *Monitor) addRates(status *pipelineapi.PipelineStatus, ends kadm.ListedOffsets) {
+func (m *Monitor) addRates(status *operator.PipelineStatus, ends kadm.ListedOffsets) {
 	processed := map[string]int64{}
 	for i := range status.Consumers {
 		consumer := &status.Consumers[i]
@@ -120,7 +119,7 @@ func (m *Monitor) addRates(status *pipelineapi.PipelineStatus, ends kadm.ListedO
 }
 
 // processedBy returns how many offsets a consumer has passed. ends are those of the events topics.
-func (m *Monitor) processedBy(consumer *pipelineapi.Consumer, ends kadm.ListedOffsets) int64 {
+func (m *Monitor) processedBy(consumer *operator.ConsumerStatus, ends kadm.ListedOffsets) int64 {
 	if consumer.Inbound != nil {
 		return consumer.Inbound.Read
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -40,7 +40,7 @@ type Monitor struct {
 	// mu guards the fields below. It is held during a measurement, so that other callers wait for the result.
 	mu sync.Mutex
 	// last is the result of the last successful measurement, or nil.
-	last *pipelineapi.PipelineStatus
+	last *operator.PipelineStatus
 	// lastErr is the error of the measurement that ended at lastAttempt.
 	lastErr     error
 	lastAttempt time.Time
@@ -60,7 +60,7 @@ func New(consumers *consumeradmin.Admin, builtInLogs []string) *Monitor {
 }
 
 // Status implements pipelineapi.Pipeline. Callers share the result, and must not change it.
-func (m *Monitor) Status(ctx context.Context) (*pipelineapi.PipelineStatus, error) {
+func (m *Monitor) Status(ctx context.Context) (*operator.PipelineStatus, error) {
 	m.lastRequest.Store(time.Now().UnixNano())
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,12 +6,13 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Consumers implements pipelineapi.Pipeline.
-func (m *Monitor) Consumers(ctx context.Context, log string, stream event.StreamKey) ([]pipelineapi.Consumer, error) {
+func (m *Monitor) Consumers(
+	ctx context.Context, log string, stream event.StreamKey,
+) ([]operator.ConsumerStatus, error) {
 	if log == "" {
 		return m.consumers.List(ctx, "")
 	}
@@ -26,8 +27,8 @@ func (m *Monitor) Consumers(ctx context.Context, log string, stream event.Stream
 		return nil, err
 	}
 
-	isLog := func(input pipelineapi.ConsumerOf) bool { return input.Aggregate == log }
-	statuses = slices.DeleteFunc(statuses, func(status pipelineapi.Consumer) bool {
+	isLog := func(input operator.ConsumerOf) bool { return input.Aggregate == log }
+	statuses = slices.DeleteFunc(statuses, func(status operator.ConsumerStatus) bool {
 		return !slices.ContainsFunc(status.Reads, isLog)
 	})
 	return statuses, measurement.SetFirstUnread(ctx, statuses, log, stream)
@@ -36,33 +37,33 @@ func (m *Monitor) Consumers(ctx context.Context, log string, stream event.Stream
 // Rebuild implements pipelineapi.Pipeline.
 func (m *Monitor) Rebuild(ctx context.Context, consumer string) (int, error) {
 	defer m.clearCache()
-	result, err := m.consumers.Rebuild(ctx, consumeradmin.VersionRequest{Projection: consumer})
+	result, err := m.consumers.Rebuild(ctx, operator.VersionRequest{Projection: consumer})
 	return result.Version, err
 }
 
 // Pause implements pipelineapi.Pipeline.
 func (m *Monitor) Pause(ctx context.Context, consumer, reason string) error {
 	defer m.clearCache()
-	request := consumeradmin.PauseRequest{Consumer: consumer, Reason: reason}
+	request := operator.PauseRequest{Consumer: consumer, Reason: reason}
 	_, err := m.consumers.Pause(ctx, request)
 	return err
 }
 
 // Resume implements pipelineapi.Pipeline.
-func (m *Monitor) Resume(ctx context.Context, request pipelineapi.ResumeRequest) error {
+func (m *Monitor) Resume(ctx context.Context, request operator.ResumeRequest) error {
 	defer m.clearCache()
 	_, err := m.consumers.Resume(ctx, request)
 	return err
 }
 
 // Seek implements pipelineapi.Pipeline.
-func (m *Monitor) Seek(ctx context.Context, request pipelineapi.SeekRequest) (seek.Plan, error) {
+func (m *Monitor) Seek(ctx context.Context, request operator.SeekRequest) (operator.SeekPlan, error) {
 	defer m.clearCache()
 	return m.consumers.Seek(ctx, request)
 }
 
 // Forget implements pipelineapi.Pipeline.
-func (m *Monitor) Forget(ctx context.Context, request pipelineapi.ForgetRequest) error {
+func (m *Monitor) Forget(ctx context.Context, request operator.ForgetRequest) error {
 	defer m.clearCache()
 	_, err := m.consumers.Forget(ctx, request)
 	return err

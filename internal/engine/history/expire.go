@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // expiryBatch is the number of rows that one statement deletes. It keeps transactions and their locks short.
@@ -33,7 +33,7 @@ func DeleteExpired(ctx context.Context, store *pgstore.Store, retention time.Dur
 
 	for _, version := range versions {
 		// A version that is being filled has no indexes yet.
-		if version.State != rebuild.Active && version.State != rebuild.Retired {
+		if version.State != operator.VersionActive && version.State != operator.VersionRetired {
 			continue
 		}
 

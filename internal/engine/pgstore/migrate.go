@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
@@ -85,7 +86,7 @@ func (s catalog) migrateModel(ctx context.Context, conn *pgx.Conn, cfg *pgxpool.
 	}
 
 	for _, version := range versions {
-		if version.SchemaVersion != model.SchemaVersion() || version.State != rebuild.Active {
+		if version.SchemaVersion != model.SchemaVersion() || version.State != operator.VersionActive {
 			continue
 		}
 
@@ -104,7 +105,7 @@ func (s catalog) migrateVersion(
 	cfg *pgxpool.Config,
 	model pgmodel.ReadModel,
 	version int,
-	state rebuild.State,
+	state operator.VersionState,
 ) error {
 	changed, err := s.createTables(ctx, conn, cfg, model, version)
 	if err != nil {
@@ -115,7 +116,7 @@ func (s catalog) migrateVersion(
 		return err
 	}
 
-	if state != rebuild.Active {
+	if state != operator.VersionActive {
 		return nil
 	}
 
@@ -131,7 +132,7 @@ func (s catalog) migrateVersion(
 func (s catalog) prepare(ctx context.Context, cfg *pgxpool.Config, model pgmodel.ReadModel, version int) error {
 	return pgmigrate.WithLock(ctx, cfg, s.Meta(), func(lock pgx.Tx, conn *pgx.Conn) error {
 		// Hold the version's row until the tables exist, so that a concurrent drop waits and then drops them, too.
-		var state rebuild.State
+		var state operator.VersionState
 		err := lock.QueryRow(ctx,
 			s.SQL(`SELECT state FROM {meta}.versions WHERE consumer = $1 AND version = $2 FOR SHARE`),
 			pgx.QueryExecModeSimpleProtocol, model.Name(), version).Scan(&state)
@@ -181,8 +182,8 @@ func (s catalog) register(
 			return err
 		}
 
-		active, _ := rebuild.Of(versions, rebuild.Active)
-		building, isBuilding := rebuild.Of(versions, rebuild.Building)
+		active, _ := rebuild.Of(versions, operator.VersionActive)
+		building, isBuilding := rebuild.Of(versions, operator.VersionBuilding)
 
 		// An earlier release is being replaced, so nobody would finish the version that it was building.
 		if isBuilding && building.SchemaVersion < model.SchemaVersion() {
@@ -194,7 +195,8 @@ func (s catalog) register(
 		}
 
 		if active.SchemaVersion < model.SchemaVersion() && !isBuilding {
-			if _, err := s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), rebuild.Building); err != nil {
+			_, err := s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), operator.VersionBuilding)
+			if err != nil {
 				return err
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // recordSources records the sources of a version of a pgmodel.Mirror. They are stored, because the process that
@@ -90,6 +90,6 @@ func (v *Versions) renewMirror(ctx context.Context, tx pgx.Tx, mirror string, sc
 		}
 	}
 
-	_, err = v.store.insertVersion(ctx, tx, mirror, schemaVersion, rebuild.Building)
+	_, err = v.store.insertVersion(ctx, tx, mirror, schemaVersion, operator.VersionBuilding)
 	return err
 }

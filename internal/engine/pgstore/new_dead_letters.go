@@ -2,7 +2,8 @@ package pgstore
 
 import (
 	"context"
-	"fmt"
+
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // NewDeadLetters returns the number of records that have failed in the version of a read model that is being built, but
@@ -17,18 +18,11 @@ func (s *Store) NewDeadLetters(ctx context.Context, projection string) (count in
 	return count, s.wrapError("count the new dead letters of "+projection, err)
 }
 
-// ExplainNewDeadLetters returns the reason why a version with NewDeadLetters does not become active.
-func ExplainNewDeadLetters(projection string, count int) error {
-	return fmt.Errorf("the new version of %[1]s waits for an operator, because it has dead letters that the active "+
-		"version lacks (%[2]d): retry or drop them, or cancel the rebuild; see `cqrsflow jobs list --consumer %[1]s`",
-		projection, count)
-}
-
 func (v *Versions) checkDeadLetters(ctx context.Context) error {
 	count, err := v.store.NewDeadLetters(ctx, v.model.Name())
 	if err != nil || count == 0 {
 		return err
 	}
 
-	return ExplainNewDeadLetters(v.model.Name(), count)
+	return operator.ExplainNewDeadLetters(v.model.Name(), count)
 }

@@ -5,8 +5,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Progress is how far a version of a projection has processed a partition. Next is the next offset to read. For a
@@ -15,7 +15,7 @@ type Progress struct {
 	Consumer      string
 	Version       int
 	SchemaVersion int
-	State         rebuild.State
+	State         operator.VersionState
 	Aggregate     string
 	Source        runner.Source
 	Partition     int32

@@ -7,14 +7,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // StoredVersion is a version of a projection in the database, regardless of which application created it.
 type StoredVersion struct {
 	Consumer string
 	Version  int
-	State    rebuild.State
+	State    operator.VersionState
 	// Withdrawn reports whether Withdraw was called for the projection.
 	Withdrawn bool
 	// IsSubscriber reports whether the version has no tables of its own.

@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // This file has the operations with which `cqrsflow dev` discards data after an edit. No role may be running. Each
@@ -66,7 +67,7 @@ func (s *Store) activateEmpty(ctx context.Context, tx pgx.Tx, model pgmodel.Read
 		return 0, err
 	}
 
-	version, err := s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), rebuild.Active)
+	version, err := s.insertVersion(ctx, tx, model.Name(), model.SchemaVersion(), operator.VersionActive)
 	if err != nil {
 		return 0, err
 	}

@@ -9,13 +9,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Rollback implements rebuild.Store. The version has kept its checkpoints, so it continues where it was retired.
 func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 	name := v.model.Name()
 	err = v.change(ctx, "go back to a version", func(tx pgx.Tx, versions []rebuild.Version) error {
-		building, isBuilding := rebuild.Of(versions, rebuild.Building)
+		building, isBuilding := rebuild.Of(versions, operator.VersionBuilding)
 		retired, hasRetired := lastRetired(versions)
 		switch {
 		case isBuilding && !building.Switched.IsZero(): // it was active before, so this is a repeated request
@@ -37,7 +38,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 		}
 
 		version = retired.Number
-		return v.setState(ctx, tx, version, rebuild.Building)
+		return v.setState(ctx, tx, version, operator.VersionBuilding)
 	})
 	if err != nil {
 		return 0, err
@@ -49,7 +50,7 @@ func (v *Versions) Rollback(ctx context.Context) (version int, err error) {
 // lastRetired returns the retired version that readers saw last.
 func lastRetired(all []rebuild.Version) (last rebuild.Version, found bool) {
 	for _, v := range all {
-		if v.State == rebuild.Retired && (!found || v.Switched.After(last.Switched)) {
+		if v.State == operator.VersionRetired && (!found || v.Switched.After(last.Switched)) {
 			last = v
 			found = true
 		}
@@ -59,27 +60,16 @@ func lastRetired(all []rebuild.Version) (last rebuild.Version, found bool) {
 }
 
 // setState changes the state of a version, and resets the time at which the version began.
-func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, state rebuild.State) error {
+func (v *Versions) setState(ctx context.Context, tx pgx.Tx, version int, state operator.VersionState) error {
 	_, err := tx.Exec(ctx,
 		v.store.SQL(`UPDATE {meta}.versions SET state = $3, began_at = now() WHERE consumer = $1 AND version = $2`),
 		v.model.Name(), version, string(state))
 	return err
 }
 
-// Count is the number of rows of a table in the active version of a read model, and in the version that it has
-// replaced.
-type Count struct {
-	Table string `json:"table"`
-	Rows  int64  `json:"rows"`
-	// Former is the number of rows in FormerVersion. That version is no longer updated, so it lacks the rows of later
-	// events.
-	Former        int64 `json:"formerRows"`
-	FormerVersion int   `json:"formerVersion"`
-}
-
 // Counts counts the rows of the tables that exist both in the active version of a projection and in the version that it
 // replaced. The result is empty if the replaced version was dropped. Counts reads the whole tables.
-func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) {
+func (s *Store) Counts(ctx context.Context, projection string) ([]operator.RowCount, error) {
 	rows, _ := s.pool.Query(ctx,
 		`SELECT version FROM {meta}.versions WHERE consumer = $1 AND state IN ('active', 'retired')
 		ORDER BY state, switched_at DESC LIMIT 2`, projection)
@@ -103,9 +93,9 @@ func (s *Store) Counts(ctx context.Context, projection string) ([]Count, error) 
 	}
 
 	slices.Sort(tables)
-	var out []Count
+	var out []operator.RowCount
 	for _, table := range tables {
-		count := Count{Table: table, FormerVersion: versions[1]}
+		count := operator.RowCount{Table: table, FormerVersion: versions[1]}
 		countBoth := fmt.Sprintf("SELECT (SELECT count(*) FROM %s), (SELECT count(*) FROM %s)",
 			pgx.Identifier{activeSchema, table}.Sanitize(), pgx.Identifier{formerSchema, table}.Sanitize())
 		if err := s.pool.QueryRow(ctx, countBoth).Scan(&count.Rows, &count.Former); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
@@ -52,7 +53,7 @@ func (s *Store) OpenSnapshot(ctx context.Context, model pgmodel.ReadModel) (_ *S
 		return nil, s.wrapError("list the versions of "+model.Name(), err)
 	}
 
-	active, _ := rebuild.Of(versions, rebuild.Active)
+	active, _ := rebuild.Of(versions, operator.VersionActive)
 	if active.SchemaVersion != model.SchemaVersion() {
 		return nil, fmt.Errorf(
 			"%w: readers see version %d of %s, which another release of the program fills; this one cannot verify it",

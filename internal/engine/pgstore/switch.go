@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
@@ -38,8 +39,8 @@ func (v *Versions) Switch(ctx context.Context, version int, ends rebuild.Ends) (
 			return err
 		}
 
-		building, ok := rebuild.Of(versions, rebuild.Building)
-		old, _ := rebuild.Of(versions, rebuild.Active)
+		building, ok := rebuild.Of(versions, operator.VersionBuilding)
+		old, _ := rebuild.Of(versions, operator.VersionActive)
 		if !ok || building.Number != version {
 			switched = old.Number == version // true if another process has switched already
 			return errBehind
@@ -103,7 +104,7 @@ func (v *Versions) isNearlyCaughtUp(
 		return false, false, err
 	}
 
-	old, _ := rebuild.Of(versions, rebuild.Active)
+	old, _ := rebuild.Of(versions, operator.VersionActive)
 	if old.Number == version {
 		return false, true, nil
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Copy is a version of a read model that has read certain logs.
@@ -14,7 +14,7 @@ type Copy struct {
 	Projection    string
 	Version       int
 	SchemaVersion int
-	State         rebuild.State
+	State         operator.VersionState
 	// UnusedSince is when the version was retired, or when its verification began. It is zero in the other states.
 	UnusedSince time.Time
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Comparison is the result of Verify.
@@ -103,13 +104,13 @@ func (s *Store) Verify(
 // beginVerifying creates a version for Verify, and removes a version that an earlier call may have left.
 func (v *Versions) beginVerifying(ctx context.Context) (version int, err error) {
 	err = v.change(ctx, "begin a verification", func(tx pgx.Tx, all []rebuild.Version) error {
-		if old, ok := rebuild.Of(all, rebuild.Verifying); ok {
+		if old, ok := rebuild.Of(all, operator.VersionVerifying); ok {
 			if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 				return err
 			}
 		}
 
-		next, err := v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Verifying)
+		next, err := v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), operator.VersionVerifying)
 		version = next.Number
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 )
 
@@ -87,7 +88,7 @@ func (v *Versions) change(ctx context.Context, operation string, f func(pgx.Tx, 
 func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bool, err error) {
 	err = v.change(ctx, "begin a version", func(tx pgx.Tx, versions []rebuild.Version) (err error) {
 		var isBuilding bool
-		version, isBuilding = rebuild.Of(versions, rebuild.Building)
+		version, isBuilding = rebuild.Of(versions, operator.VersionBuilding)
 		// After a rollback, the version that a source has requested of a mirror may belong to no release.
 		_, isMirror := v.model.(pgmodel.Mirror)
 		if isBuilding && (!isMirror || version.SchemaVersion == v.model.SchemaVersion()) {
@@ -95,7 +96,7 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		}
 
 		for _, old := range versions {
-			if old.State != rebuild.Active {
+			if old.State != operator.VersionActive {
 				if err := v.store.drop(ctx, tx, v.model.Name(), old.Number); err != nil {
 					return err
 				}
@@ -103,7 +104,7 @@ func (v *Versions) Begin(ctx context.Context) (version rebuild.Version, began bo
 		}
 
 		began = true
-		version, err = v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), rebuild.Building)
+		version, err = v.store.insertVersion(ctx, tx, v.model.Name(), v.model.SchemaVersion(), operator.VersionBuilding)
 		return err
 	})
 	return version, began && err == nil, err
@@ -115,7 +116,7 @@ func (s catalog) insertVersion(
 	tx pgx.Tx,
 	projection string,
 	schemaVersion int,
-	state rebuild.State,
+	state operator.VersionState,
 ) (rebuild.Version, error) {
 	version := rebuild.Version{SchemaVersion: schemaVersion, State: state}
 	err := tx.QueryRow(ctx, s.SQL(`WITH next AS (
@@ -135,14 +136,14 @@ func (s catalog) insertVersion(
 // Cancel implements rebuild.Store.
 func (v *Versions) Cancel(ctx context.Context) (version int, err error) {
 	err = v.change(ctx, "cancel a version", func(tx pgx.Tx, versions []rebuild.Version) error {
-		building, ok := rebuild.Of(versions, rebuild.Building)
+		building, ok := rebuild.Of(versions, operator.VersionBuilding)
 		if !ok {
 			return fmt.Errorf("%w: no version of %s is being built", event.ErrNotFound, v.model.Name())
 		}
 
 		version = building.Number
 		if !building.Switched.IsZero() { // it was active before, so keep it for another rollback
-			return v.setState(ctx, tx, version, rebuild.Retired)
+			return v.setState(ctx, tx, version, operator.VersionRetired)
 		}
 
 		return v.store.drop(ctx, tx, v.model.Name(), version)

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -553,7 +554,7 @@ func TestNewSchemaVersionIsBuiltBeforeReadersSeeIt(t *testing.T) {
 	require.Len(t, all, 2)
 	require.EqualValues(t, 3, all[1].Number)
 	require.EqualValues(t, 2, all[1].SchemaVersion)
-	require.Equal(t, rebuild.Building, all[1].State)
+	require.Equal(t, operator.VersionBuilding, all[1].State)
 
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, words{}); err != nil {
 		t.Fatal(err)

@@ -37,6 +37,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -124,7 +125,7 @@ func start(t *testing.T, cfg reactors.Config) (*reactors.Reactor, func()) {
 }
 
 // seekTo moves a reactor whose group has no members.
-func seekTo(t *testing.T, cfg reactors.Config, to seek.Target) seek.Plan {
+func seekTo(t *testing.T, cfg reactors.Config, to seek.Target) operator.SeekPlan {
 	t.Helper()
 	r, err := reactors.New(cfg)
 	require.NoError(t, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -79,10 +80,10 @@ func (s seeker) isLost(ptr pointer) bool {
 
 // Seek moves the offsets of the reactor's group, or only plans that. No process may run the reactor. A former owner
 // cannot undo the seek, because the group no longer has it as a member, and so rejects its transactions.
-func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
+func (r *Reactor) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
 	seekers, err := r.openForSeek(ctx)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	var positions []seek.Position
@@ -92,7 +93,7 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 
 	log := seek.Log{Client: r.cfg.Admin}
 	if err := r.checkErasures(ctx, request, positions); err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	plan, err := log.Plan(ctx, request, positions)
@@ -108,7 +109,7 @@ func (r *Reactor) Seek(ctx context.Context, request seek.Request) (seek.Plan, er
 	var seeks, tombstones []*kgo.Record
 	droppedCommands := 0
 	for _, move := range plan.Moves {
-		s := seekers[slices.IndexFunc(positions, move.IsOf)]
+		s := seekers[seek.IndexOf(positions, move.Topic, move.Partition)]
 		droppedCommands += s.index.dropped.countCommandsFrom(move.To)
 		offsets.AddOffset(move.Topic, move.Partition, move.To, unknownEpoch)
 		seeks = append(seeks, s.seekRecord(move.To))
@@ -205,7 +206,7 @@ func (r *Reactor) openForSeek(ctx context.Context) ([]seeker, error) {
 	seekers := make([]seeker, len(positions))
 	open := func(aggregate string, partition topicPartition, index *deadLetterIndex) {
 		topic := topology.TopicsOf(r.cfg.Prefix, aggregate).Events
-		i := slices.IndexFunc(positions, seek.Move{Topic: topic, Partition: partition.partition}.IsOf)
+		i := seek.IndexOf(positions, topic, partition.partition)
 		position := positions[i]
 		for _, ptr := range index.list() {
 			if ptr.Retry {

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // A session finishes its own torn transactions (txn.Transaction.CommitAndFinish). This file handles the transactions
@@ -140,7 +141,7 @@ func (r *Reactor) awaitRepair(ctx context.Context) error {
 
 // checkRepairedBeforeSeek returns an error if a seek would discard the receipt of a torn transaction by accident. With
 // --all, a seek only gets a note, because it is the remedy if a repair is not possible.
-func (r *Reactor) checkRepairedBeforeSeek(ctx context.Context, request seek.Request, plan *seek.Plan) error {
+func (r *Reactor) checkRepairedBeforeSeek(ctx context.Context, request seek.Request, plan *operator.SeekPlan) error {
 	spans, err := r.findUnrepaired(ctx)
 	if err != nil || len(spans) == 0 {
 		return err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Config configures a Driver. All fields except PollInterval are required.
@@ -185,8 +186,8 @@ func (d *Driver) reconcile(ctx context.Context) (switched bool) {
 // lacksOwnVersion reports whether this release needs a new version that nobody builds. A process requests that version
 // when it starts, but a failover of PostgreSQL can lose the request.
 func (d *Driver) lacksOwnVersion(versions []Version) bool {
-	active, _ := Of(versions, Active)
-	building, _ := Of(versions, Building)
+	active, _ := Of(versions, operator.VersionActive)
+	building, _ := Of(versions, operator.VersionBuilding)
 	return max(active.SchemaVersion, building.SchemaVersion) < d.cfg.SchemaVersion
 }
 
@@ -220,7 +221,7 @@ func (d *Driver) advanceVersion(ctx context.Context, version Version) (switched,
 		return false, false
 	}
 
-	isComplete := version.State == Building && running.isIndexed.Load()
+	isComplete := version.State == operator.VersionBuilding && running.isIndexed.Load()
 	if !isComplete || !d.switchBackoff.allows(version.Number, time.Now()) {
 		return false, true
 	}
@@ -266,7 +267,7 @@ func (d *Driver) readVersions(ctx context.Context) ([]Version, error) {
 // describeDeletion describes what was deleted from the store, given the results of Store.Versions. The description is
 // empty if nothing is missing, or if the store cannot be read.
 func (d *Driver) describeDeletion(versions []Version, err error) string {
-	active, ok := Of(versions, Active)
+	active, ok := Of(versions, operator.VersionActive)
 	switch {
 	case errors.Is(err, ErrGone), err == nil && !ok:
 		return "the record of versions was deleted"
@@ -303,7 +304,7 @@ func (d *Driver) stopOutdatedRunners(versions []Version) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	active, _ := Of(versions, Active)
+	active, _ := Of(versions, operator.VersionActive)
 	if !d.mu.hasVersions && active.SchemaVersion > d.cfg.SchemaVersion {
 		d.log.Error("this release is older than the read model: " + d.describeNewerVersion(active))
 	}
@@ -335,7 +336,8 @@ func (d *Driver) ends(ctx context.Context) ([]runner.End, error) {
 // canUpdate reports whether this process applies events to a version. The version must be active or being built, and
 // must have this release's schema version.
 func (d *Driver) canUpdate(v Version) bool {
-	return (v.State == Building || v.State == Active) && v.SchemaVersion == d.cfg.SchemaVersion
+	isUpdated := v.State == operator.VersionBuilding || v.State == operator.VersionActive
+	return isUpdated && v.SchemaVersion == d.cfg.SchemaVersion
 }
 
 // ensureRunner returns the runner of a version, and starts it if there is none yet.
@@ -361,7 +363,7 @@ func (d *Driver) ensureRunner(ctx context.Context, version Version) (*versionRun
 		return nil, err
 	}
 
-	if version.State == Building {
+	if version.State == operator.VersionBuilding {
 		d.log.Info("a version is being built", "version", version.Number)
 	}
 
@@ -448,9 +450,9 @@ func (d *Driver) Ready() (bool, string) {
 	d.mu.Lock()
 	hasVersions := d.mu.hasVersions
 	lastError := d.mu.lastError
-	active, _ := Of(d.mu.versions, Active)
+	active, _ := Of(d.mu.versions, operator.VersionActive)
 	activeRunner := d.mu.runners[active.Number]
-	building, _ := Of(d.mu.versions, Building)
+	building, _ := Of(d.mu.versions, operator.VersionBuilding)
 	buildingRunner := d.mu.runners[building.Number]
 	d.mu.Unlock()
 	switch {
@@ -498,7 +500,7 @@ func (d *Driver) Problem() string {
 // It is false if this release cannot update that version.
 func (d *Driver) Waiting() bool {
 	d.mu.Lock()
-	active, _ := Of(d.mu.versions, Active)
+	active, _ := Of(d.mu.versions, operator.VersionActive)
 	hasVersions := d.mu.hasVersions
 	r := d.mu.runners[active.Number]
 	d.mu.Unlock()
@@ -517,7 +519,7 @@ func (d *Driver) Waiting() bool {
 func (d *Driver) OwnsActiveVersion() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	active, _ := Of(d.mu.versions, Active)
+	active, _ := Of(d.mu.versions, operator.VersionActive)
 	return active.SchemaVersion == d.cfg.SchemaVersion
 }
 
@@ -537,6 +539,6 @@ func (d *Driver) Opened() bool {
 func (d *Driver) activeRunner() *versionRunner {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	active, _ := Of(d.mu.versions, Active)
+	active, _ := Of(d.mu.versions, operator.VersionActive)
 	return d.mu.runners[active.Number]
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -294,7 +295,7 @@ func (f *fixture) rebuild(names ...string) (await func()) {
 					f.t.Fatal(err)
 				}
 
-				active, _ := rebuild.Of(all, rebuild.Active)
+				active, _ := rebuild.Of(all, operator.VersionActive)
 				return active.Number == want[name]
 			})
 		}
@@ -784,7 +785,7 @@ func TestNewReleaseCancelsTheRebuildOfAnOldRelease(t *testing.T) {
 	require.NoError(t, pgstore.Migrate(ctx, cfg, later.Model))
 	versions, err := ofOldRelease.Versions(ctx)
 	require.NoError(t, err)
-	_, isBuilding := rebuild.Of(versions, rebuild.Building)
+	_, isBuilding := rebuild.Of(versions, operator.VersionBuilding)
 	require.False(t, isBuilding)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // fixedEnds contains the log's ends at the first check. They do not move, so that a version that always lags under load
@@ -43,7 +44,7 @@ func (d *Driver) hasReached(ctx context.Context, version int, targets []runner.E
 // markIfFilled records that the active version has caught up. The first version is active while it is still empty, and
 // so is a version that was lost. Until the mark, readers say that their results are incomplete.
 func (d *Driver) markIfFilled(ctx context.Context, version Version, running *versionRunner) error {
-	if version.State != Active || version.IsFilled {
+	if version.State != operator.VersionActive || version.IsFilled {
 		return nil
 	}
 

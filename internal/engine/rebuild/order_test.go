@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -105,7 +106,7 @@ func TestMembersFindTheirTeams(t *testing.T) {
 
 		poll.Until(t, "it is rebuilt", func() bool {
 			known, _ := versions.Versions(t.Context())
-			active, _ := rebuild.Of(known, rebuild.Active)
+			active, _ := rebuild.Of(known, operator.VersionActive)
 			return active.Number == version
 		})
 		expect("rebuilt", version)

@@ -7,23 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-)
-
-// State is the state of a version.
-type State string
-
-// The states of a version.
-const (
-	// Building means that the version is being filled, and has no readers.
-	Building State = "building"
-	// Active means that readers see the version.
-	Active State = "active"
-	// Retired means that another version has replaced this version. It is no longer updated, and remains until it is
-	// dropped or the next rebuild begins. Until then, Store.Rollback can make it active again.
-	Retired State = "retired"
-	// Verifying means that the version is filled only to be compared with the active version. The process that compares
-	// the versions fills it.
-	Verifying State = "verifying"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Version is one build of a read model.
@@ -32,7 +16,7 @@ type Version struct {
 	Number int
 	// SchemaVersion is the schema version of the code that fills it.
 	SchemaVersion int
-	State         State
+	State         operator.VersionState
 	// Began is when the version was requested. Switched is when it became active, or zero if it has not.
 	Began, Switched time.Time
 	// IsFilled is true for an active version that has caught up with the log at least once.
@@ -44,7 +28,7 @@ type Version struct {
 
 // Of returns the first version in a state, and false if there is none. Only the state Retired can have several
 // versions.
-func Of(versions []Version, s State) (Version, bool) {
+func Of(versions []Version, s operator.VersionState) (Version, bool) {
 	for _, v := range versions {
 		if v.State == s {
 			return v, true
@@ -124,10 +108,10 @@ func CheckDroppable(versions []Version, projection string, version int) error {
 		switch {
 		case v.Number != version:
 			continue
-		case v.State == Active:
+		case v.State == operator.VersionActive:
 			return fmt.Errorf("%w: version %d of %s is active, and readers use it",
 				event.ErrInvalid, version, projection)
-		case v.State == Building:
+		case v.State == operator.VersionBuilding:
 			return fmt.Errorf(
 				"%w: version %d of %s is being built; to cancel it, run `cqrsflow projection cancel %s`",
 				event.ErrInvalid, version, projection, projection)

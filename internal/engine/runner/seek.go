@@ -11,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -31,15 +32,15 @@ type seeker struct {
 // The seek takes effect when the offsets of the consumer group are committed, which Kafka accepts only while the group
 // has no members. The checkpoints are stored afterwards. They contain the number of the seek, so a batch that a frozen
 // former owner has begun fails with wire.ErrFenced, even if the seek has returned to that batch's offset.
-func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Request) (seek.Plan, error) {
+func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Request) (operator.SeekPlan, error) {
 	r, err := New(cfg)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	seekers, err := r.openForSeek(ctx, client)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	positions := make([]seek.Position, len(seekers))
@@ -56,7 +57,7 @@ func Seek(ctx context.Context, cfg Config, client *kgo.Client, request seek.Requ
 	var offsets kadm.Offsets
 	var moved []*seeker
 	for _, move := range plan.Moves {
-		i := slices.IndexFunc(positions, move.IsOf)
+		i := seek.IndexOf(positions, move.Topic, move.Partition)
 		offsets.Add(seekers[i].moveTo(request, move.To))
 		moved = append(moved, seekers[i])
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Position is where a consumer stands in a partition of an events topic.
@@ -43,10 +44,11 @@ const maxCountedOffsets = 200_000
 
 // Plan returns the plan for a request, without changing anything. Errors wrap event.ErrInvalid or
 // event.ErrUnavailable.
-func (l Log) Plan(ctx context.Context, request Request, positions []Position) (Plan, error) {
+func (l Log) Plan(ctx context.Context, request Request, positions []Position) (operator.SeekPlan, error) {
 	if request.To.Name == Committed || request.To.Offsets != nil {
-		return Plan{}, fmt.Errorf("%w: only an inbound topic accepts committed or offsets; use --to start, end or a "+
-			"time", event.ErrInvalid)
+		return operator.SeekPlan{}, fmt.Errorf(
+			"%w: only an inbound topic accepts committed or offsets; use --to start, end or a "+
+				"time", event.ErrInvalid)
 	}
 
 	var doubt string
@@ -56,7 +58,7 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (P
 		}
 	}
 
-	var plan Plan
+	var plan operator.SeekPlan
 	onlyDoubtful := doubt != "" && !request.All
 	if onlyDoubtful {
 		plan.Note("The consumer waits, because %s. This seek decides only about the events in doubt; --all moves all "+
@@ -70,14 +72,14 @@ func (l Log) Plan(ctx context.Context, request Request, positions []Position) (P
 
 		to, err := l.offsetOf(ctx, request.To, position)
 		if err != nil {
-			return Plan{}, err
+			return operator.SeekPlan{}, err
 		}
 		if onlyDoubtful {
 			to = min(max(to, position.Earliest), position.Latest)
 		}
 
 		if err := l.addMove(ctx, &plan, request, position, to); err != nil {
-			return Plan{}, err
+			return operator.SeekPlan{}, err
 		}
 	}
 
@@ -110,8 +112,10 @@ func (p Position) span(from, to int64) partitionlog.Span {
 }
 
 // addMove adds the move of a partition to an offset, with the numbers of the events that it repeats and skips.
-func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position Position, to int64) (err error) {
-	move := Move{Topic: position.Topic, Partition: position.Partition, To: to}
+func (l Log) addMove(
+	ctx context.Context, plan *operator.SeekPlan, request Request, position Position, to int64,
+) (err error) {
+	move := operator.Move{Topic: position.Topic, Partition: position.Partition, To: to}
 	if position.Doubt == "" {
 		move.From = &position.Latest
 	}
@@ -146,7 +150,9 @@ func (l Log) addMove(ctx context.Context, plan *Plan, request Request, position 
 
 // countEvents counts the wanted events in a range of offsets, except for dead and dropped events. For a long range, it
 // returns an upper bound, and sets plan.UpperBound.
-func (l Log) countEvents(ctx context.Context, plan *Plan, position Position, from, end int64) (int64, error) {
+func (l Log) countEvents(
+	ctx context.Context, plan *operator.SeekPlan, position Position, from, end int64,
+) (int64, error) {
 	if end-from > maxCountedOffsets {
 		plan.UpperBound = true
 		return end - from - countBetween(position.Dead, from, end) - countBetween(position.Dropped, from, end), nil
@@ -158,7 +164,7 @@ func (l Log) countEvents(ctx context.Context, plan *Plan, position Position, fro
 }
 
 // countWaiting is like countEvents for the waiting events before an offset.
-func (l Log) countWaiting(ctx context.Context, plan *Plan, position Position, end int64) (int64, error) {
+func (l Log) countWaiting(ctx context.Context, plan *operator.SeekPlan, position Position, end int64) (int64, error) {
 	if len(position.Waiting) == 0 {
 		return 0, nil
 	}
@@ -216,3 +222,8 @@ func (l Log) Commit(ctx context.Context, group string, offsets kadm.Offsets) err
 // ErrStillRunning means that a consumer was paused, but a process has not stopped it yet.
 var ErrStillRunning = fmt.Errorf("%w: a process still runs the consumer, so nothing was changed; try again when "+
 	"`cqrsflow consumer list` shows it as paused", event.ErrInvalid)
+
+// IndexOf returns the index of the position of a partition, or -1 if there is none.
+func IndexOf(positions []Position, topic string, partition int32) int {
+	return slices.IndexFunc(positions, func(p Position) bool { return p.Topic == topic && p.Partition == partition })
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -41,7 +42,7 @@ func (f *fixture) requireWaiting(w *recorder, text string) {
 }
 
 // seek moves the subscriber, which must not run.
-func (f *fixture) seek(to seek.Target) seek.Plan {
+func (f *fixture) seek(to seek.Target) operator.SeekPlan {
 	f.t.Helper()
 	client, err := kgo.NewClient(f.log.Client()...)
 	require.NoError(f.t, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -255,7 +256,7 @@ type Extensions struct {
 	// Endpoints are additional queries.
 	Endpoints []queryapi.Endpoint
 	// Operations are additional operations for operators.
-	Operations []pipelineapi.Operation
+	Operations []operator.Operation
 	// MoreModels are the read models that Endpoints read.
 	MoreModels []readstore.Model
 	// Check validates a decoded command before it is published. A non-nil result rejects the request.

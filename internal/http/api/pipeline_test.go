@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type fakePipeline struct {
@@ -19,19 +19,19 @@ type fakePipeline struct {
 	requested            string
 }
 
-func (*fakePipeline) Status(context.Context) (*pipelineapi.PipelineStatus, error) {
-	return &pipelineapi.PipelineStatus{
+func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
+	return &operator.PipelineStatus{
 		Time: start,
-		Aggregates: []pipelineapi.AggregateFlow{
-			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []apicore.UnsuccessfulCommand{{Stream: "o1"}}},
-			{Aggregate: "user", LatestUnsuccessful: []apicore.UnsuccessfulCommand{{Stream: "ada"}}},
+		Aggregates: []operator.AggregateFlow{
+			{Aggregate: "order", Waiting: 7, LatestUnsuccessful: []operator.UnsuccessfulCommand{{Stream: "o1"}}},
+			{Aggregate: "user", LatestUnsuccessful: []operator.UnsuccessfulCommand{{Stream: "ada"}}},
 		},
-		Consumers: []pipelineapi.Consumer{{
+		Consumers: []operator.ConsumerStatus{{
 			Name:    "payments",
 			Problem: "iban",
 		}, {
 			Name:        "mails",
-			FailingKeys: []pipelineapi.FailingKey{{Key: "smtp", Aggregate: "user"}, {Key: "dhl", Aggregate: "order"}},
+			FailingKeys: []operator.FailingKey{{Key: "smtp", Aggregate: "user"}, {Key: "dhl", Aggregate: "order"}},
 		}},
 	}, nil
 }
@@ -77,7 +77,7 @@ func TestPipeline(t *testing.T) {
 
 	for who, want := range map[string]string{"a/auditor": "o1", "a/admin": "o1 ada"} {
 		var seen []string
-		for _, a := range decode[pipelineapi.PipelineStatus](t,
+		for _, a := range decode[operator.PipelineStatus](t,
 			f.do(http.MethodGet, "/v1/pipeline", "", "Authorization", "Bearer "+who).want(200).body).Aggregates {
 			for _, r := range a.LatestUnsuccessful {
 				seen = append(seen, r.Stream)
@@ -92,7 +92,9 @@ func TestPipeline(t *testing.T) {
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)
 }
 
-func (f *fakePipeline) Consumers(_ context.Context, log string, key event.StreamKey) ([]pipelineapi.Consumer, error) {
+func (f *fakePipeline) Consumers(
+	_ context.Context, log string, key event.StreamKey,
+) ([]operator.ConsumerStatus, error) {
 	f.requested = fmt.Sprintf("%s %s", log, key)
 	return nil, nil
 }

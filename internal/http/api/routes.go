@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
@@ -12,6 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // addRoutes adds the operations of everything that is configured. The order matters: if two routes match a request, the
@@ -111,7 +111,7 @@ func (a *API) addPipelineRoutes() {
 
 // addConsumerRoutes adds the operations of the subcommand `consumer`.
 func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
-	describeList := documents.DescribeConsumerOperation[pipelineapi.ConsumerList]("listConsumers", "List the consumers",
+	describeList := documents.DescribeConsumerOperation[operator.ConsumerList]("listConsumers", "List the consumers",
 		"Measures all consumers, including those that the application no longer has, or the consumers of one stream.")
 	a.add(describeList, apicore.Route{
 		Method: http.MethodGet,
@@ -128,7 +128,7 @@ func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
 			Handle: handle,
 		}
 	}
-	describeChange := documents.DescribeConsumerOperation[pipelineapi.Changed]
+	describeChange := documents.DescribeConsumerOperation[operator.Changed]
 	a.add(describeChange("pauseConsumer", "Pause a consumer",
 		"Stops a consumer in all processes until it is resumed. Its state is pausing until all of them have stopped "+
 			"it."),
@@ -138,7 +138,7 @@ func (a *API) addConsumerRoutes(pipeline *pipelineapi.Handler) {
 	a.add(describeChange("forgetConsumer", "Forget a removed consumer",
 		"Deletes the progress, the dead letters and the tables of a consumer that the application no longer has."),
 		post("forget", pipeline.Forget, pipelineapi.ForgetParams...))
-	a.add(documents.DescribeConsumerOperation[seek.Plan]("seekConsumer", "Move a consumer",
+	a.add(documents.DescribeConsumerOperation[operator.SeekPlan]("seekConsumer", "Move a consumer",
 		"Returns what a consumer would repeat or skip from another position, and moves it there on request."),
 		post("seek", pipeline.Seek, pipelineapi.SeekParams...))
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -99,7 +99,7 @@ func (s *system) consumers() *consumeradmin.Admin {
 // pause pauses a consumer, and waits until it has stopped.
 func (s *system) pause(name string) {
 	s.t.Helper()
-	_, err := s.consumers().Pause(asOperator(s.t.Context()), consumeradmin.PauseRequest{Consumer: name})
+	_, err := s.consumers().Pause(asOperator(s.t.Context()), operator.PauseRequest{Consumer: name})
 	require.NoError(s.t, err)
 	poll.Until(s.t, name+" is paused", func() bool {
 		listed, err := s.consumers().List(s.t.Context(), name)
@@ -109,7 +109,7 @@ func (s *system) pause(name string) {
 
 func (s *system) resume(name string) {
 	s.t.Helper()
-	_, err := s.consumers().Resume(asOperator(s.t.Context()), pipelineapi.ResumeRequest{Consumer: name, Yes: true})
+	_, err := s.consumers().Resume(asOperator(s.t.Context()), operator.ResumeRequest{Consumer: name, Yes: true})
 	require.NoError(s.t, err)
 }
 

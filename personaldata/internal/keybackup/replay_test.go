@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -32,7 +32,7 @@ func startWithPausedPortal(t *testing.T) *system {
 // seekPortal moves the paused inbound topic.
 func (s *system) seekPortal(to string) {
 	s.t.Helper()
-	request := pipelineapi.SeekRequest{Consumer: "portal", To: to, Yes: true}
+	request := operator.SeekRequest{Consumer: "portal", To: to, Yes: true}
 	_, err := s.consumers().Seek(asOperator(s.t.Context()), request)
 	require.NoError(s.t, err)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -252,7 +253,7 @@ func (b *personalBench) rebuildList(ctx context.Context, typ *aggregates.Type) (
 		return 0, err
 	}
 
-	isActive := func(v rebuild.Version) bool { return v.Number == building.Number && v.State == rebuild.Active }
+	isActive := func(v rebuild.Version) bool { return v.Number == building.Number && v.State == operator.VersionActive }
 	err = poll(ctx, func() (bool, error) {
 		all, err := versions.Versions(ctx)
 		return slices.ContainsFunc(all, isActive), err

@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/topictest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/jobtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -207,7 +207,7 @@ func (f *fixture) write(values ...string) {
 	f.Write(records...)
 }
 
-func (f *fixture) status() pipelineapi.Consumer {
+func (f *fixture) status() operator.ConsumerStatus {
 	f.t.Helper()
 	status, err := f.operator.Status(f.t.Context(), nil)
 	f.must(err)
@@ -220,7 +220,7 @@ func (f *fixture) unfinished() []jobs.Job { return f.queue.List(f.cfg.Name, jobs
 // awaitStored waits until the whole topic is read, and the store has the given numbers of records.
 func (f *fixture) awaitStored(waiting, dead int) []jobs.Job {
 	f.t.Helper()
-	var status pipelineapi.Consumer
+	var status operator.ConsumerStatus
 	poll.Until(f.t, fmt.Sprintf("no lag, %d waiting records and %d dead letters", waiting, dead), func() bool {
 		status = f.status()
 		return status.Lag == 0 && status.Waiting == waiting && status.DeadLettered == dead

@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -68,16 +69,16 @@ func (f *fixture) awaitCopied() {
 }
 
 // trySeek moves the inbound like `consumer seek --yes`.
-func (f *fixture) trySeek(to string, all bool) (seek.Plan, error) {
+func (f *fixture) trySeek(to string, all bool) (operator.SeekPlan, error) {
 	target, err := seek.ParseTarget(to, f.cfg.Now())
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	return f.operator.Seek(f.t.Context(), seek.Request{To: target, All: all, Execute: true})
 }
 
-func (f *fixture) seek(to string) seek.Plan {
+func (f *fixture) seek(to string) operator.SeekPlan {
 	f.t.Helper()
 	plan, err := f.trySeek(to, false)
 	f.must(err)

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 var _ consumeradmin.Consumer = (*Engine)(nil)
@@ -28,19 +28,19 @@ func (e *Engine) Groups() []consumerstate.Group {
 }
 
 // Status implements consumeradmin.Consumer. It does not use the measurement.
-func (e *Engine) Status(ctx context.Context, _ *consumeradmin.Measurement) (pipelineapi.Consumer, error) {
+func (e *Engine) Status(ctx context.Context, _ *consumeradmin.Measurement) (operator.ConsumerStatus, error) {
 	state, err := e.cfg.Store.State(ctx)
 	if err != nil {
-		return pipelineapi.Consumer{}, err
+		return operator.ConsumerStatus{}, err
 	}
 
 	summary, err := e.cfg.Store.Summary(ctx)
 	if err != nil {
-		return pipelineapi.Consumer{}, err
+		return operator.ConsumerStatus{}, err
 	}
 
-	topic := &pipelineapi.InboundTopic{Partitions: []pipelineapi.FlowPartition{}}
-	status := pipelineapi.Consumer{
+	topic := &operator.InboundTopic{Partitions: []operator.FlowPartition{}}
+	status := operator.ConsumerStatus{
 		Topic:        e.cfg.Topic,
 		Problem:      state.Problem,
 		Running:      state.Owner != "" || summary.HasCalls,
@@ -71,7 +71,7 @@ func (e *Engine) Status(ctx context.Context, _ *consumeradmin.Measurement) (pipe
 		status.Lag += lag
 		topic.Read += end - lag
 		topic.Partitions = append(topic.Partitions,
-			pipelineapi.FlowPartition{Partition: int32(partition), Owner: state.Owner, Lag: lag})
+			operator.FlowPartition{Partition: int32(partition), Owner: state.Owner, Lag: lag})
 	}
 
 	return status, nil

@@ -13,20 +13,21 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // Seek implements consumeradmin.Consumer. Besides the targets of other consumers, it accepts seek.Committed for the
 // first record that has not been read, and offsets. A partition without an offset then continues as with
 // seek.Committed.
-func (e *Engine) Seek(ctx context.Context, request seek.Request) (seek.Plan, error) {
+func (e *Engine) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
 	found, err := e.inspect(ctx)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	targets, err := e.targets(ctx, found, request)
 	if err != nil {
-		return seek.Plan{}, err
+		return operator.SeekPlan{}, err
 	}
 
 	plan := planOf(found, targets)
@@ -71,11 +72,11 @@ func (e *Engine) Seek(ctx context.Context, request seek.Request) (seek.Plan, err
 
 // planOf returns the moves to the target offsets. Their numbers are differences of offsets, which include the markers
 // of transactions and compacted records.
-func planOf(found *inspection, targets map[int]int64) seek.Plan {
-	plan := seek.Plan{UpperBound: true}
+func planOf(found *inspection, targets map[int]int64) operator.SeekPlan {
+	plan := operator.SeekPlan{UpperBound: true}
 	for _, partition := range slices.Sorted(maps.Keys(targets)) {
 		to := targets[partition]
-		move := seek.Move{Topic: found.extent.Topic, Partition: int32(partition), To: to}
+		move := operator.Move{Topic: found.extent.Topic, Partition: int32(partition), To: to}
 		if found.committed.TopicID == found.extent.TopicID {
 			move.From = new(found.committed.In(partition).Offset)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/elastictest"
@@ -334,7 +335,7 @@ func TestNewRowsRenewTheIndex(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		one, _ := rebuild.Of(all, rebuild.Building)
+		one, _ := rebuild.Of(all, operator.VersionBuilding)
 		return one.Number
 	}
 	replace := func() {

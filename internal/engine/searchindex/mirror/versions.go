@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
@@ -140,7 +141,7 @@ func (v *Versions) Maintain(ctx context.Context) error {
 			return err
 		}
 
-		if version.State == rebuild.Active {
+		if version.State == operator.VersionActive {
 			shown = usable
 		}
 	}
@@ -162,7 +163,7 @@ func (v *Versions) Maintain(ctx context.Context) error {
 func (v *Versions) maintainVersion(
 	ctx context.Context, version rebuild.Version, aliases elastic.Aliases,
 ) (usable string, err error) {
-	if version.StorageID == "" || version.State == rebuild.Retired {
+	if version.StorageID == "" || version.State == operator.VersionRetired {
 		return "", nil
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -29,7 +30,7 @@ func active(t *testing.T, v *mirror.Versions) rebuild.Version {
 		t.Fatal(err)
 	}
 
-	one, _ := rebuild.Of(all, rebuild.Active)
+	one, _ := rebuild.Of(all, operator.VersionActive)
 	return one
 }
 

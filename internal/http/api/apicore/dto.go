@@ -207,25 +207,3 @@ func EventOf(typ *aggregates.Type, recorded *readstore.Event) Event {
 
 	return out
 }
-
-// UnsuccessfulCommand summarizes a command that was not accepted.
-type UnsuccessfulCommand struct {
-	Stream    string    `json:"stream"`
-	CommandID string    `json:"commandId"`
-	Command   string    `json:"command,omitempty" example:"order.v1.ShipOrder"`
-	Code      string    `json:"code" example:"order_not_paid"`
-	Detail    string    `json:"detail,omitempty"`
-	Time      time.Time `json:"time"`
-}
-
-// UnsuccessfulCommandOf summarizes the outcome of a command that was not accepted.
-func UnsuccessfulCommandOf(o *wire.Outcome) UnsuccessfulCommand {
-	return UnsuccessfulCommand{
-		Stream:    string(o.Stream),
-		CommandID: o.CommandID,
-		Command:   o.Command,
-		Code:      o.Code,
-		Detail:    o.Message,
-		Time:      o.RecordedTime.UTC(),
-	}
-}

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -223,6 +225,13 @@ func optionalInt(n *uint64) *int {
 	return new(int(*n))
 }
 
+// schemaNames contains the types whose names in the document differ from their names in Go. Generated clients depend on
+// the names in the document.
+var schemaNames = map[reflect.Type]string{
+	reflect.TypeFor[operator.ConsumerStatus](): "Consumer",
+	reflect.TypeFor[operator.SeekPlan]():       "Plan",
+}
+
 // schemaNamer returns the function that chooses the schema name of a Go type. The types that an application adds are
 // prefixed with the name of their package, because they may have the same names as this module's types. If a name is
 // still taken, it gets a number.
@@ -234,7 +243,7 @@ func schemaNamer() func(t reflect.Type, hint string) string {
 			t = t.Elem()
 		}
 
-		name := huma.DefaultSchemaNamer(t, hint)
+		name := cmp.Or(schemaNames[t], huma.DefaultSchemaNamer(t, hint))
 		pkg := t.PkgPath()
 		hasGeneralNames := pkg == module+"/internal/jobs" // such as Page and Record
 		if hasGeneralNames || (pkg != "" && !strings.HasPrefix(pkg, module+"/")) {

@@ -12,11 +12,11 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
@@ -163,7 +163,7 @@ func (d *Builder) routeBody(body reflect.Type, dir direction) map[string]*huma.M
 func DescribePipeline(builder *Builder, route *apicore.Route) {
 	op := newOperation(route, "getPipeline", "pipeline", "Get the status of the pipeline",
 		"The throughput of commands and events, and the progress of all consumers, in all processes.", nil)
-	builder.addJSONOperation(op, dtoOf[pipelineapi.PipelineStatus](builder))
+	builder.addJSONOperation(op, dtoOf[operator.PipelineStatus](builder))
 }
 
 // DescribeConsumerOperation describes an operation on consumers, whose response has the type T.

@@ -10,39 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
-
-// ConsumerList is the response to GET /v1/pipeline/consumers.
-type ConsumerList struct {
-	Items []Consumer `json:"items" nullable:"false"`
-}
-
-// SeekRequest asks to move a consumer. SeekParams describes the fields.
-type SeekRequest struct {
-	Consumer string `json:"consumer"`
-	To       string `json:"to"`
-	All      bool   `json:"all,omitempty"`
-	Yes      bool   `json:"yes,omitempty"`
-
-	RepeatRejected string `json:"repeatRejected,omitempty"`
-}
-
-// ResumeRequest asks to end a pause. Yes is the confirmation after a loss.
-type ResumeRequest struct {
-	Consumer string `json:"consumer"`
-	Yes      bool   `json:"yes,omitempty"`
-}
-
-// ForgetRequest asks to delete the state of a removed consumer. Yes is the confirmation.
-type ForgetRequest struct {
-	Consumer string `json:"consumer"`
-	Yes      bool   `json:"yes,omitempty"`
-}
-
-// Changed is the response to a request that has paused, resumed or forgotten a consumer.
-type Changed struct {
-	Consumer string `json:"consumer"`
-}
 
 // The query parameters of the operations in this file.
 var (
@@ -81,7 +50,7 @@ func (h *Handler) Consumers(call *apicore.Call) error {
 	}
 
 	// An empty result would wrongly say that the stream waits nowhere.
-	visible := h.visibleAggregates(principal.FromContext(call.Request.Context()), &PipelineStatus{})
+	visible := h.visibleAggregates(principal.FromContext(call.Request.Context()), &operator.PipelineStatus{})
 	if isVisible, isServed := visible[aggregate]; isServed && !isVisible {
 		return apicore.NewProblem(apicore.CodeDenied, "You may not read the history of all streams of "+aggregate+
 			". The subcommand `jobs list` shows the unfinished work.")
@@ -92,8 +61,8 @@ func (h *Handler) Consumers(call *apicore.Call) error {
 		return err
 	}
 
-	disclosed := h.disclosedStatus(call, &PipelineStatus{Consumers: consumers})
-	return call.WriteJSON(http.StatusOK, ConsumerList{Items: append([]Consumer{}, disclosed.Consumers...)})
+	disclosed := h.disclosedStatus(call, &operator.PipelineStatus{Consumers: consumers})
+	return call.WriteJSON(http.StatusOK, operator.ConsumerList{Items: append([]operator.ConsumerStatus{}, disclosed.Consumers...)})
 }
 
 // streamParams returns the log and the key of the stream that the query parameters select.
@@ -137,7 +106,7 @@ func (h *Handler) streamParams(call *apicore.Call) (aggregate string, stream eve
 func (h *Handler) Pause(call *apicore.Call) error {
 	reason := call.Params.Text("reason")
 	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.pipeline.Pause(ctx, consumer, reason)
+		return operator.Changed{Consumer: consumer}, h.pipeline.Pause(ctx, consumer, reason)
 	})
 }
 
@@ -145,7 +114,7 @@ func (h *Handler) Pause(call *apicore.Call) error {
 func (h *Handler) Resume(call *apicore.Call) error {
 	yes := flagParam(call, "yes")
 	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.pipeline.Resume(ctx, ResumeRequest{Consumer: consumer, Yes: yes})
+		return operator.Changed{Consumer: consumer}, h.pipeline.Resume(ctx, operator.ResumeRequest{Consumer: consumer, Yes: yes})
 	})
 }
 
@@ -153,13 +122,13 @@ func (h *Handler) Resume(call *apicore.Call) error {
 func (h *Handler) Forget(call *apicore.Call) error {
 	yes := flagParam(call, "yes")
 	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
-		return Changed{Consumer: consumer}, h.pipeline.Forget(ctx, ForgetRequest{Consumer: consumer, Yes: yes})
+		return operator.Changed{Consumer: consumer}, h.pipeline.Forget(ctx, operator.ForgetRequest{Consumer: consumer, Yes: yes})
 	})
 }
 
 // Seek is POST /v1/pipeline/{consumer}/seek.
 func (h *Handler) Seek(call *apicore.Call) error {
-	request := SeekRequest{To: call.Params.Text("to"), All: flagParam(call, "all"), Yes: flagParam(call, "yes")}
+	request := operator.SeekRequest{To: call.Params.Text("to"), All: flagParam(call, "all"), Yes: flagParam(call, "yes")}
 	request.RepeatRejected = call.Params.Text("repeatRejected")
 	return h.change(call, "pipeline.control", func(ctx context.Context, consumer string) (any, error) {
 		request.Consumer = consumer

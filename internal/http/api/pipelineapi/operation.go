@@ -1,26 +1,14 @@
 package pipelineapi
 
 import (
-	"context"
 	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// Operation is an operation for operators that a feature adds. A GET needs the permission "pipeline.read", and any
-// other method needs "pipeline.repair", unless ChecksPermission is set.
-type Operation struct {
-	apidoc.Operation
-	// ChecksPermission means that Handle checks the caller's permission itself.
-	ChecksPermission bool
-	// Handle returns the body of the response. args contains the variables of the path and the query parameters. ctx
-	// has the author (jobs.AuthorOf).
-	Handle func(ctx context.Context, args map[string]string) (any, error)
-}
-
 // ServeOperation checks the caller's permission, and serves an operation of a feature.
-func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error {
+func (h *Handler) ServeOperation(call *apicore.Call, operation operator.Operation) error {
 	if err := h.checkOperation(call, operation); err != nil {
 		return err
 	}
@@ -43,7 +31,7 @@ func (h *Handler) ServeOperation(call *apicore.Call, operation Operation) error 
 }
 
 // checkOperation returns an error if the caller may not use an operation.
-func (h *Handler) checkOperation(call *apicore.Call, operation Operation) error {
+func (h *Handler) checkOperation(call *apicore.Call, operation operator.Operation) error {
 	switch {
 	case operation.ChecksPermission:
 		return nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -82,7 +83,7 @@ func (h *Handler) ListRefusals(call *apicore.Call) error {
 func refusalOf(stored *readstore.Refusal) Refusal {
 	refusal := Refusal{Outcome: stored.Kind.String(), Sender: stored.Sender}
 	refusal.Aggregate = stored.Aggregate
-	refusal.UnsuccessfulCommand = apicore.UnsuccessfulCommand{
+	refusal.UnsuccessfulCommand = operator.UnsuccessfulCommand{
 		Stream:    stored.Stream,
 		CommandID: stored.CommandID,
 		Command:   stored.Command,

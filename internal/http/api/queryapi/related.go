@@ -2,6 +2,7 @@ package queryapi
 
 import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
@@ -16,7 +17,7 @@ type Related struct {
 // RelatedCommand is an unsuccessful command with the requested correlation ID, together with its aggregate type.
 type RelatedCommand struct {
 	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
-	apicore.UnsuccessfulCommand
+	operator.UnsuccessfulCommand
 }
 
 // RelatedList is a page of related events, which can belong to several streams.
@@ -55,7 +56,7 @@ func (h *Handler) ListRelated(call *apicore.Call) error {
 		outcome := &events.Unsuccessful[i]
 		list.Unsuccessful = append(list.Unsuccessful, RelatedCommand{
 			Aggregate:           outcome.Aggregate,
-			UnsuccessfulCommand: apicore.UnsuccessfulCommandOf(outcome),
+			UnsuccessfulCommand: operator.UnsuccessfulCommandOf(outcome),
 		})
 	}
 

@@ -7,15 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // consumersPath is the API's path of the consumers. Unlike GET /v1/pipeline, it includes the removed consumers.
 const consumersPath = "/v1/pipeline/consumers"
 
 // consumer is the status of a consumer of any kind, with the methods that the templates need.
-type consumer pipelineapi.Consumer
+type consumer operator.ConsumerStatus
 
 // Path returns the path of the consumer's page.
 func (c *consumer) Path() string { return consumerPagePath(c.Name) }
@@ -26,7 +25,7 @@ func consumerPagePath(name string) string { return Root + "/pipeline/" + url.Pat
 // fine.
 func (c *consumer) Health() string {
 	switch {
-	case c.State == pipelineapi.StateRemoved:
+	case c.State == operator.StateRemoved:
 		return "removed"
 	case c.Pause != nil:
 		return "paused"
@@ -185,7 +184,7 @@ type seekData struct {
 	To       string
 	All      bool
 	// Plan is nil before the form is sent, and if there is a Problem.
-	Plan    *seek.Plan
+	Plan    *operator.SeekPlan
 	Problem *problem
 }
 

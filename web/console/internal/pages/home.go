@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // pipeline is the API's response to GET /v1/pipeline.
@@ -21,7 +21,7 @@ type pipeline struct {
 }
 
 // flow contains the statistics of command processing for one aggregate type.
-type flow pipelineapi.AggregateFlow
+type flow operator.AggregateFlow
 
 // lagThreshold is the lag, in records, at which command processing or a consumer counts as behind. A smaller lag is
 // normal.
@@ -33,7 +33,7 @@ const liveInterval = 2
 // State returns the health of command processing: stopped, behind or fine.
 func (f *flow) State() string {
 	switch {
-	case slices.ContainsFunc(f.Partitions, func(p pipelineapi.FlowPartition) bool { return p.Owner == "" }):
+	case slices.ContainsFunc(f.Partitions, func(p operator.FlowPartition) bool { return p.Owner == "" }):
 		return "stopped"
 	case f.Waiting >= lagThreshold:
 		return "behind"

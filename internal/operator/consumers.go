@@ -1,0 +1,102 @@
+package operator
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+)
+
+// ConsumerList is the response to GET /v1/pipeline/consumers.
+type ConsumerList struct {
+	Items []ConsumerStatus `json:"items" nullable:"false"`
+}
+
+// The values of ConsumerStatus.State.
+const (
+	StateRunning = "running"
+	StateFailing = "failing"
+	StateStopped = "stopped"
+	StatePausing = "pausing"
+	StatePaused  = "paused"
+	StateRemoved = "removed"
+)
+
+// ConsumerStatus is the status of a consumer of any kind.
+type ConsumerStatus struct {
+	Name         string               `json:"name" example:"orders"`
+	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline,schedule"`
+	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
+	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
+	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss."`
+	FirstUnread  string               `json:"firstUnread,omitempty" doc:"Where a paused consumer continues in the stream's partition."`
+	Running      bool                 `json:"running" doc:"False if no process runs the consumer."`
+	Topic        string               `json:"topic,omitempty" doc:"The name in Kafka of an inbound or outbound topic."`
+	Problem      string               `json:"problem,omitempty" doc:"Why the consumer cannot continue, such as a missing topic or ACL. Absent if there is no such problem."`
+	Reads        []ConsumerOf         `json:"reads" nullable:"false"`
+	Lag          int64                `json:"lag" doc:"Number of records that have not been processed yet."`
+	Rate         float64              `json:"rate" doc:"Records processed per second."`
+	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
+	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
+	Waiting      int                  `json:"waiting" doc:"Number of waiting jobs, due streams or occurrences."`
+	Blocked      int                  `json:"blocked" doc:"Number of jobs behind a dead job of their stream."`
+	DeadLettered int                  `json:"deadLetters" doc:"Number of dead jobs."`
+	Refused      int                  `json:"refused,omitempty" doc:"Number of a reactor's commands that were refused in the last 24 hours, without dead letters."`
+	FailingKeys  []FailingKey         `json:"failingKeys,omitempty" doc:"The first failing retry keys of a subscriber."`
+	HiddenKeys   int                  `json:"hiddenKeys,omitempty" doc:"Number of further failing keys, whose streams the caller may not see."`
+	Rebuild      *Rebuild             `json:"rebuild,omitempty" doc:"The version that is being built; absent if none is."`
+	Rebuildable  bool                 `json:"rebuildable" doc:"Whether the consumer can be rebuilt from the log."`
+	Inbound      *InboundTopic        `json:"inbound,omitempty" doc:"The progress in the foreign topic. Absent unless the kind is inbound."`
+}
+
+// ConsumerOf is the progress of a consumer in the events of one aggregate type.
+type ConsumerOf struct {
+	Aggregate  string          `json:"aggregate"`
+	Lag        int64           `json:"lag"`
+	Partitions []FlowPartition `json:"partitions" nullable:"false"`
+}
+
+// InboundTopic is the progress of a consumer in a foreign topic, whose records become commands.
+type InboundTopic struct {
+	Partitions []FlowPartition `json:"partitions" nullable:"false"`
+	Read       int64           `json:"read" doc:"Sum of the offsets at which the consumer continues."`
+}
+
+// FailingKey is a retry key of a subscriber whose calls are slowed down until one succeeds.
+type FailingKey struct {
+	Key       string    `json:"key"`
+	Aggregate string    `json:"aggregate"`
+	Stream    string    `json:"stream" doc:"A stream whose call has failed."`
+	Reason    string    `json:"reason" doc:"The error of that call."`
+	Since     time.Time `json:"since"`
+	Probes    int       `json:"probes" doc:"Number of probes that have failed."`
+}
+
+// Rebuild is a version of a read model that is being built.
+type Rebuild struct {
+	Version int   `json:"version"`
+	Done    int64 `json:"done" doc:"Number of records that have been processed."`
+	Total   int64 `json:"total" doc:"Records in the log."`
+}
+
+// PauseRequest asks to pause a consumer.
+type PauseRequest struct {
+	Consumer string `json:"consumer"`
+	Reason   string `json:"reason,omitempty"`
+}
+
+// ResumeRequest asks to end a pause. Yes is the confirmation after a loss.
+type ResumeRequest struct {
+	Consumer string `json:"consumer"`
+	Yes      bool   `json:"yes,omitempty"`
+}
+
+// ForgetRequest asks to delete the state of a removed consumer. Yes is the confirmation.
+type ForgetRequest struct {
+	Consumer string `json:"consumer"`
+	Yes      bool   `json:"yes,omitempty"`
+}
+
+// Changed is the response to a request that has paused, resumed or forgotten a consumer.
+type Changed struct {
+	Consumer string `json:"consumer"`
+}
