@@ -123,7 +123,7 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/internal/processor, desc: "rule 4: the write side and the read side meet only in the log"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/publish, desc: "rule 4: the write side and the read side meet only in the log"}
         5-features:
-          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/consumers/replies/**", "!**/schedule/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/searchindex/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/projectiontest/**", "!**/examples/**", "!$test"]
+          files: ["**/*.go", "!**/accounts/**", "!**/oidc/**", "!**/gateway/**", "!**/console/**", "!**/experiments/**", "!**/compare/**", "!**/otlp/**", "!**/embedded/**", "!**/inbound/**", "!**/outbound/**", "!**/consumers/registry/**", "!**/consumers/replies/**", "!**/personaldata/**", "!**/consumers/elasticsearch/**", "!**/searchindex/**", "!**/cmd/**", "!**/integration/**", "!**/testkit/**", "!**/cqrsflowtest/**", "!**/projectiontest/**", "!**/examples/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/auth/accounts, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/auth/oidc, desc: "rule 5: the core imports no feature"}
@@ -137,7 +137,6 @@ linters:
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/registry, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/replies, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/personaldata, desc: "rule 5: the core imports no feature"}
-            - {pkg: github.com/cqrsflow/cqrsflow/consumers/schedule, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/embedded, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/consumers/elasticsearch, desc: "rule 5: the core imports no feature"}
             - {pkg: github.com/cqrsflow/cqrsflow/internal/embedded, desc: "rule 5: the core imports no feature"}

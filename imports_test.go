@@ -36,7 +36,7 @@ func list(t *testing.T, args ...string) []string {
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
 	const features = `cqrsflow/cqrsflow/(auth|web|variants|otlp|personaldata|embedded|cli|examples|` +
-		`consumers/(elasticsearch|inbound|outbound|registry|replies|schedule))\b|` +
+		`consumers/(elasticsearch|inbound|outbound|registry|replies))\b|` +
 		`kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
 	for pkg, limit := range map[string]struct {
 		modules   int

@@ -149,7 +149,7 @@ func remarkOn(status operator.ConsumerStatus) string {
 		return strings.TrimSuffix(remark+"; "+status.Problem, "; ")
 	case status.Problem == "" && status.Waiting > 0 && status.Kind == string(contract.Deadline):
 		return "the waiting streams are due; the log has the rejections of their commands"
-	case status.Problem == "" && status.Waiting+status.DeadLettered > 0 && status.Kind != string(contract.Schedule):
+	case status.Problem == "" && status.Waiting+status.DeadLettered > 0:
 		return "see `jobs list --consumer " + status.Name + "`"
 	case status.Problem == "" && status.Refused > 0:
 		return fmt.Sprintf("refused commands in the last 24 hours: %d; see `refusals --sender reactor:%s`",

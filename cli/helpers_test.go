@@ -11,15 +11,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app"
@@ -87,7 +84,6 @@ var documentedProgram = sync.OnceValue(func() *app.Program {
 	handle := func(context.Context, *kgo.Record) (inbound.Command[*orderv1.PayOrder], error) {
 		return inbound.Command[*orderv1.PayOrder]{}, consumers.ErrSkip
 	}
-	run := func(context.Context, *cqrsflow.App, time.Time) error { return nil }
 	tombstone := outbound.Tombstone(func(*event.Recorded, *orderv1.OrderPaid) string { return "key" })
 	program, err := app.NewProgram(append(allParts(),
 		personaldata.Part(),
@@ -98,7 +94,6 @@ var documentedProgram = sync.OnceValue(func() *app.Program {
 			Name: "payments", Topic: "payments", BeginAt: consumers.End,
 			On: inbound.Raw(handle),
 		}),
-		schedule.Part(schedule.Spec{Name: "nightly", Cron: "0 2 * * *", Location: "UTC", Run: run}),
 	)...)
 	if err != nil {
 		panic(err) // the parts are compiled in

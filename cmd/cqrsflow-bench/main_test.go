@@ -153,11 +153,18 @@ func TestBenchUsage(t *testing.T) {
 		code int
 		err  string
 	}{
-		"no Kafka":         {args: []string{"commands", "--data", nowhere}, code: 2, err: "CQRSFLOW_KAFKA_BROKERS"},
-		"no Postgres":      {args: []string{"sql", "--data", nowhere}, code: 2, err: "CQRSFLOW_POSTGRES_URL"},
+		"no Kafka": {args: []string{"commands", "--data", nowhere}, code: 2, err: "CQRSFLOW_KAFKA_BROKERS"},
+		"no Postgres": {
+			args: []string{"shop", "--kafka-brokers", "a:1", "--data", nowhere},
+			code: 2,
+			err:  "CQRSFLOW_POSTGRES_URL",
+		},
 		"no Elasticsearch": {args: []string{"search", "--data", nowhere}, code: 2, err: "CQRSFLOW_ELASTICSEARCH_URL"},
 		"Postgres is away": {
-			args: []string{"sql", "--orders", "10", "--postgres-url", "postgres://127.0.0.1:1/d"},
+			args: []string{
+				"search", "--orders", "10", "--elasticsearch-url", "http://a:1",
+				"--postgres-url", "postgres://127.0.0.1:1/d",
+			},
 			code: 1,
 			err:  "127.0.0.1",
 		},

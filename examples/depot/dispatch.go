@@ -6,19 +6,14 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/event"
 	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// NightlyDispatch is the schedule that dispatches all paid parcels.
-var NightlyDispatch = schedule.Part(schedule.Spec{
-	Name: "dispatch", Cron: "30 2 * * *", Location: "Europe/Berlin", Run: dispatchPaid,
-})
-
-func dispatchPaid(ctx context.Context, app *cqrsflow.App, at time.Time) error {
+// DispatchPaid dispatches all paid parcels.
+func DispatchPaid(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 	parcels, err := cqrsflow.Client(app, Parcels)
 	if err != nil {
 		return err

@@ -197,8 +197,8 @@ func TestNightlyDispatch(t *testing.T) {
 	_, err := cqrsflowtest.Client(t, depot.Parcels).Do(t.Context(), "p-3", &depotv1.Pay{Payment: "pay-4"})
 	require.NoError(t, err)
 
-	cqrsflowtest.Advance(t, 25*time.Hour)     // a day can have 25 hours
-	cqrsflowtest.AwaitSchedule(t, "dispatch") // fails with the run's error, if there is one
+	cqrsflowtest.AwaitIdle(t)
+	require.NoError(t, depot.DispatchPaid(t.Context(), cqrsflowtest.Start(t).App, time.Now()))
 	cqrsflowtest.Await(t, depot.Parcels, "p-3", func(p *depotv1.Parcel) bool { return p.Status == "dispatched" })
 }
 

@@ -5,23 +5,36 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
+	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // monthlyFee is the price of a wallet for one month, in cents.
 const monthlyFee = 100
 
-// MonthlyFees returns the schedule that charges every wallet of every organisation on the first day of each month.
+// MonthlyFees returns the worker that charges every wallet of every organisation once in each month.
 func MonthlyFees() cqrsflow.Part {
-	return schedule.Part(schedule.Spec{Name: "fees", Cron: "0 2 1 * *", Location: "Europe/Berlin", Run: chargeFees})
+	return cqrsflow.Worker("fees", func(ctx context.Context, app *cqrsflow.App) error {
+		ticker := time.NewTicker(time.Hour)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case now := <-ticker.C:
+				if err := ChargeFees(ctx, app, now.UTC().Format("2006-01")); err != nil {
+					return err
+				}
+			}
+		}
+	})
 }
 
-// chargeFees takes the month from the occurrence, not from the clock, because a run may be late. If it fails half-way,
-// it is called again, and the wallets that it has already charged ignore the command.
-func chargeFees(ctx context.Context, app *cqrsflow.App, at time.Time) error {
+// ChargeFees charges the wallets that have not paid for a month, such as "2026-03". Several processes may call it at
+// the same time, and any number of times, because the month is the idempotency key.
+func ChargeFees(ctx context.Context, app *cqrsflow.App, month string) error {
 	client, err := cqrsflow.Client(app, Wallets)
 	if err != nil {
 		return err
@@ -33,7 +46,8 @@ func chargeFees(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 		return err
 	}
 
-	command := &schoolv1.ChargeFee{Month: at.Format("2006-01")}
+	command := &schoolv1.ChargeFee{Month: month}
+	key := producer.WithIdempotencyKey("fee-" + month)
 	for _, organisation := range organisations {
 		ctx := principal.WithTenant(ctx, organisation)
 		for wallet, err := range reader.List(ctx) {
@@ -41,7 +55,11 @@ func chargeFees(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 				return err
 			}
 
-			if _, err := client.Do(ctx, wallet.ID, command); err != nil {
+			if wallet.State.ChargedMonth >= month {
+				continue
+			}
+
+			if _, err := client.Do(ctx, wallet.ID, command, key); err != nil {
 				return err
 			}
 		}
@@ -50,7 +68,7 @@ func chargeFees(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 	return nil
 }
 
-// chargeFee charges each month once. Months arrive in order, because occurrences do.
+// chargeFee charges each month once. It ignores a month that is earlier than the last one charged.
 func chargeFee(c decider.CommandInfo, s *schoolv1.Wallet, cmd *schoolv1.ChargeFee) (decider.Events, error) {
 	switch {
 	case c.Version == 0:

@@ -5,7 +5,6 @@ package school_test
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/cqrsflowtest"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -28,11 +27,6 @@ func TestMonthlyFees(t *testing.T) {
 	wallets := cqrsflowtest.Client(t, school.Wallets)
 	organisations := []string{"fees-north", "fees-south"}
 
-	// Go to the middle of a month, and let the runs end that earlier tests have made due.
-	now := cqrsflowtest.Now(t)
-	cqrsflowtest.Advance(t, time.Date(now.Year(), now.Month()+1, 15, 0, 0, 0, 0, time.UTC).Sub(now))
-	cqrsflowtest.AwaitSchedule(t, "fees")
-
 	for _, organisation := range organisations {
 		ctx := principal.WithTenant(t.Context(), organisation)
 		if _, err := wallets.Do(ctx, "ada", &schoolv1.OpenWallet{Balance: 1000}); err != nil {
@@ -40,8 +34,14 @@ func TestMonthlyFees(t *testing.T) {
 		}
 	}
 
-	cqrsflowtest.Advance(t, 61*24*time.Hour)
-	cqrsflowtest.AwaitSchedule(t, "fees")
+	// The second call for a month finds the list up to date or not, and must charge nothing in either case.
+	cqrsflowtest.AwaitIdle(t)
+	app := cqrsflowtest.Start(t).App
+	for _, month := range []string{"2026-03", "2026-03", "2026-04"} {
+		if err := school.ChargeFees(t.Context(), app, month); err != nil {
+			t.Fatal(err)
+		}
+	}
 
 	for _, organisation := range organisations {
 		// A rejection contains the current state, so no read model has to catch up.

@@ -40,7 +40,6 @@ func TestCustomParts(t *testing.T) {
 	r.post(t, "/v1/wallets/ada/open", "{}")
 
 	t.Run("worker", func(t *testing.T) { r.awaitWallet(t, "of-worker", `"version":1`) })
-	t.Run("schedule", func(t *testing.T) { r.awaitWallet(t, "of-schedule", `"version":1`) })
 	t.Run("public route", func(t *testing.T) {
 		const payment = `{"id": "pay-1", "organisation": "acme", "student": "ada", "cents": 500}`
 		mac := hmac.New(sha256.New, []byte("card-secret"))

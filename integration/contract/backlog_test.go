@@ -20,7 +20,7 @@ import (
 func newBacklogSystem(t testing.TB, only consumer) *system {
 	s := newStoppedSystem(t)
 	s.Settings = append(s.Settings, "CQRSFLOW_PARTITIONS=4")
-	s.without = []string{"webhooks", "other_topic", "other_report"}
+	s.without = []string{"webhooks", "other_topic"}
 	for _, c := range allConsumers {
 		if c != only {
 			s.without = append(s.without, c.name)

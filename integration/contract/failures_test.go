@@ -14,8 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
-const noDeadLetters = "it has no dead letters, and repeats the occurrence"
-
 func hasDeadLetter(got status) bool { return got.DeadLetters == 1 }
 
 func isFailing(got status) bool { return got.State == "failing" }
@@ -40,20 +38,14 @@ func TestPanic(t *testing.T) {
 	s.feed("bad")
 
 	forEach(t, withoutFunctions(exemptions{}), func(t *testing.T, c consumer) {
-		if c == schedule {
-			assert.Contains(t, s.awaitStatus(t, c.name, "it fails", isFailing).Problem, "panicked")
-		} else {
-			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
-			s.awaitMetric(t, c, "dead_letters", 1)
-			assert.Contains(t, s.awaitDeadJob(t, c).Error, "panicked")
-		}
-
+		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
+		s.awaitMetric(t, c, "dead_letters", 1)
+		assert.Contains(t, s.awaitDeadJob(t, c).Error, "panicked")
 		s.requireNoEffect(t, c, "bad")
 		assert.Regexp(t, c.name+`.*stack.*program/call\.go`, s.process.Stderr.String(), "the log has the stack")
 	})
 
 	s.functions.behave("bad", succeed)
-	s.awaitEffects(t, schedule, "bad", 1)
 	s.feed("good")
 	forEach(t, nil, func(t *testing.T, c consumer) { s.awaitEffects(t, c, "good", 1) })
 
@@ -104,18 +96,11 @@ func TestContinue(t *testing.T) {
 		case retrying:
 			s.awaitCalls(t, c, "long", 3)
 			want = "its handler has more work"
-		case schedule:
-			s.awaitStatus(t, c.name, "it fails", isFailing)
 		default:
 			s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 		}
 
-		if c == schedule {
-			assert.Contains(t, s.must(t, "consumer", "list", c.name), want)
-		} else {
-			s.jobs().Await(t, 1, "--consumer", c.name, "--error", want)
-		}
-
+		s.jobs().Await(t, 1, "--consumer", c.name, "--error", want)
 		s.requireNoEffect(t, c, "long")
 	})
 }
@@ -141,13 +126,11 @@ func (s *system) requireCalls(t *testing.T, c consumer, input string, want int) 
 func TestHang(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("slow", hang)
-	s.feedSchedule("slow")
-	s.awaitCalls(t, schedule, "slow", 1)
-	s.feedTopics("slow")
+	s.feed("slow")
 
 	forEach(t, withoutFunctions(exemptions{}), func(t *testing.T, c consumer) {
 		switch c {
-		case projection, schedule:
+		case projection:
 			s.awaitStatus(t, c.name, "it fails", isFailing)
 			s.awaitMetric(t, c, "failing", 1)
 		case subscriber:
@@ -174,9 +157,7 @@ func TestOutageOfAnotherSystem(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(reactor.name, succeed)
 	s.functions.behave("early", unavailable)
-	s.feedSchedule("early")
-	s.awaitCalls(t, schedule, "early", 2)
-	s.feedTopics("early")
+	s.feed("early")
 
 	forEach(t, withoutFunctions(exemptions{reactor: "its function returns no error"}), func(t *testing.T, c consumer) {
 		s.awaitCalls(t, c, "early", 2)
@@ -207,7 +188,6 @@ var readersOfEvents = exemptions{
 	index:    "it reads the rows of a list, and waits for that list",
 	deadline: "it reads the rows of a list, and waits for that list",
 	inbound:  "it reads foreign records",
-	schedule: "it has no input",
 }
 
 // During a rolling update, an event of the later release is neither skipped nor dead-lettered.

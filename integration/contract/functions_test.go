@@ -30,8 +30,6 @@ type functions struct {
 	behaviors map[string]string
 	// changed is closed and replaced when a behavior changes.
 	changed chan struct{}
-	// latestInput is the input of a function that has none.
-	latestInput string
 	// calls counts all calls, and successes those that have returned a result.
 	calls, successes map[call]int
 	// onSuccess is called for each success, unless it is nil.
@@ -51,12 +49,6 @@ func (f *functions) behave(subject, behavior string) {
 	f.behaviors[subject] = behavior
 	close(f.changed)
 	f.changed = make(chan struct{})
-}
-
-func (f *functions) setLatestInput(input string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.latestInput = input
 }
 
 func (f *functions) observe(onSuccess func(call)) {
@@ -89,7 +81,6 @@ func (f *functions) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (f *functions) begin(c call) (behavior string, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	c.input = cmp.Or(c.input, f.latestInput)
 	f.calls[c]++
 
 	behavior = cmp.Or(f.behaviors[c.consumer], f.behaviors[c.input], succeed)

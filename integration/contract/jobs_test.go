@@ -18,7 +18,7 @@ import (
 )
 
 // withoutDeadJobs contains the consumers whose functions cannot cause a dead job.
-var withoutDeadJobs = withoutFunctions(exemptions{schedule: noDeadLetters})
+var withoutDeadJobs = withoutFunctions(exemptions{})
 
 // scenario is a subtest that leaves no unfinished job, so that the next one can use the same system.
 type scenario struct {
@@ -56,7 +56,7 @@ func TestOperatorsAreToldTheTruth(t *testing.T) {
 func (s *system) feedDead(inputs ...string) {
 	for _, input := range inputs {
 		s.functions.behave(input, deadLetter)
-		s.feedTopics(input)
+		s.feed(input)
 	}
 }
 
@@ -198,7 +198,7 @@ func (s *system) race(t *testing.T, job jobs.Job) (retry, drop jobs.ChangeResult
 
 func testRedoFromFile(t *testing.T, s *system) {
 	for _, input := range []string{"listed-1", "unlisted", "listed-2"} {
-		s.feedTopics(input)
+		s.feed(input)
 	}
 
 	file := harness.File(t, "booking/listed-1\nbooking/listed-2\n")
@@ -248,7 +248,6 @@ func testAuthors(t *testing.T, s *system) {
 		{"consumer", "pause", outbound.name},
 		{"consumer", "seek", outbound.name, "--to", "start", "--yes"},
 		{"consumer", "resume", outbound.name},
-		{"schedule", "run", schedule.name},
 		{"projection", "rebuild", list.name},
 	} {
 		s.requireAuthor(t, change)
@@ -286,7 +285,7 @@ func testPauseDuringCall(t *testing.T, s *system) {
 	}
 
 	s.functions.behave("slow", hang)
-	s.feedTopics("slow")
+	s.feed("slow")
 	pauses := map[consumer]*harness.Process{}
 	for _, c := range []consumer{subscriber, retrying} {
 		s.awaitCalls(t, c, "slow", 1)

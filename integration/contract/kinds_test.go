@@ -33,10 +33,9 @@ var (
 	outbound = consumer{"published", "outbound"}
 	inbound  = consumer{"payments", "inbound"}
 	deadline = consumer{"booking.anonymizeAt", "deadline"}
-	schedule = consumer{"report", "schedule"}
 
 	allConsumers = []consumer{
-		projection, list, index, subscriber, retrying, reactor, outbound, inbound, deadline, schedule,
+		projection, list, index, subscriber, retrying, reactor, outbound, inbound, deadline,
 	}
 )
 
@@ -77,9 +76,6 @@ func (s *system) effects(c consumer, input string) ([]string, error) {
 		return s.records(outboundTopic, input, "")
 	case deadline:
 		return s.records(s.Topic("booking.events"), input, "hotel.v1.Anonymized")
-	case schedule:
-		_, successes := s.functions.count(call{c.name, input})
-		return make([]string, successes), nil
 	default:
 		return s.records(s.Topic("guest.events"), c.name+"-"+input, "hotel.v1.Commented")
 	}

@@ -15,7 +15,7 @@ import (
 
 // requirePausedByLoss requires that each consumer with effects is paused until an operator has read about a loss.
 func (s *system) requirePausedByLoss(loss string) {
-	for _, c := range []consumer{reactor, outbound, subscriber, retrying, inbound, deadline, schedule} {
+	for _, c := range []consumer{reactor, outbound, subscriber, retrying, inbound, deadline} {
 		s.awaitStatus(s.t, c.name, "it is paused", func(got status) bool { return got.State == "paused" })
 		refused := s.run(s.t, "consumer", "resume", c.name)
 		require.NotZero(s.t, refused.Code)
@@ -29,7 +29,7 @@ func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(retrying.name, unavailable)
 	s.must(t, "consumer", "pause", subscriber.name)
-	s.feedTopics("payout")
+	s.feed("payout")
 	s.awaitCalls(t, retrying, "payout", 1)
 
 	var callsBefore int
@@ -43,7 +43,7 @@ func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	s.mustDrop(t, s.awaitJobs(t, subscriber, jobs.Waiting, 1)[0]) // It had not read the event.
 	s.mustDrop(t, s.awaitJobs(t, retrying, jobs.Waiting, 1)[0])
 	s.must(t, "consumer", "resume", "--all", "--yes")
-	s.feedTopics("later")
+	s.feed("later")
 	s.awaitEffects(t, retrying, "later", 1)
 	s.awaitIdle(t, retrying)
 	calls, _ := s.functions.count(call{retrying.name, "payout"})
@@ -83,9 +83,9 @@ func TestALossOfPostgreSQLPauses(t *testing.T) {
 func TestTheCallsThatASeekWouldRepeatCanBeDropped(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("unpaid", deadLetter)
-	s.feedTopics("unpaid")
+	s.feed("unpaid")
 	unpaid := s.awaitDeadJob(t, subscriber)
-	s.feedTopics("paid") // The events after a lost job are in doubt, too.
+	s.feed("paid") // The events after a lost job are in doubt, too.
 	s.awaitEffects(t, subscriber, "paid", 1)
 
 	s.process.Terminate(t)
@@ -113,7 +113,7 @@ func TestADropSurvivesALossOfPostgreSQL(t *testing.T) {
 	s := newSystem(t)
 	queued := []consumer{subscriber, retrying, inbound}
 	s.functions.behave("settled", deadLetter)
-	s.feedTopics("settled")
+	s.feed("settled")
 	for _, c := range queued {
 		s.mustDrop(t, s.awaitDeadJob(t, c))
 	}
@@ -123,7 +123,7 @@ func TestADropSurvivesALossOfPostgreSQL(t *testing.T) {
 	harness.Exec(t, s.Postgres, "DROP SCHEMA first_meta, first_inbound CASCADE")
 	s.start()
 	s.requirePausedByLoss("PostgreSQL was lost")
-	s.feedTopics("later")
+	s.feed("later")
 
 	for _, c := range queued {
 		s.seek(t, c, "start")

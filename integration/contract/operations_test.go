@@ -36,7 +36,6 @@ func TestTrace(t *testing.T) {
 		list:       onlySpans,
 		index:      onlySpans,
 		deadline:   "its cause is a time",
-		schedule:   "its cause is a time",
 	}, func(t *testing.T, c consumer) {
 		assert.Contains(t, s.awaitEffects(t, c, "one", 1)[0], traceID)
 	})
@@ -103,10 +102,8 @@ func TestRestore(t *testing.T) {
 	s.feed("done")
 	s.awaitDone(t, "done")
 
-	s.functions.behave(schedule.name, succeed)
 	s.functions.behave("bad", deadLetter)
 	s.feed("bad")
-	s.awaitEffects(t, schedule, "bad", 1)
 	forEach(t, withoutDeadJobs, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 	})
@@ -159,7 +156,7 @@ func TestBackup(t *testing.T) {
 func TestErasure(t *testing.T) {
 	s := newSystem(t)
 	s.pauseAll()
-	s.feedTopics("ada")
+	s.feed("ada")
 	requireNamed := func(t *testing.T, receipt string, c consumer) {
 		t.Helper()
 		require.Contains(t, receipt, `"status":"pending"`)
@@ -176,7 +173,6 @@ func TestErasure(t *testing.T) {
 		reactor:  "it has finished",
 		inbound:  "it reads no events",
 		deadline: "it reads no events",
-		schedule: "it reads no events",
 	}, func(t *testing.T, c consumer) { requireNamed(t, receipt, c) })
 
 	s.resumeAll()
@@ -205,7 +201,6 @@ func TestRecover(t *testing.T) {
 		subscriber: "it continues, because it has read no lost event",
 		retrying:   "it continues, because it has read no lost event",
 		deadline:   "it waits for its list",
-		schedule:   "it waits for the read models",
 	}, func(t *testing.T, c consumer) {
 		remedy := "consumer seek " + c.name
 		if immovable[c] != "" {

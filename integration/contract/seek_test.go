@@ -28,7 +28,6 @@ var immovable = exemptions{
 	list:       "projection rebuild",
 	index:      "projection rebuild",
 	deadline:   "has no position",
-	schedule:   "schedule run",
 }
 
 // withoutCommands contains the consumers that a seek cannot move, or that send no commands.
@@ -168,7 +167,6 @@ func TestSeekForward(t *testing.T) {
 	})
 
 	s.resumeAll()
-	s.awaitEffects(t, schedule, "unwanted", 1)
 	s.feed("wanted")
 	s.awaitDone(t, "wanted")
 	forEach(t, immovable, func(t *testing.T, c consumer) { s.requireNoEffect(t, c, "unwanted") })
@@ -211,8 +209,8 @@ func TestACommandToADeletedStreamIsADeadLetter(t *testing.T) {
 		s.post(t, "/v1/guests/"+c.name+"-late/note", `{"text": "deleting"}`)
 	})
 
-	s.feedTopics("late")
-	s.feedTopics("later")
+	s.feed("late")
+	s.feed("later")
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
 		s.awaitEffects(t, c, "later", 1)
@@ -228,7 +226,7 @@ func TestACommandThatIsReadAgainBringsNoErasedDataBack(t *testing.T) {
 	}
 
 	s.functions.behave("eve", "personal second")
-	s.feedTopics("eve")
+	s.feed("eve")
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) { s.seek(t, c, "end") })
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
 		guest := c.name + "-eve"
@@ -253,7 +251,7 @@ func TestACommandThatIsReadAgainBringsNoErasedDataBack(t *testing.T) {
 func TestAForgedCauseHasNoEffect(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("eve", "rejected")
-	s.feedTopics("eve")
+	s.feed("eve")
 	s.awaitCalls(t, reactor, "eve", 1)
 	s.awaitIdle(t, reactor)
 	s.awaitCalls(t, retrying, "eve", 1)
@@ -274,7 +272,7 @@ func TestAForgedCauseHasNoEffect(t *testing.T) {
 
 	s.functions.behave("eve", succeed)
 	s.restoreBackup()
-	s.feedTopics("later")
+	s.feed("later")
 	s.awaitEffects(t, reactor, "later", 1)
 	assert.Contains(t, s.awaitDeadJob(t, reactor).Error, "may be forged")
 	s.requireNoEffect(t, reactor, "eve")
@@ -287,7 +285,7 @@ func TestAForgedCauseHasNoEffect(t *testing.T) {
 func TestAReplaySendsTheCommandsThatWereSkipped(t *testing.T) {
 	s := newSystem(t)
 	s.pauseAll()
-	s.feedTopics("skipped")
+	s.feed("skipped")
 	forEach(t, withoutCommands, func(t *testing.T, c consumer) {
 		s.seek(t, c, "end")
 		s.requireNoEffect(t, c, "skipped")
@@ -304,9 +302,9 @@ func TestAReplaySendsTheCommandsThatWereSkipped(t *testing.T) {
 func TestAReactorRepeatsRejectedCommandsOnlyIfTheyAreConfirmed(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave("settled", "rejected")
-	s.feedTopics("settled")
+	s.feed("settled")
 	s.awaitStatus(t, subscriber.name, "the rejection does not stop the partition", hasDeadLetter)
-	s.feedTopics("later")
+	s.feed("later")
 	s.awaitEffects(t, reactor, "later", 1)
 	s.functions.behave("settled", succeed)
 	s.awaitIdle(t, reactor)
@@ -328,8 +326,8 @@ func TestAReplayLeavesDeadLetters(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(projection.name, succeed)
 	s.functions.behave("dead", deadLetter)
-	s.feedTopics("dead")
-	s.feedTopics("done")
+	s.feed("dead")
+	s.feed("done")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.awaitEffects(t, c, "done", 1)
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
@@ -341,7 +339,7 @@ func TestAReplayLeavesDeadLetters(t *testing.T) {
 		s.replay(t, c, longAgo)
 	})
 
-	s.feedTopics("later")
+	s.feed("later")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.awaitEffects(t, c, "later", 1)
 		s.awaitStatus(t, c.name, "it has read all", func(got status) bool { return got.Lag == 0 && hasDeadLetter(got) })
@@ -358,8 +356,8 @@ func TestADroppedInputStaysDropped(t *testing.T) {
 	s := newSystem(t)
 	s.functions.behave(projection.name, succeed)
 	s.functions.behave("dropped", deadLetter)
-	s.feedTopics("dropped")
-	s.feedTopics("done")
+	s.feed("dropped")
+	s.feed("done")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.awaitEffects(t, c, "done", 1)
 		s.awaitStatus(t, c.name, "it has a dead letter", hasDeadLetter)
@@ -374,7 +372,7 @@ func TestADroppedInputStaysDropped(t *testing.T) {
 			s.replay(t, c, longAgo)
 		})
 
-		s.feedTopics(marker)
+		s.feed(marker)
 		forEach(t, immovable, func(t *testing.T, c consumer) {
 			s.awaitEffects(t, c, marker, 1)
 			s.awaitIdle(t, c)
@@ -438,7 +436,7 @@ func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
 	s.functions.behave(retrying.name, unavailable)
 	feedWaiting := func(inputs ...string) {
 		for _, input := range inputs {
-			s.feedTopics(input)
+			s.feed(input)
 		}
 
 		s.awaitStatus(t, retrying.name, "the events wait", func(got status) bool { return got.Waiting == len(inputs) })
@@ -457,7 +455,7 @@ func TestWaitingEventsCanBeSkippedOrDropped(t *testing.T) {
 	s.awaitIdle(t, retrying)
 
 	s.functions.behave(retrying.name, succeed)
-	s.feedTopics("wanted")
+	s.feed("wanted")
 	s.awaitEffects(t, retrying, "wanted", 1)
 	s.requireNoEffect(t, retrying, "skipped-1")
 	s.requireNoEffect(t, retrying, "dropped-2")
@@ -470,10 +468,7 @@ func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 	s.awaitDone(t, "first")
 
 	s.functions.behave("second", hang)
-	for _, c := range []consumer{projection, schedule} {
-		s.functions.behave(c.name, succeed)
-	}
-
+	s.functions.behave(projection.name, succeed)
 	s.feed("second")
 	forEach(t, immovable, func(t *testing.T, c consumer) { s.awaitCalls(t, c, "second", 1) })
 	frozen := s.process
@@ -488,7 +483,7 @@ func TestAFrozenOwnerCannotUndoASeek(t *testing.T) {
 		assert.Equal(t, http.StatusOK, s.Do(t, http.MethodPost, "/v1/pipeline/"+c.name+"/pause", "").Status)
 	})
 	forEach(t, immovable, func(t *testing.T, c consumer) { s.must(t, "consumer", "pause", c.name) })
-	s.feedTopics("third")
+	s.feed("third")
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		if c.usesRedo() {
 			s.must(t, "consumer", "seek", c.name, "--to", "end", "--yes")

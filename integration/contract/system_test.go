@@ -228,19 +228,8 @@ func (s *system) tryPost(path, body string, headers ...string) error {
 // nameOf returns the personal data in the booking of an input.
 func nameOf(input string) string { return "nameof" + input }
 
-// feed gives every consumer one input: a booking whose deadline is due, a record, or an occurrence.
+// feed gives every consumer one input: a booking whose deadline is due, or a record.
 func (s *system) feed(input string) {
-	s.feedTopics(input)
-	s.feedSchedule(input)
-}
-
-// feedSchedule requests an occurrence, which waits for the read models.
-func (s *system) feedSchedule(input string) {
-	s.functions.setLatestInput(input)
-	s.must(s.t, "schedule", "run", schedule.name)
-}
-
-func (s *system) feedTopics(input string) {
 	booking := fmt.Sprintf(`{"guestId": %q, "contact": {"name": %q}, "anonymizeAt": %q}`,
 		input, nameOf(input), time.Now().Format(time.RFC3339))
 	s.post(s.t, "/v1/bookings/"+input+"/book", booking, "Traceparent: "+traceParent)

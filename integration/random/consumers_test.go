@@ -29,14 +29,14 @@ func (r *run) pauseConsumer(s step) {
 }
 
 func pausedBy(s step) string {
-	names := slices.Concat(movable, []string{"statements", "payouts", "personal_data", "payout.closesAt", "interest"})
+	names := slices.Concat(movable, []string{"statements", "payouts", "personal_data", "payout.closesAt"})
 	return names[s.choice%len(names)]
 }
 
 // resumeAfterLoss confirms what the consumers may repeat. If a fault prevents that, the operator does it later.
 func (r *run) resumeAfterLoss(s step) {
 	r.awaitRestore()
-	for _, name := range slices.Concat(movable, []string{"payout.closesAt", "interest"}) {
+	for _, name := range slices.Concat(movable, []string{"payout.closesAt"}) {
 		r.post(r.processes[s.process].ops+"/consumers/resume", harness.Object{"consumer": name, "yes": true})
 	}
 }

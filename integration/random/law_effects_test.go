@@ -47,10 +47,10 @@ func idOf(s stream, event body) effectID {
 	return effectID{s, string(proto.MessageName(event).Name()), event.GetRef()}
 }
 
-// checkEffects requires that each event has a cause, and that no required effect is missing. All occurrences of the
-// schedule within the period of the faults are required. The credits whose refs are in rejected are not.
+// checkEffects requires that each event has a cause, and that no required effect is missing. The interest of each
+// minute within the period of the faults is required. The credits whose refs are in rejected are not.
 func checkEffects(f facts, log eventLog, rejected map[string]bool, faults period, now time.Time) error {
-	effects := slices.Concat(effectsOfCalls(f), effectsOfEvents(log, now), effectsOfSchedule(faults, now))
+	effects := slices.Concat(effectsOfCalls(f), effectsOfEvents(log, now), effectsOfInterest(faults, now))
 	expected := map[effectID]effect{}
 	for _, e := range effects {
 		expected[idOf(e.stream, e.event)] = e
@@ -224,8 +224,8 @@ func effectsOfEvents(log eventLog, now time.Time) (effects []effect) {
 	return effects
 }
 
-func effectsOfSchedule(faults period, now time.Time) (effects []effect) {
-	// The schedule has begun while the system was starting.
+func effectsOfInterest(faults period, now time.Time) (effects []effect) {
+	// The first minute is the one in which the system began to start.
 	const longestStart = 5 * time.Minute
 	for at := faults.from.Add(-longestStart).Truncate(time.Minute); at.Before(now); at = at.Add(time.Minute) {
 		for _, tenant := range bank.Tenants {

@@ -131,7 +131,7 @@ type outcome struct {
 	command   commandPosition
 }
 
-// The principals of the program's consumers. Subscribers and schedules send as the application.
+// The principals of the program's consumers. Subscribers and workers send as the application.
 const (
 	reactorPrincipal     = "service:react"
 	inboundPrincipal     = "service:inbound." + bank.Inbound

@@ -72,6 +72,9 @@ type system struct {
 	kafka       *kgo.Client
 	databaseURL string
 
+	// interestFrom is the first minute for which the program pays interest.
+	interestFrom time.Time
+
 	inboundTopic, outboundTopic string
 	defectsDir, principalKey    string
 	// serviceKeys has the key of each tenant's billing service.
@@ -88,7 +91,8 @@ func newSystem(t *testing.T, on servers, v variant) *system {
 		t: t, servers: on, variant: v, database: newDatabase(t, on.postgresURL, prefix),
 		kafka:        harness.Target{Brokers: on.brokerList()}.Kafka(t),
 		inboundTopic: "deposits-" + prefix, outboundTopic: "credits-" + prefix,
-		defectsDir: t.TempDir(), principalKey: newKey("a"), serviceKeys: map[string]string{},
+		interestFrom: time.Now().Truncate(time.Minute),
+		defectsDir:   t.TempDir(), principalKey: newKey("a"), serviceKeys: map[string]string{},
 		deployment: deployment{prefix: prefix, release: 1, oldest: 1, newest: 1, wrappingKeys: []string{newKey("k0")}},
 	}
 	for _, tenant := range bank.Tenants {
@@ -147,6 +151,7 @@ func (s *system) settings(d deployment) []string {
 		fmt.Sprint(bank.KeyedEnv, "=", s.isKeyed),
 		fmt.Sprint(bank.ListVersionEnv, "=", 1+d.listUpdates),
 		bank.WindowEnv + "=" + window,
+		bank.InterestFromEnv + "=" + s.interestFrom.Format(time.RFC3339),
 		bank.InboundTopicEnv + "=" + s.inboundTopic,
 		bank.OutboundTopicEnv + "=" + s.outboundTopic,
 		bank.DefectsEnv + "=" + s.defectsDir,

@@ -148,7 +148,7 @@ func TestWrongLogsAreFound(t *testing.T) {
 func TestMissedOccurrencesAreFound(t *testing.T) {
 	r := &replay{inputs: inputs{ended: time.Unix(3*60, 0)}}
 	check := func(payments ...string) error {
-		return r.checkSchedules(&schoolv1.Wallet{ChargedMonth: "2026-03", CardPayments: payments})
+		return r.checkWorkers(&schoolv1.Wallet{ChargedMonth: "2026-03", CardPayments: payments})
 	}
 
 	assert.NoError(t, check("grant-1", "n7", "grant-2", "grant-3"))

@@ -12,7 +12,7 @@ import (
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 )
 
-// grantPrefix begins the IDs of the payments that the schedule "grants" makes. The minute since 1970 follows.
+// grantPrefix begins the IDs of the payments that the worker "grants" makes. The minute since 1970 follows.
 const grantPrefix = "grant-"
 
 // checkComplete returns an error if the log contradicts a response, or lacks the effect of an input.
@@ -35,7 +35,7 @@ func (r *replay) checkComplete() error {
 
 	for s, state := range r.model.states {
 		if wallet, ok := state.(*schoolv1.Wallet); ok && s.id == "s0" {
-			if err := r.checkSchedules(wallet); err != nil {
+			if err := r.checkWorkers(wallet); err != nil {
 				return fmt.Errorf("%v: %w", s, err)
 			}
 		}
@@ -66,13 +66,13 @@ func (r *replay) checkResponse(c *call) error {
 	return nil
 }
 
-// checkSchedules requires a fee, and a grant for each minute from the first grant to the end of the load.
-func (r *replay) checkSchedules(wallet *schoolv1.Wallet) error {
+// checkWorkers requires a fee, and a grant for each minute from the first grant to the end of the load.
+func (r *replay) checkWorkers(wallet *schoolv1.Wallet) error {
 	if wallet.ChargedMonth == "" {
 		return errors.New("no fee was charged")
 	}
 
-	var last int64
+	var minutes []int64
 	for _, payment := range wallet.CardPayments {
 		number, isGrant := strings.CutPrefix(payment, grantPrefix)
 		if !isGrant {
@@ -80,8 +80,19 @@ func (r *replay) checkSchedules(wallet *schoolv1.Wallet) error {
 		}
 
 		minute, err := strconv.ParseInt(number, 10, 64)
-		if err != nil || last != 0 && minute != last+1 {
-			return fmt.Errorf("%s follows the grant of the minute %d", payment, last)
+		if err != nil {
+			return err
+		}
+
+		minutes = append(minutes, minute)
+	}
+
+	// The workers of several processes can be at different minutes.
+	slices.Sort(minutes)
+	var last int64
+	for _, minute := range minutes {
+		if last != 0 && minute != last+1 {
+			return fmt.Errorf("the grant of the minute %d follows that of the minute %d", minute, last)
 		}
 
 		last = minute

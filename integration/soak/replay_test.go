@@ -152,10 +152,10 @@ func (r *replay) causeOf(e recorded) (source string, caused command, ok bool) {
 	case *orderv1.OrderShipped:
 		return takePending("the deadline", e.stream.String())
 	case *schoolv1.FeeCharged:
-		return "schedules", command{stream: e.stream, body: &schoolv1.ChargeFee{Month: body.Month}}, true
+		return "workers", command{stream: e.stream, body: &schoolv1.ChargeFee{Month: body.Month}}, true
 	case *schoolv1.ToppedUp:
 		grant := command{stream: e.stream, body: &schoolv1.TopUp{Payment: body.Payment, Amount: grantCents}}
-		return "schedules", grant, strings.HasPrefix(body.Payment, grantPrefix)
+		return "workers", grant, strings.HasPrefix(body.Payment, grantPrefix)
 	case *cqrsflowv1.Forgotten:
 		return "erasures", command{stream: e.stream, body: &cqrsflowv1.Forget{}}, slices.Contains(r.erased, e.stream)
 	}

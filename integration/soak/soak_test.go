@@ -62,7 +62,6 @@ func TestSoak(t *testing.T) {
 	s := &soak{random: faults.Random(t), system: newSystem(t), steps: map[string]int{}, backup: newBackup(t)}
 	s.load = newLoad(t, s.system)
 	s.load.openSchools()
-	s.Must(t, "schedule", "run", "fees")
 	rosters := s.watchRosters(t)
 	stopLoad := s.load.start(s.random)
 	began := time.Now()
@@ -107,7 +106,7 @@ func (s *soak) checkResults(t *testing.T, rosters []*liveRoster) {
 	}
 
 	t.Run("the rows equal the model", func(t *testing.T) {
-		// A schedule keeps appending events, so each attempt needs the current log.
+		// A worker keeps appending events, so each attempt needs the current log.
 		settle(t, func() error { return checkCurrentRows(t.Context(), s.Target, inputs) })
 	})
 	t.Run("the outbound topic has each record once, in order", func(t *testing.T) {

@@ -144,20 +144,17 @@ func (p *process) start(t *testing.T, release string) {
 	p.Process = harness.Start(t, p.name, environment, "run", strings.TrimPrefix(p.API, "http://"))
 }
 
-// awaitReady waits until all parts of the process are ready. The schedule of the fees gets more time than the others.
-// After a fault, it counts as failing until a whole run has succeeded, and a run charges all wallets one by one, which
-// takes minutes on a busy machine.
+// awaitReady waits until all parts of the process are ready.
 func (p *process) awaitReady(t *testing.T) {
 	t.Helper()
 	poll.Eventually(t, harness.Timeout, p.name+" becomes ready", func() error {
 		require.True(t, p.Running(), "%s has ended", p.name)
-		return p.checkReady(t.Context(), "schedule/fees")
+		return p.checkReady(t.Context())
 	})
-	settle(t, func() error { return p.checkReady(t.Context()) })
 }
 
-// checkReady returns an error unless the process and its parts are ready. The ignored parts may still be waiting.
-func (p *process) checkReady(ctx context.Context, ignored ...string) error {
+// checkReady returns an error unless the process and its parts are ready.
+func (p *process) checkReady(ctx context.Context) error {
 	return harness.Target{API: p.Ops}.Get(ctx, "/readyz", func(body []byte) error {
 		var readiness ops.Readiness
 		if err := json.Unmarshal(body, &readiness); err != nil {
@@ -165,7 +162,7 @@ func (p *process) checkReady(ctx context.Context, ignored ...string) error {
 		}
 
 		for _, part := range readiness.Parts {
-			if part.Waiting && !slices.Contains(ignored, part.Name) {
+			if part.Waiting {
 				return fmt.Errorf("%s of %s is not ready: %s", part.Name, p.name, part.Reason)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 // values. Their format is durable: every later version must restore them (docs/format/backup.md). All fields are
 // required.
 type Backup struct {
-	// Description names the state in messages, such as "the progress of schedules".
+	// Description names the state in messages, such as "the progress of inbound topics".
 	Description string
 	// Save calls write for each value of the complete state. It runs before the events are copied, so the backup has
 	// all events that the state counts as done. The system may be running, or may never have created the feature's

@@ -46,7 +46,7 @@ func PartOf(p program.Part) part.Part { return partContent{domain: &p}.wrap() }
 // FeaturePart returns a feature as a part.
 func FeaturePart(f Feature) part.Part { return ItemPart(f, nil) }
 
-// ItemPart returns a part for a feature that an application can add several times, such as one part for each schedule.
+// ItemPart returns a part for a feature that an application can add several times, such as an inbound topic.
 // The program contains the feature once, and [Items] returns the items of all its parts.
 func ItemPart(f Feature, item any) part.Part {
 	f.Settings.Name = f.Name

@@ -58,7 +58,7 @@ type Process struct {
 	Group *lifecycle.Group
 	// URL is the address of the public port for clients on this machine. It is empty if the application serves the App.
 	URL string
-	// Clock has the application's time, which recorded times, deadlines and schedules use. It is the real time, unless
+	// Clock has the application's time, which recorded times and deadlines use. It is the real time, unless
 	// package cqrsflowtest has shifted it before the first phase. Timeouts and leases always use the real time.
 	Clock clock.Clock
 	// IsDisposable is true if the data of embedded servers need not survive a crash of the machine. Package
@@ -112,9 +112,6 @@ type Process struct {
 	Backends map[string]http.Handler
 	// Handler serves the public port.
 	Handler http.Handler
-	// AwaitSchedule waits until no occurrence of a schedule is due, for package cqrsflowtest. It is nil in a process
-	// without schedules.
-	AwaitSchedule func(ctx context.Context, name string) error
 	// Notes are lines for the first screen of `cqrsflow dev`. Steps add them, up to the Ready phase.
 	Notes []string
 

@@ -59,7 +59,7 @@ var metricSections = []struct {
 		"Consumers",
 		"A process exports these metrics for the consumers that it runs. If an operator has paused a consumer, " +
 			"its only gauge " +
-			"in this section is `cqrsflow_consumer_paused`. Deadlines and schedules have no partitions, so they " +
+			"in this section is `cqrsflow_consumer_paused`. Deadlines have no partitions, so they " +
 			"have no lag and no checkpoints.",
 		[]string{"consumer_", "reactor_", "outbound_"},
 	},
@@ -70,7 +70,6 @@ var metricSections = []struct {
 		[]string{"gateway_", "live_", "route_", "worker_"},
 	},
 	{"Inbound topics", "The role `api` exports this metric if there is an `inbound.Part`.", []string{"inbound_"}},
-	{"Schedules", "The role `api` exports these metrics if there is a `schedule.Part`.", []string{"schedule_"}},
 	{"Accounts", "The role `identity` exports this metric.", []string{"authentication_"}},
 	{"Personal data", "An application with `personaldata.Part` exports this metric.", []string{"personal_data_"}},
 }
@@ -85,7 +84,7 @@ var labelMeanings = map[string]string{
 	"from":      "`cache` or `store`.",
 	"key":       "The retry key of a subscriber, after its tenant if it has one.",
 	"kind": "For a command, the outcome: `accepted`, `rejected`, `conflict`, `invalid` or `denied`. For a " +
-		"consumer: `projection`, `index`, `subscriber`, `reactor`, `outbound`, `inbound`, `deadline` or `schedule`.",
+		"consumer: `projection`, `index`, `subscriber`, `reactor`, `outbound`, `inbound` or `deadline`.",
 	"method":    "The HTTP method.",
 	"part":      "The name of a readiness check, as `/readyz` shows it.",
 	"partition": "The number of the partition.",
@@ -93,7 +92,6 @@ var labelMeanings = map[string]string{
 	"replayed":  "`true` if the command was a repetition that got the first response, otherwise `false`.",
 	"result":    "The description of the metric lists the values.",
 	"route":     "The route that has matched the request. It is not the path of the request.",
-	"schedule":  "The name in the `schedule.Spec`.",
 	"setting":   "The name of a topic setting in Kafka, such as `retention.ms`.",
 	"source":    "The topic that is read: `events`, `outcomes`, or `records` for an inbound topic.",
 	"status":    "The HTTP status code.",

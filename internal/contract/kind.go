@@ -19,8 +19,6 @@ const (
 	Inbound Kind = "inbound"
 	// Deadline sends a command when a time in a stream's state has come.
 	Deadline Kind = "deadline"
-	// Schedule calls a function at the times of a cron expression.
-	Schedule Kind = "schedule"
 )
 
 // Noun returns the term for the kind in messages, such as "outbound topic".

@@ -24,7 +24,7 @@ const (
 // ConsumerStatus is the status of a consumer of any kind.
 type ConsumerStatus struct {
 	Name         string               `json:"name" example:"orders"`
-	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline,schedule"`
+	Kind         string               `json:"kind" enum:"projection,index,subscriber,reactor,outbound,inbound,deadline"`
 	State        string               `json:"state" enum:"running,failing,stopped,pausing,paused,removed" doc:"failing: it has a problem. stopped: no process runs it. pausing: it is paused, but a process has not stopped it yet. removed: the application no longer has it."`
 	Pause        *consumerstate.Pause `json:"pause,omitempty" doc:"Absent unless an operator or a loss has paused the consumer."`
 	MayRepeat    string               `json:"mayRepeat,omitempty" doc:"What a resume may repeat after a loss."`

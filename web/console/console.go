@@ -81,7 +81,6 @@ func mount(p *app.Process) error {
 		Login:              p.Login,
 		WithoutAccounts:    !p.Has("identity") && !s.Has("gateway.identity"),
 		WithoutExperiments: p.Program.Feature("experiments") == nil,
-		Schedules:          p.Program.Feature("schedule") != nil,
 		Product:            s.Text("identity.product"),
 		Logger:             p.Log,
 	}

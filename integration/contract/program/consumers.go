@@ -16,7 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -37,10 +36,8 @@ var optionalConsumers = []struct {
 	{"welcome", welcome},
 	{"published", published},
 	{"payments", payments},
-	{"report", report},
 	// A program lists the removed consumers of these kinds only if it still has one of the same kind.
 	{"other_topic", otherTopic},
-	{"other_report", report},
 }
 
 //go:embed *.sql
@@ -175,16 +172,5 @@ func otherTopic(name string) cqrsflow.Part {
 	}
 	return inbound.Part(inbound.Spec{
 		Name: name, Topic: os.Getenv("CONTRACT_OUTBOUND"), BeginAt: consumers.End, On: inbound.Raw(ignore),
-	})
-}
-
-// report runs only when the test requests it. It has no input of its own, so the test assumes the latest one.
-func report(name string) cqrsflow.Part {
-	return schedule.Part(schedule.Spec{
-		Name: name, Cron: "0 0 29 2 *", Location: "UTC", Timeout: timeout,
-		Run: func(context.Context, *cqrsflow.App, time.Time) error {
-			_, err := ask(name, "")
-			return err
-		},
 	})
 }

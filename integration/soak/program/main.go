@@ -34,7 +34,7 @@ func main() {
 		upgradeRoster()
 	}
 
-	parts := append(school.Parts(), school.CardWebhook(os.Getenv("SCHOOL_CARD_SECRET")), school.MonthlyFees())
+	parts := append(school.Parts(), school.CardWebhook(os.Getenv("SCHOOL_CARD_SECRET")))
 	parts = append(parts, additionalParts()...)
 	if len(os.Args) != 3 || os.Args[1] != "run" {
 		cli.Main(parts...)

@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
@@ -18,9 +17,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// additionalParts returns a reactor, a subscriber, a deadline, and a schedule that is due more often than once a month.
+// additionalParts returns a reactor, a subscriber, a deadline, and two workers that have work in every minute.
 func additionalParts() []cqrsflow.Part {
 	refunds := reactor.Spec{Name: "refunds", BeginAt: consumers.Start, On: []reactor.Handler{reactor.On(refund)}}
 	gifts := subscriber.Spec{Name: "gifts", BeginAt: consumers.Start, On: []subscriber.Handler{subscriber.On(gift)}}
@@ -28,7 +28,8 @@ func additionalParts() []cqrsflow.Part {
 		reactor.Part(refunds),
 		subscriber.Part(gifts),
 		cqrsflow.Aggregate(orders, cqrsflow.List("paid_at"), cqrsflow.Deadline("paid_at", &orderv1.ShipOrder{})),
-		schedule.Part(schedule.Spec{Name: "grants", Cron: "* * * * *", Location: "UTC", Run: grant}),
+		everyMinute("grants", grant),
+		everyMinute("fees", chargeFees),
 	}
 }
 
@@ -60,7 +61,33 @@ var orders = decider.New[*orderv1.OrderState]("order",
 	decider.Apply(func(s *orderv1.OrderState, e *orderv1.OrderPaid) { s.PaidAt = e.PaidAt }),
 	decider.Apply(func(s *orderv1.OrderState, _ *orderv1.OrderShipped) { s.PaidAt = nil }))
 
-// grant tops up the wallet s0 of each tenant. The ID of the payment contains the minute of the occurrence.
+// everyMinute returns a worker that calls work for each minute, in every process. It begins in the past, because the
+// process that it replaces may have been behind.
+func everyMinute(name string, work func(context.Context, *cqrsflow.App, time.Time) error) cqrsflow.Part {
+	return cqrsflow.Worker(name, func(ctx context.Context, app *cqrsflow.App) error {
+		next := time.Now().Add(-5 * time.Minute).Truncate(time.Minute)
+		ticker := time.NewTicker(time.Second)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case now := <-ticker.C:
+				// A minute that fails because of a fault is repeated at the next tick.
+				for !next.After(now) && work(ctx, app, next) == nil {
+					next = next.Add(time.Minute)
+				}
+			}
+		}
+	})
+}
+
+// chargeFees does the work of the school's own worker, which begins only after an hour.
+func chargeFees(ctx context.Context, app *cqrsflow.App, at time.Time) error {
+	return school.ChargeFees(ctx, app, at.UTC().Format("2006-01"))
+}
+
+// grant tops up the wallet s0 of each tenant. The ID of the payment contains the minute.
 func grant(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 	wallets, err := cqrsflow.Client(app, school.Wallets)
 	if err != nil {
@@ -73,8 +100,9 @@ func grant(ctx context.Context, app *cqrsflow.App, at time.Time) error {
 	}
 
 	command := &schoolv1.TopUp{Payment: fmt.Sprint("grant-", at.Unix()/60), Amount: 1}
+	key := producer.WithIdempotencyKey(command.Payment)
 	for _, tenant := range tenants {
-		if _, err := wallets.Do(principal.WithTenant(ctx, tenant), "s0", command); err != nil {
+		if _, err := wallets.Do(principal.WithTenant(ctx, tenant), "s0", command, key); err != nil {
 			return err
 		}
 	}

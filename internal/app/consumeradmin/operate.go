@@ -123,8 +123,6 @@ var repetitions = map[contract.Kind]string{
 		"new inputs for all consumers. A backup or a copy of the log lacks the later drops.",
 	contract.Deadline: "It sends the commands of all streams that are due, also if their events or the events that " +
 		"ended the deadline were lost.",
-	contract.Schedule: "It may run occurrences again that ran before the loss, and repeat their calls to other " +
-		"systems.",
 }
 
 // describeRepetitions returns the value of MayRepeat for a status.

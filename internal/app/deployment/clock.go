@@ -46,7 +46,7 @@ func CompareClocks(ctx context.Context, own clock.Clock, database rowQuerier) (p
 		return "", nil
 	}
 
-	return fmt.Sprintf("the clock of this machine is %v %s the clock of PostgreSQL: synchronize both; schedules and "+
-		"deadlines wait for the slower clock, and the role command records the time of its own machine",
+	return fmt.Sprintf("the clock of this machine is %v %s the clock of PostgreSQL: synchronize both; deadlines "+
+		"wait for the slower clock, and the role command records the time of its own machine",
 		skew.Round(time.Second), direction), nil
 }

@@ -99,7 +99,7 @@ func begin(ctx context.Context, system app.BackupSystem) (*survey, error) {
 	}
 
 	if NeedsPostgres(system.Program) {
-		const purpose = "a recovery with personal data or schedules"
+		const purpose = "a recovery with personal data"
 		if err := system.Settings.RequireKeys(purpose, "postgres.url"); err != nil {
 			return nil, err
 		}

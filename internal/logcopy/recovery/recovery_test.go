@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
@@ -40,7 +38,7 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-// newSystem returns a stopped shop with a reactor, a subscriber and a schedule. Its log has three events for both
+// newSystem returns a stopped shop with a reactor and a subscriber. Its log has three events for both
 // consumers, which have read the first one.
 func newSystem(t *testing.T) app.BackupSystem {
 	t.Helper()
@@ -50,11 +48,7 @@ func newSystem(t *testing.T) app.BackupSystem {
 		reactor.Part(purchases.Reactor),
 		subscriber.Part(subscriber.Spec{Name: "mails", BeginAt: consumers.End, On: []subscriber.Handler{
 			subscriber.On(func(context.Context, *event.Recorded, *orderv1.OrderPaid) error { return nil }),
-		}}),
-		schedule.Part(schedule.Spec{
-			Name: "fees", Cron: "@yearly", Location: "UTC",
-			Run: func(context.Context, *cqrsflow.App, time.Time) error { return nil },
-		}))
+		}}))
 	require.NoError(t, err)
 
 	log := logtest.New(t, 1, "order", "customer")
@@ -102,7 +96,6 @@ func TestRecoverCopyLeavesNoConsumerToChance(t *testing.T) {
 		"known which of its 3 copied")
 	assert.Contains(t, notes, "The subscriber mails waits for `consumer seek mails --to`")
 	assert.Contains(t, notes, "drops may be lost")
-	assert.Contains(t, notes, "The schedule fees has no progress in this database, so it continues at the last copied")
 
 	offsets, err := kadm.NewClient(s.Client).FetchOffsets(t.Context(), contract.GroupID("", "mails", 1))
 	require.NoError(t, err)

@@ -251,14 +251,3 @@ func TestStopwatch(t *testing.T) {
 		t.Errorf("%v commands/s, want 150", got)
 	}
 }
-
-// The benchmark fails by itself unless all commands are accepted, and the restored index rejects a duplicate.
-func TestBoundary(t *testing.T) {
-	t.Parallel()
-	c := tiny(t, new(atomic.Int64))
-	c.Rounds = 1
-	r, err := RunBoundary(t.Context(), c, 100)
-	if err != nil || r.Command.Rate <= 0 || r.Transaction.Rate <= 0 || r.Unique.Rate <= 0 {
-		t.Fatalf("%+v, %v", r, err)
-	}
-}

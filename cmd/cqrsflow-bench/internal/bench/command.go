@@ -17,15 +17,10 @@ import (
 // benchCmd contains the subcommands of cqrsflow-bench.
 type benchCmd struct {
 	Commands benchCommandsCmd `cmd:"" help:"Measure exactly-once commands per second, compared with a bare transaction loop. With --latency or --rate, measure their latency instead."`
-	Boundary benchBoundaryCmd `cmd:"" help:"Measure one tenant of the sample school: commands, transactions over two streams, unique values, and their restore."`
-	SQL      benchSQLCmd      `cmd:"" name:"sql" help:"Measure how fast orders are projected into PostgreSQL, against upserting the same rows."`
 	Shop     benchShopCmd     `cmd:"" help:"Measure the sample shop from HTTP to its rows, against a table of events with an outbox."`
 	Pipeline benchPipelineCmd `cmd:"" help:"Measure a backlog from the commands topic to the list and the history, and a rebuild of both."`
 	Queries  benchQueriesCmd  `cmd:"" help:"Measure queries of a list over HTTP, against a pgx handler on the same rows."`
 	YCSB     benchYCSBCmd     `cmd:"" name:"ycsb" help:"Measure YCSB-T: transfers between two accounts, from Kafka to Kafka, with one kill."`
-	Inbound  benchInboundCmd  `cmd:"" help:"Measure how many records of an inbound topic become commands per second, against producer.Client as the bare loop."`
-	Personal benchPersonalCmd `cmd:"" help:"Measure commands and rebuilds with personal fields, against the same without marks."`
-	States   benchStatesCmd   `cmd:"" help:"Measure the CPU time of a command over HTTP, by the size of the state that it changes."`
 	Chart    benchChartCmd    `cmd:"" help:"Draw cqrsflow beside the table of events as SVG, from the output of shop --json."`
 	Search   benchSearchCmd   `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
 }
@@ -39,12 +34,7 @@ func Grammar(program *app.Program) any {
 		Queries:  benchQueriesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		YCSB:     benchYCSBCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
-		Boundary: benchBoundaryCmd{Settings: subcommand.NewSettings("General", "Kafka")},
-		SQL:      benchSQLCmd{Settings: subcommand.NewSettings("General", "Postgres")},
 		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		Inbound:  benchInboundCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		Personal: benchPersonalCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		States:   benchStatesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Search:   benchSearchCmd{Settings: searchServers},
 	}
 }
@@ -181,28 +171,6 @@ func (f *OrdersFlags) Parse() (Orders, error) {
 	orders := Orders{Count: f.Orders, Partitions: f.Partitions, Rounds: f.Rounds, Limit: f.Limit}
 	err := checkNotNegative(map[string]int{"--orders": f.Orders, "--partitions": f.Partitions, "--rounds": f.Rounds})
 	return orders, err
-}
-
-// benchSQLCmd is the subcommand "sql".
-type benchSQLCmd struct {
-	OrdersFlags
-	Settings subcommand.Settings `embed:""`
-}
-
-func (c *benchSQLCmd) Run(env *subcommand.Env) error {
-	orders, err := c.Parse()
-	if err != nil {
-		return err
-	}
-
-	settings, err := c.Settings.Find(env, "cqrsflow-bench sql", "postgres.url")
-	if err != nil {
-		return err
-	}
-
-	return c.Measure(env, func(run Run) (Result, error) {
-		return RunSQL(env.Ctx, SQL{Run: run, Orders: orders, URL: settings.Postgres.URL})
-	})
 }
 
 // benchShopCmd is the subcommand "shop".

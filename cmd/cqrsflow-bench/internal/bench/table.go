@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -91,7 +90,8 @@ func startTable(ctx context.Context, s *setup) (http.Handler, error) {
 
 // createStates creates a schema with a table "states" that has the columns and indexes of the shop's list.
 func (d *Database) createStates(ctx context.Context, schema string) error {
-	sql := strings.ReplaceAll(bareTable, " bare", " "+schema)
+	sql := "CREATE SCHEMA " + schema
+	sql += "; CREATE TABLE " + schema + ".states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)"
 	for _, index := range (lists.Model{List: d.List}).Indexes() {
 		sql += "; CREATE INDEX ON " + schema + "." + index
 	}

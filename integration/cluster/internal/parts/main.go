@@ -1,16 +1,14 @@
-// Command parts is the sample school with every kind of custom code, for the test of the chart. The worker and the
-// schedule each open a wallet of the organisation "acme", which shows that they have run.
+// Command parts is the sample school with every kind of custom code, for the test of the chart. The worker opens a
+// wallet of the organisation "acme", which shows that it has run.
 package main
 
 import (
 	"context"
 	"errors"
 	"os"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/cli"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/school"
@@ -23,16 +21,8 @@ func main() {
 	worker := cqrsflow.Worker("opener", func(ctx context.Context, app *cqrsflow.App) error {
 		return openWallet(ctx, app, "of-worker")
 	})
-	everyMinute := schedule.Part(schedule.Spec{
-		Name:     "opener",
-		Cron:     "* * * * *",
-		Location: "Europe/Berlin", // the image has no time zone files
-		Run: func(ctx context.Context, app *cqrsflow.App, _ time.Time) error {
-			return openWallet(ctx, app, "of-schedule")
-		},
-	})
 	webhook := school.CardWebhook(os.Getenv("SCHOOL_CARD_SECRET"))
-	cli.Main(append(school.Parts(), gateway.Part(), console.Part(), webhook, worker, everyMinute)...)
+	cli.Main(append(school.Parts(), gateway.Part(), console.Part(), webhook, worker)...)
 }
 
 // openWallet opens a wallet, unless it exists.

@@ -9,7 +9,7 @@ import (
 // Tenants are on different partitions.
 var Tenants = []string{"north", "south"}
 
-// InterestAccount is the account of each tenant that the schedule credits.
+// InterestAccount is the account of each tenant that a worker credits every minute.
 const InterestAccount = "interest"
 
 // The names of some consumers.
@@ -41,6 +41,8 @@ const (
 	KeyedEnv = "BANK_KEYED"
 	// WindowEnv is the age limit of the deduplication window, such as "4s". It is empty for the default.
 	WindowEnv = "BANK_WINDOW"
+	// InterestFromEnv contains the first minute for which interest is paid, in the format of RFC 3339.
+	InterestFromEnv = "BANK_INTEREST_FROM"
 )
 
 // OverdraftFormat is the message with which an account rejects a negative credit. It has the ref, the amount that is

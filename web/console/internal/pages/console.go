@@ -35,8 +35,6 @@ type Config struct {
 	WithoutAccounts bool
 	// WithoutExperiments hides the experiments.
 	WithoutExperiments bool
-	// Schedules shows the page of the schedules.
-	Schedules bool
 	// Product is the name shown on the pages. Default cqrsflow.
 	Product string
 	// Timeout limits each request to the API. Default 30 s.
@@ -135,8 +133,6 @@ func (c *Console) routes() http.Handler {
 	private("GET "+Root+"/jobs/{verb}", (*call).previewRepair)
 	private("POST "+Root+"/jobs/{verb}", withForm((*call).confirmRepair))
 	private("GET "+Root+"/operations", (*call).operations)
-	private("GET "+Root+"/schedules", (*call).schedules)
-	private("POST "+Root+"/schedules/{name}/{action}", withForm((*call).changeSchedule))
 	private("GET "+Root+"/streams/{aggregate}/{id}", (*call).stream)
 	private("GET "+Root+"/outcomes/{aggregate}/{id}", (*call).outcome)
 	private("GET "+Root+"/refusals", (*call).refusals)

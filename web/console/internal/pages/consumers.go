@@ -35,7 +35,7 @@ func (c *consumer) Health() string {
 		return "dead-lettered"
 	case c.Lag >= lagThreshold:
 		return "behind"
-	case c.Waiting > 0 && c.HasPosition(): // A deadline or a schedule also waits for calls that have not failed.
+	case c.Waiting > 0 && c.HasPosition(): // A deadline also waits for calls that have not failed.
 		return "waiting"
 	}
 
@@ -47,7 +47,7 @@ func (c *consumer) Role() string {
 	switch c.Kind {
 	case "reactor", "outbound":
 		return "react"
-	case "inbound", "deadline", "schedule":
+	case "inbound", "deadline":
 		return "api"
 	}
 
@@ -55,7 +55,7 @@ func (c *consumer) Role() string {
 }
 
 // HasPosition reports whether the consumer reads a topic. Only then does it have a lag.
-func (c *consumer) HasPosition() bool { return c.Kind != "deadline" && c.Kind != "schedule" }
+func (c *consumer) HasPosition() bool { return c.Kind != "deadline" }
 
 // CanSeek reports whether an operator can move the consumer. A read model is rebuilt instead.
 func (c *consumer) CanSeek() bool {

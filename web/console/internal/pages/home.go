@@ -105,9 +105,6 @@ func (c *call) home() error {
 		}
 
 		data.addLanes(&status)
-		if c.cfg.Schedules && len(data.Lanes) > 0 {
-			data.Concerns = append(data.Concerns, c.scheduleConcerns()...)
-		}
 	}
 
 	return c.render("home", page{Title: "Overview", Active: "home", Live: live, Data: data})
@@ -163,10 +160,6 @@ func (d *homeData) addLanes(status *pipeline) {
 				text += ": " + reader.Pause.Reason
 			}
 		case "stopped":
-			if reader.Kind == "schedule" {
-				continue // scheduleConcerns reports it, with a link to the page that can repair it.
-			}
-
 			text = reader.Name + " is not running in any process"
 			if reader.Running {
 				text = reader.Name + " cannot continue: " + reader.Problem

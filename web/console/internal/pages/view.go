@@ -43,9 +43,9 @@ type page struct {
 
 	Session *session
 	// Providers are the names of the login providers. The booleans are true if those features are enabled.
-	Providers                        []string
-	Accounts, Experiments, Schedules bool
-	Product                          string
+	Providers             []string
+	Accounts, Experiments bool
+	Product               string
 	// Lists are the aggregates that have a list.
 	Lists []aggregate
 }
@@ -182,7 +182,6 @@ func (c *call) render(view string, data page) error {
 
 	data.Accounts = !c.cfg.WithoutAccounts
 	data.Experiments = !c.cfg.WithoutExperiments
-	data.Schedules = c.cfg.Schedules
 	data.Session = c.session
 	data.Product = c.cfg.Product
 	if c.session != nil && c.session.Access != "" {

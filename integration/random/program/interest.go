@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/consumers/schedule"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
@@ -14,9 +14,30 @@ import (
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
-// interest credits an account of each tenant every minute.
+// interest credits an account of each tenant for every minute since the start of the test. Every process does that,
+// and begins again after each start, so only the idempotency keys prevent a second credit.
 func interest() cqrsflow.Part {
-	return schedule.Part(schedule.Spec{Name: "interest", Cron: "* * * * *", Location: "UTC", Run: payInterest})
+	return cqrsflow.Worker("interest", func(ctx context.Context, app *cqrsflow.App) error {
+		next, err := time.Parse(time.RFC3339, os.Getenv(bank.InterestFromEnv))
+		if err != nil {
+			return err
+		}
+
+		ticker := time.NewTicker(time.Second)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case now := <-ticker.C:
+				// A failed minute is repeated at the next tick, because a failing worker is called again only after
+				// a pause of up to a minute.
+				for !next.After(now) && payInterest(ctx, app, next) == nil {
+					next = next.Add(time.Minute)
+				}
+			}
+		}
+	})
 }
 
 func payInterest(ctx context.Context, app *cqrsflow.App, at time.Time) error {

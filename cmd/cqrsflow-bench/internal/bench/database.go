@@ -19,78 +19,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// SQL configures the benchmark "sql". A zero field selects its default.
+// SQL configures the database of a benchmark. A zero field selects its default.
 type SQL struct {
 	Run
 	Orders
 	// URL is the connection URL of a PostgreSQL user who may create databases. The benchmark creates a database and
 	// removes it afterwards. Required.
 	URL string
-}
-
-// RunSQL measures how many orders per second the "orders" list projects into PostgreSQL. The bare loop only upserts the
-// resulting rows, batch by batch.
-func RunSQL(ctx context.Context, c SQL) (*Report, error) {
-	d, err := c.Open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer d.Close()
-	return d.throughput(ctx)
-}
-
-// throughput implements RunSQL. The bare loop's rows are prepared in advance, so that only writing them is measured.
-func (d *Database) throughput(ctx context.Context) (*Report, error) {
-	bareRows := make([][][]any, len(d.Written))
-	for p := range d.Written {
-		for _, w := range d.Written[p] {
-			columns, err := columnsOf(d.List, w)
-			if err != nil {
-				return nil, err
-			}
-
-			bareRows[p] = append(bareRows[p], columns)
-		}
-	}
-
-	model := lists.Model{List: d.List}
-	sink, err := d.Store.Sink(model, 1)
-	if err != nil {
-		return nil, err
-	}
-
-	if _, err := d.Store.Pool().Exec(ctx, bareTable); err != nil {
-		return nil, fmt.Errorf("create the bare loop's table: %w", err)
-	}
-
-	ours := func(ctx context.Context) (time.Duration, error) {
-		if err := d.Store.Reset(ctx, model, 1); err != nil {
-			return 0, err
-		}
-
-		d.checkpoint(ctx)
-		const raw = false // the list needs decoded events
-		return d.Project(ctx, sink, raw)
-	}
-	bare := func(ctx context.Context) (time.Duration, error) {
-		if _, err := d.Store.Pool().Exec(ctx, "TRUNCATE bare.states"); err != nil {
-			return 0, err
-		}
-
-		d.checkpoint(ctx)
-		began := time.Now()
-		err := Each(ctx, len(bareRows), func(ctx context.Context, p int) error {
-			for _, columns := range bareRows[p] {
-				if _, err := d.Store.Pool().Exec(ctx, bareUpsert, columns...); err != nil {
-					return err
-				}
-			}
-
-			return nil
-		})
-		return time.Since(began), err
-	}
-	return d.Compare(ctx, "sql", ours, bare)
 }
 
 // Compare measures a projection and a bare loop in turns. Each handles all orders once, and returns how long that took.
@@ -203,9 +138,6 @@ func (d *Database) Close() {
 // checkpoint makes the server write the pending data of one side to disk, so that those writes do not slow down the
 // next side. If the user lacks the permission, the measurements are noisier.
 func (d *Database) checkpoint(ctx context.Context) { _, _ = d.Store.Pool().Exec(ctx, "CHECKPOINT") }
-
-// bareTable creates a table like that of the list.
-const bareTable = `CREATE SCHEMA bare; CREATE TABLE bare.states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)`
 
 // bareUpsert writes the rows of a batch, given as one array per column.
 const bareUpsert = `INSERT INTO bare.states (id, version, owner, state, created_at, updated_at, snapshot, words, bytes)
