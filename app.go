@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -142,6 +142,6 @@ func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
 // principal may not read.
 func Client[S proto.Message](a *App, aggregate *decider.Aggregate[S]) (*producer.Client[S], error) {
 	var publisher producer.Publisher
-	hidden.Set[publish.Transport](&publisher, app.Of(a))
+	hidden.Set[transport.Transport](&publisher, app.Of(a))
 	return producer.NewClient(&publisher, aggregate)
 }

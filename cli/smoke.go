@@ -13,9 +13,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // smokeCmd tests the command processor, the lists and the searches through the HTTP API. It changes no data.
@@ -123,7 +123,7 @@ func (r *smokeRunner) sendRejectedCommand(aggregate *aggregates.Type, command ag
 		"If-Match":     {`"9007199254740991"`},
 		"Prefer":       {"wait=60"},
 	}
-	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, publish.NewCommandID(), command.Name)
+	path := fmt.Sprintf("/v1/%s/smoke-%s/%s", aggregate.Plural, transport.NewCommandID(), command.Name)
 	body := []byte(cmp.Or(command.Example, "{}"))
 	err := r.api.Send(r.env.Ctx, http.MethodPost, path, nil, header, body, nil)
 	if problem, ok := errors.AsType[*subcommand.Problem](err); ok {

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // BenchmarkAwait measures how long a single caller waits for a reactor's follow-up command in another stream: from
@@ -50,7 +51,7 @@ func BenchmarkAwait(b *testing.B) {
 
 		c.Type = "order.v1.PayOrder"
 		began := time.Now()
-		_, last, err := publisher.Await(b.Context(), c, "order", record.JSON, []byte("{}"), publish.Until{
+		_, last, err := publisher.Await(b.Context(), c, "order", record.JSON, []byte("{}"), transport.Until{
 			Events: []string{"customer.v1.PurchaseRecorded"},
 		})
 		if err != nil || last.Aggregate != "customer" {

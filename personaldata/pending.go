@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -173,13 +174,13 @@ func (a *attempt) whyBehind(
 
 // hasPassed reports whether checkpoints are after the given offsets, in all logs that a projection reads.
 func hasPassed(projection runner.Config, checkpoints []rebuild.Checkpoint, lastOffsets map[logPartition]int64) bool {
-	if slices.Equal(projection.Sources, []runner.Source{runner.Outcomes}) {
+	if slices.Equal(projection.Sources, []pgmodel.Source{pgmodel.Outcomes}) {
 		return true
 	}
 
 	next := map[logPartition]int64{}
 	for _, checkpoint := range checkpoints {
-		if checkpoint.Source == runner.Events {
+		if checkpoint.Source == pgmodel.Events {
 			next[logPartition{log: checkpoint.Aggregate, number: checkpoint.Partition}] = checkpoint.Next
 		}
 	}

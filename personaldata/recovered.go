@@ -10,8 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -27,7 +27,7 @@ type recoveredLogs map[event.Position][16]byte
 // isOutdated reports whether a checkpoint is from before a loss of events.
 func (r recoveredLogs) isOutdated(checkpoint rebuild.Checkpoint) bool {
 	id, isRecovered := r[event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}]
-	return isRecovered && checkpoint.Source == runner.Events && checkpoint.TopicID != id
+	return isRecovered && checkpoint.Source == pgmodel.Events && checkpoint.TopicID != id
 }
 
 func (s service) readRecoveredLogs(ctx context.Context) (recoveredLogs, error) {

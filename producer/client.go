@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // Client sends commands of one aggregate type, whose state has the type S. It is safe for concurrent use and need not
@@ -28,7 +29,7 @@ import (
 //	…
 //	done, err := tickets.Do(ctx, "t-1", &ticketv1.Open{Subject: "The printer is on fire"})
 type Client[S proto.Message] struct {
-	publisher publish.Transport
+	publisher transport.Transport
 	typ       *aggregates.Type
 }
 
@@ -322,7 +323,7 @@ func (c *Client[S]) exchange(
 	} else {
 		cmd.Origin = "" // Await follows the chain that begins with this command.
 		outcome, last, err = c.publisher.Await(ctx, cmd, c.typ.Name, codec.ContentTypeProtobuf, data,
-			publish.Until{Events: events, Types: []*aggregates.Type{c.typ}})
+			transport.Until{Events: events, Types: []*aggregates.Type{c.typ}})
 	}
 
 	if outcome.Kind == 0 { // no outcome was received
@@ -408,7 +409,7 @@ func complete(
 // newCommand returns a command with a random ID.
 func (c *Client[S]) newCommand(ctx context.Context, stream event.StreamID, body proto.Message) wire.Command {
 	cmd := wire.Command{
-		ID:          publish.NewCommandID(),
+		ID:          transport.NewCommandID(),
 		Type:        codec.Name(body),
 		Boundary:    c.typ.Boundary,
 		Keyed:       c.typ.Keyed,

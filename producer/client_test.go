@@ -12,14 +12,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // failing returns err for every command.
 type failing struct {
-	publish.Transport
+	transport.Transport
 	err error
 }
 
@@ -31,7 +31,7 @@ func (f failing) Do(context.Context, wire.Command, string, string, []byte) (wire
 
 func TestErrorsOfAClientHaveOneCategory(t *testing.T) {
 	var publisher producer.Publisher
-	hidden.Set[publish.Transport](&publisher, failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)})
+	hidden.Set[transport.Transport](&publisher, failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)})
 	client, err := producer.NewClient(&publisher, order.Aggregate)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func (newerRelease) Do(context.Context, wire.Command, string, string, []byte) (w
 // The caller would otherwise act on an empty state.
 func TestAnApplicationGetsNoStateThatItKnowsOnlyInPart(t *testing.T) {
 	var publisher producer.Publisher
-	hidden.Set[publish.Transport](&publisher, newerRelease{})
+	hidden.Set[transport.Transport](&publisher, newerRelease{})
 	client, err := producer.NewClient(&publisher, order.Aggregate)
 	require.NoError(t, err)
 

@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // PublisherConfig configures a [Publisher].
@@ -45,12 +46,12 @@ type PublisherConfig struct {
 // Publisher sends commands from a program outside the application. Create it with
 // [NewPublisher], and close it when it is no longer needed. It is safe for concurrent use.
 type Publisher struct {
-	transport
+	handle
 	// engine is nil in the Publisher of cqrsflow.Client, whose transport is the application.
 	engine *publish.Publisher
 }
 
-type transport = hidden.Value[publish.Transport]
+type handle = hidden.Value[transport.Transport]
 
 // NewPublisher connects to the brokers, reads the topics' partition counts, and starts to read the outcomes. ctx limits
 // only the call itself. Errors wrap [event.ErrConfig] or [event.ErrUnavailable], and never contain the key.
@@ -83,7 +84,7 @@ func NewPublisher(ctx context.Context, cfg PublisherConfig) (*Publisher, error) 
 		return nil, err
 	}
 
-	return &Publisher{transport: hidden.Of[publish.Transport](engine), engine: engine}, nil
+	return &Publisher{handle: hidden.Of[transport.Transport](engine), engine: engine}, nil
 }
 
 // Close closes the connections. Calls that are still waiting fail with [event.ErrOutcomeUnknown], and later calls fail

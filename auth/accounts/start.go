@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
@@ -131,7 +131,7 @@ func (p *process) openAccounts(ctx context.Context) error {
 		return err
 	}
 
-	pgstore.ReleaseIdle(cfg)
+	pgschema.ReleaseIdle(cfg)
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)

@@ -71,7 +71,7 @@ func consumersOf(p *app.Program, settings *config.Settings) (all []app.Consumer)
 		all = append(all, app.Consumer{
 			Projection: pgmodel.Projection{
 				Model:        model{to.consumerName()},
-				Sources:      []runner.Source{runner.Outcomes},
+				Sources:      []pgmodel.Source{pgmodel.Outcomes},
 				WantsOutcome: func(outcome *wire.Outcome) bool { return outcome.Service == to.service },
 				Raw:          true,
 			},

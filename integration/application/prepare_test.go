@@ -39,6 +39,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
 	"github.com/cqrsflow/cqrsflow/web/console"
 )
@@ -324,7 +325,7 @@ func (d *depot) testKafkaCannotSet(t *testing.T) {
 		"signed with the built-in key": {options{claimPrepared, sign(signature.Unkeyed(), "app", cheap)}, forged},
 	} {
 		t.Run(name, func(t *testing.T) {
-			command := wire.Command{ID: publish.NewCommandID(), Type: codec.Name(cheap)}
+			command := wire.Command{ID: transport.NewCommandID(), Type: codec.Name(cheap)}
 			command.SendTo(event.Address{Boundary: "depot", Aggregate: "parcel", Stream: "cheap"}, false)
 			for _, option := range tc.options {
 				option(&command)

@@ -32,6 +32,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 func TestMain(m *testing.M) {
@@ -161,7 +162,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		Stream: "0",
 		Type:   "school.v1.Transfer",
 	}, "purse", record.JSON, []byte(`{"to": "ghost", "amount": 5}`),
-		publish.Until{Events: []string{"school.v1.Credited"}}); err != nil || last.Kind != event.Rejected {
+		transport.Until{Events: []string{"school.v1.Credited"}}); err != nil || last.Kind != event.Rejected {
 		t.Fatalf("got %+v, %v; want a rejection", last, err)
 	}
 
@@ -195,7 +196,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 		callers.Go(func() {
 			for ctx.Err() == nil {
 				o := order{
-					publish.NewCommandID(),
+					transport.NewCommandID(),
 					strconv.Itoa(own.IntN(purses)),
 					&schoolv1.Transfer{To: strconv.Itoa(own.IntN(purses)), Amount: 1 + own.Int32N(10)},
 				}
@@ -262,7 +263,7 @@ func backupsUnderLoad(t *testing.T, backups int) {
 					Stream: event.StreamID(strconv.Itoa(p)),
 					Type:   "school.v1.Transfer",
 				}, "purse", record.JSON, []byte(`{"to": "9", "amount": 1}`),
-					publish.Until{Events: []string{"school.v1.Credited"}}); err != nil {
+					transport.Until{Events: []string{"school.v1.Credited"}}); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -10,15 +10,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
-var _ publish.Transport = (*App)(nil)
+var _ transport.Transport = (*App)(nil)
 
 // errNoTenants is returned if the caller has a tenant but the application has no tenants. Ignoring the tenant would mix
 // streams that the callers expect to be separate.
@@ -29,7 +29,7 @@ var errNoTenants = fmt.Errorf("%w: the caller has a tenant, but the program lack
 var errSendWhilePreparing = fmt.Errorf("%w: a function of cqrsflow.Prepare must not send commands, because it runs "+
 	"before the permission is checked, and again for each repetition", event.ErrConfig)
 
-// Do implements publish.Transport. It waits until the App has started. It sends the command as the principal in ctx.
+// Do implements transport.Transport. It waits until the App has started. It sends the command as the principal in ctx.
 func (a *App) Do(
 	ctx context.Context,
 	command wire.Command,
@@ -56,14 +56,14 @@ func (a *App) Do(
 	return a.redact(ctx, outcome), err
 }
 
-// Await implements publish.Transport, like Do. It skips streams that the principal may not read. The error wraps
+// Await implements transport.Transport, like Do. It skips streams that the principal may not read. The error wraps
 // event.ErrUnknownType if an awaited event type belongs to no aggregate.
 func (a *App) Await(
 	ctx context.Context,
 	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	until publish.Until,
+	until transport.Until,
 ) (first, last wire.Outcome, err error) {
 	ctx, err = a.withCaller(ctx)
 	if err != nil {
@@ -230,7 +230,7 @@ func (a *App) addressCommand(ctx context.Context, command *wire.Command, aggrega
 	return a.process.asPrincipal(principal.FromContext(ctx)), nil
 }
 
-// Partitions implements publish.Transport.
+// Partitions implements transport.Transport.
 func (a *App) Partitions(aggregate string) int32 {
 	if !slices.Contains(a.process.Program.Names(), aggregate) {
 		return 0

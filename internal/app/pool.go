@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
 
 // Pool returns the PostgreSQL pool for the application's code. It waits until the App has started. The first call
@@ -32,7 +32,7 @@ func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
 		return nil, err
 	}
 
-	pgstore.ReleaseIdle(cfg)
+	pgschema.ReleaseIdle(cfg)
 	pool, err := pgxpool.NewWithConfig(context.Background(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)

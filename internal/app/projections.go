@@ -91,7 +91,7 @@ func (c Consumer) open(process *Process, shared runner.Config) (*consumeradmin.S
 		return nil, err
 	}
 
-	runnerConfig, err := c.Config(shared)
+	runnerConfig, err := runner.ConfigOf(c.Projection, shared)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // Signing prepares commands (see cqrsflow.Prepare), signs them as one principal, and publishes them. The underlying
@@ -60,13 +61,13 @@ func (s Signing) Publish(
 	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (publish.Receipt, error) {
+) (transport.Receipt, error) {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
 	if err == nil {
 		return s.publisher.Publish(ctx, command, aggregate, signed.ContentType, signed.Data)
 	}
 
-	receipt := publish.Receipt{CommandID: command.ID}
+	receipt := transport.Receipt{CommandID: command.ID}
 	outcome, err := unpublishedOutcome(&command, err)
 	if err != nil {
 		return receipt, err
@@ -118,7 +119,7 @@ func (s Signing) Await(
 	command wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	until publish.Until,
+	until transport.Until,
 ) (first, last wire.Outcome, err error) {
 	signed, err := s.prepareAndSign(ctx, &command, aggregate, contentType, body)
 	if err != nil {
@@ -139,7 +140,7 @@ func (s Signing) prepareAndSign(
 ) (wire.Body, error) {
 	command.Aggregate = aggregate
 	if command.ID == "" {
-		command.ID = publish.NewCommandID()
+		command.ID = transport.NewCommandID()
 	}
 
 	body, err := s.preparer.Prepare(ctx, s.sender, command, wire.Body{ContentType: contentType, Data: data})

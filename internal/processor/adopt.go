@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -35,7 +36,7 @@ func (f *follower) adoptMarkers(ctx context.Context, next *cut) error {
 
 	var marker *cqrsflowv1.CheckpointMarker
 	err := partitionlog.Read(ctx, f.p.admin, span, abandonRead, func(rec *kgo.Record) error {
-		if string(rec.Key) == markerKey && rec.Attrs.IsTransactional() {
+		if string(rec.Key) == record.MarkerKey && rec.Attrs.IsTransactional() {
 			marker, _ = parseMarker(rec.Value, &part.cp) // nil unless it is usable
 		}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -21,7 +22,7 @@ func (l *testEnv) awaitMarker(events int) {
 	poll.Until(l.t, "the round is complete", func() bool {
 		return slices.ContainsFunc(l.committedRecords(accountTopics.Snapshots), func(r *kgo.Record) bool {
 			var marker cqrsflowv1.CheckpointMarker
-			isMarker := string(r.Key) == markerKey && proto.Unmarshal(r.Value, &marker) == nil
+			isMarker := string(r.Key) == record.MarkerKey && proto.Unmarshal(r.Value, &marker) == nil
 			return isMarker && marker.Events == int64(events)
 		})
 	})

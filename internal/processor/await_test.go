@@ -9,9 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // Await waits for the outcome that follows from a command. Here, a deposit causes a reactor to send a command to
@@ -21,7 +21,7 @@ func TestAwait(t *testing.T) {
 	l.startProcessor(func(c *Config) { c.Principals = keys })
 	// As in a system with several processes, another publisher sends the follow-up commands.
 	p, other := l.publisher(), l.publisher()
-	until := publish.Until{Events: []string{"account.v1.Changed"}}
+	until := transport.Until{Events: []string{"account.v1.Changed"}}
 	// await sends a deposit, whose own event does not end the wait, and calls follow with the origin that the follow-up
 	// commands must have.
 	await := func(id string, follow func(origin string)) (first, last wire.Outcome, err error) {

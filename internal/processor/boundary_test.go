@@ -24,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -411,7 +412,7 @@ func TestASignatureIsOnlyForItsAddress(t *testing.T) {
 		{"evil/pupil/n", "evil/tally/n", false},
 		{"acme/tally/n", "acme/tally/n", false},
 	} {
-		cmd, data := commandFor(s.signed, publish.NewCommandID(), &schoolv1.DrawNumber{})
+		cmd, data := commandFor(s.signed, transport.NewCommandID(), &schoolv1.DrawNumber{})
 		if err := signer.Sign(&cmd, record.Protobuf, data); err != nil && !s.accepted {
 			continue
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
@@ -290,7 +291,7 @@ func TestErasureLeavesTheSnapshots(t *testing.T) {
 		const offsetsOfSeveralRounds = 12
 		want := records[len(records)-1].Offset + offsetsOfSeveralRounds
 		env.start(env.dir, quickRounds)
-		env.awaitSnapshot(markerKey, "more markers follow", func(r *kgo.Record) bool { return r.Offset >= want })
+		env.awaitSnapshot(record.MarkerKey, "more markers follow", func(r *kgo.Record) bool { return r.Offset >= want })
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
@@ -118,7 +119,7 @@ func (e *causedEnv) awaitPermanentCount(count int) {
 	poll.Until(e.t, "a marker has the permanent IDs", func() bool {
 		return slices.ContainsFunc(e.committedRecords(accountTopics.Snapshots), func(rec *kgo.Record) bool {
 			var marker cqrsflowv1.CheckpointMarker
-			isMarker := string(rec.Key) == markerKey && proto.Unmarshal(rec.Value, &marker) == nil
+			isMarker := string(rec.Key) == record.MarkerKey && proto.Unmarshal(rec.Value, &marker) == nil
 			return isMarker && marker.PermanentCount == int64(count)
 		})
 	})

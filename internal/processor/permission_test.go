@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // fakeAuthorizer is an Authorizer whose decision can be changed, and that records its requests.
@@ -76,7 +77,7 @@ func signed(
 ) wire.Command {
 	t.Helper()
 	if c.ID == "" {
-		c.ID = publish.NewCommandID()
+		c.ID = transport.NewCommandID()
 	}
 
 	if c.Aggregate == "" {

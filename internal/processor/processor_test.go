@@ -285,7 +285,7 @@ func testSnapshotsAndRestore(t *testing.T, inline int) {
 
 	markers, snapshots := 0, 0
 	for _, r := range l.committedRecords(accountTopics.Snapshots) {
-		if string(r.Key) == markerKey {
+		if string(r.Key) == record.MarkerKey {
 			markers++
 		} else {
 			snapshots++

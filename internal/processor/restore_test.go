@@ -125,7 +125,7 @@ func TestStreamTooLargeForASnapshot(t *testing.T) {
 
 	stop()
 	for _, r := range l.committedRecords(accountTopics.Snapshots) {
-		if string(r.Key) == markerKey && r.Value != nil {
+		if string(r.Key) == record.MarkerKey && r.Value != nil {
 			t.Fatal("a round that left streams out has a marker")
 		}
 	}
@@ -423,7 +423,7 @@ func TestRoundsEndWithoutCommands(t *testing.T) {
 		}
 
 		for _, r := range l.committedRecords(accountTopics.Snapshots) {
-			if string(r.Key) != markerKey {
+			if string(r.Key) != record.MarkerKey {
 				snapshots[string(r.Key)] = true
 			} else if proto.Unmarshal(r.Value, marker) != nil {
 				t.Fatal("the marker cannot be read")
@@ -561,7 +561,7 @@ func TestRoundWithoutACommittedOffset(t *testing.T) {
 	defer tick.Stop()
 	for ctx := l.context(20 * time.Second); ; {
 		for _, r := range l.committedRecords(accountTopics.Snapshots) {
-			if string(r.Key) == markerKey && r.Value != nil {
+			if string(r.Key) == record.MarkerKey && r.Value != nil {
 				return
 			}
 		}
@@ -652,7 +652,7 @@ func TestOldStoreRevokesLaterRounds(t *testing.T) {
 	}
 
 	var marker cqrsflowv1.CheckpointMarker
-	if err := proto.Unmarshal(last[markerKey].Value, &marker); err != nil ||
+	if err := proto.Unmarshal(last[record.MarkerKey].Value, &marker); err != nil ||
 		marker.CommandOffset != old.round.lastMarker.CommandOffset {
 		t.Errorf("the last marker covers %d commands, want %d: %v",
 			marker.CommandOffset, old.round.lastMarker.CommandOffset, err)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -35,9 +36,6 @@ const (
 	// After that, it runs a separate transaction.
 	roundWaitTimeout = time.Second
 )
-
-// markerKey is the key of a partition's marker. A stream's key cannot begin with '!'.
-const markerKey = "!checkpoint"
 
 // round is the state of a partition's snapshot rounds.
 type round struct {
@@ -254,15 +252,9 @@ func (p *partition) beginRound(now time.Time) {
 	current.window = store.EpochStart(current.firstEpoch)
 }
 
-// SnapshotInvalidation returns the record that makes all earlier snapshots of a partition unusable. It counts only if
-// it is written in a transaction. The partition must have no owner, and no local store.
-func SnapshotInvalidation(snapshotsTopic string, partition int32) *kgo.Record {
-	return &kgo.Record{Topic: snapshotsTopic, Partition: partition, Key: []byte(markerKey)}
-}
-
 // writeMarker writes a marker to the snapshots topic. A nil marker means that there is no complete round.
 func (p *partition) writeMarker(marker *cqrsflowv1.CheckpointMarker, emit emit) error {
-	rec := &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(markerKey)}
+	rec := &kgo.Record{Topic: p.topics.Snapshots, Partition: p.number, Key: []byte(record.MarkerKey)}
 	if marker != nil {
 		var err error
 		rec.Value, err = proto.Marshal(marker)

@@ -37,7 +37,7 @@ func newRoundEnv(t *testing.T) *roundEnv {
 		case r.Topic == accountTopics.Events:
 			r.Offset, l.events = l.events, l.events+1
 		case r.Topic != accountTopics.Snapshots:
-		case key == markerKey && r.Value != nil:
+		case key == record.MarkerKey && r.Value != nil:
 			l.markers++
 		case !strings.HasPrefix(key, "!"):
 			h, _, _ := parseSnapshot(r, &store.Checkpoint{StateVersion: 1})

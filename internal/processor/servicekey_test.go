@@ -11,10 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -41,7 +41,7 @@ func TestServiceKeys(t *testing.T) {
 	publisher := l.publisher()
 	signedByService := func(operation string) wire.Command {
 		c := command("alice", operation)
-		c.ID = publish.NewCommandID()
+		c.ID = transport.NewCommandID()
 		c.Aggregate = "account"
 		require.NoError(t, key.Sign("", &c, record.JSON, amount(1)))
 		return c

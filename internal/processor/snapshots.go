@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 )
@@ -41,7 +42,7 @@ func (rs *restorer) fromSnapshots(
 		}
 
 		if rec.Value == nil {
-			if string(rec.Key) == markerKey {
+			if string(rec.Key) == record.MarkerKey {
 				marker = nil // a round has begun that does not continue an earlier round
 			}
 
@@ -51,7 +52,7 @@ func (rs *restorer) fromSnapshots(
 		status := recordUsable
 		key := string(rec.Key)
 		switch {
-		case key == markerKey:
+		case key == record.MarkerKey:
 			var parsed *cqrsflowv1.CheckpointMarker
 			parsed, status = parseMarker(rec.Value, &initial)
 			if status == recordUsable {

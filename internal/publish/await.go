@@ -11,27 +11,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
-// Until describes what [Publisher.Await] waits for.
-type Until struct {
-	// Events are the full protobuf names of the awaited event types, such as "ticket.v1.Closed". Required.
-	//
-	// The wait ends at the first such event that results from the command, in any stream. It also ends if a reactor's
-	// resulting command is rejected by its aggregate. A dead-lettered command and a subscriber's rejected command do
-	// not end the wait, because they can be sent again.
-	Events []string
-	// Types are the aggregate types that the caller knows. If the command changes a stream whose type has
-	// AwaitAnyCause, all later events of that stream count as results of the command.
-	Types []*aggregates.Type
-	// Visible reports whether the caller may see an outcome. Await ignores other outcomes. If Visible is nil, all
-	// outcomes are visible. The function may block.
-	Visible func(context.Context, wire.Outcome) bool
-	// History returns the outcomes that have already resulted from a command, possibly without states. If the command
-	// repeats an earlier command with the same ID, the awaited event may have happened already. Await then calls
-	// History periodically, with the outcome of the repeated command as the argument repeat. If History is nil, Await
-	// notices only outcomes that arrive while it waits.
-	History func(ctx context.Context, repeat wire.Outcome, events []string) ([]wire.Outcome, error)
+// endCondition decides whether outcomes end the wait of one call of [Publisher.Await].
+type endCondition struct {
+	transport.Until
 
 	// mayHaveMissed is set when Visible has refused an outcome without a state. Visible then depends on the history,
 	// which may only have been behind, so Await asks History again.
@@ -40,7 +25,7 @@ type Until struct {
 
 // findEvent reports whether refs, which are events of o, contain an awaited event in a visible stream. If so, it
 // returns the outcome for that stream.
-func (u *Until) findEvent(ctx context.Context, o wire.Outcome, refs []event.Ref) (wire.Outcome, bool) {
+func (u *endCondition) findEvent(ctx context.Context, o wire.Outcome, refs []event.Ref) (wire.Outcome, bool) {
 	for _, ref := range refs {
 		if !slices.Contains(u.Events, ref.Type) {
 			continue
@@ -68,7 +53,7 @@ func eventsAfter(o *wire.Outcome, versions map[event.Address]event.Version) (lat
 }
 
 // eventsOfAnyCause returns the awaited event types that can end the wait without the command's origin.
-func (u *Until) eventsOfAnyCause() (names []string) {
+func (u *endCondition) eventsOfAnyCause() (names []string) {
 	for _, typ := range u.Types {
 		for _, name := range u.Events {
 			if typ.AwaitAnyCause && slices.Contains(typ.Appended, name) {
@@ -87,7 +72,7 @@ func hasOwnEvent(o *wire.Outcome, types ...string) bool {
 	})
 }
 
-func (u *Until) isVisible(ctx context.Context, o wire.Outcome) bool {
+func (u *endCondition) isVisible(ctx context.Context, o wire.Outcome) bool {
 	isVisible := u.Visible == nil || u.Visible(ctx, o)
 	if !isVisible && o.State == nil {
 		u.mayHaveMissed = true
@@ -98,7 +83,7 @@ func (u *Until) isVisible(ctx context.Context, o wire.Outcome) bool {
 
 // findEnd searches the outcomes for one that ends the wait. It considers only outcomes that result from the events in
 // commandOutcome, the outcome of the command that Await has sent.
-func (u *Until) findEnd(
+func (u *endCondition) findEnd(
 	ctx context.Context,
 	commandOutcome wire.Outcome,
 	outcomes []wire.Outcome,
@@ -144,12 +129,13 @@ func (p *Publisher) Await(
 	cmd wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	until Until,
+	awaited transport.Until,
 ) (first, last wire.Outcome, err error) {
 	if cmd.ID == "" {
-		cmd.ID = NewCommandID()
+		cmd.ID = transport.NewCommandID()
 	}
 
+	until := endCondition{Until: awaited}
 	cmd.Awaited = true
 	cmd.AwaitedEvents = until.Events
 	cmd.Aggregate = aggregate
@@ -196,7 +182,7 @@ func (p *Publisher) awaitEnd(
 	ctx context.Context,
 	first wire.Outcome,
 	reactions *follower,
-	until *Until,
+	until *endCondition,
 ) (last wire.Outcome, err error) {
 	var historyDue <-chan time.Time
 	if first.Replayed && until.History != nil {

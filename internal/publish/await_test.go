@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 func TestEventsOfAnotherCause(t *testing.T) {
@@ -21,10 +22,10 @@ func TestEventsOfAnotherCause(t *testing.T) {
 		return event.Ref{Aggregate: aggregate, Stream: id, Version: version, Type: typ}
 	}
 	own := outcome("acme", ref("booking", "b", 3, "booking.v1.Held"), ref("concert", "c", 3, "booking.v1.SeatsTaken"))
-	until := Until{Events: []string{confirmed}, Types: []*aggregates.Type{
+	until := endCondition{Until: transport.Until{Events: []string{confirmed}, Types: []*aggregates.Type{
 		{Name: "booking", Appended: []string{confirmed}, AwaitAnyCause: true},
 		{Name: "concert", Appended: []string{confirmed}},
-	}}
+	}}}
 	rejection := outcome("acme")
 	rejection.Kind = event.Rejected
 
@@ -58,7 +59,7 @@ func TestAwaitAsksAgainIfTheHistoryWasBehind(t *testing.T) {
 	expiry := own
 	expiry.Events = []event.Ref{{Type: "booking.v1.Canceled", Version: 2}}
 	hasCaughtUp := false
-	until := Until{
+	until := endCondition{Until: transport.Until{
 		Events:  []string{"booking.v1.Canceled"},
 		Types:   []*aggregates.Type{{Name: "booking", AwaitAnyCause: true}},
 		Visible: func(context.Context, wire.Outcome) bool { return hasCaughtUp },
@@ -66,7 +67,7 @@ func TestAwaitAsksAgainIfTheHistoryWasBehind(t *testing.T) {
 			hasCaughtUp = true
 			return []wire.Outcome{expiry}, nil
 		},
-	}
+	}}
 	f := &follower{notify: make(chan struct{}, 1)}
 	f.add(expiry)
 
@@ -96,7 +97,7 @@ func TestOnlyAFinalRejectionEndsTheWait(t *testing.T) {
 			test.rejection.Origin = "booking/b/1"
 			ws.deliver(test.rejection)
 
-			_, ended := new(Until).findEnd(t.Context(), own, ws.take(f))
+			_, ended := new(endCondition).findEnd(t.Context(), own, ws.take(f))
 			assert.Equal(t, test.ends, ended)
 		})
 	}

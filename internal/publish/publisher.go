@@ -3,7 +3,6 @@ package publish
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -81,17 +80,6 @@ type Publisher struct {
 type target struct {
 	topics     topology.Topics
 	partitions int32
-}
-
-// ErrPending means that the broker has stored a command, but its outcome did not arrive in time. The command will still
-// be decided. ErrPending wraps [event.ErrOutcomeUnknown].
-var ErrPending = fmt.Errorf("%w: the command is in the log but not decided yet", event.ErrOutcomeUnknown)
-
-// Receipt confirms that a command was stored, and locates it in its commands topic.
-type Receipt struct {
-	CommandID string
-	Partition int32
-	Offset    int64
 }
 
 const (
@@ -201,16 +189,6 @@ func (p *Publisher) Partitions(aggregate string) int32 {
 	return 0
 }
 
-// NewCommandID returns a new command ID. It is a UUIDv7 (RFC 9562), so IDs sort by time.
-func NewCommandID() string {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return rand.Text()
-	}
-
-	return id.String()
-}
-
 // Publish sends a command and waits until the broker has stored it. It does not wait for the outcome, and does not
 // validate the body. If cmd.ID is empty, Publish generates an ID. The caller must set cmd.Tenant and cmd.Boundary if
 // the stream has a tenant or a boundary.
@@ -226,14 +204,14 @@ func (p *Publisher) Publish(
 	cmd wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (Receipt, error) {
+) (transport.Receipt, error) {
 	if err := p.checkOpen(); err != nil {
-		return Receipt{CommandID: cmd.ID}, err
+		return transport.Receipt{CommandID: cmd.ID}, err
 	}
 
 	rec, span, err := p.newRecord(&cmd, aggregate, contentType, body)
 	if err != nil {
-		return Receipt{CommandID: cmd.ID}, err
+		return transport.Receipt{CommandID: cmd.ID}, err
 	}
 
 	done := make(chan error, 1)
@@ -241,17 +219,17 @@ func (p *Publisher) Publish(
 	err = <-done
 	endSpan(span, rec, err)
 	if err != nil {
-		return Receipt{CommandID: cmd.ID}, produceError(aggregate, rec, err)
+		return transport.Receipt{CommandID: cmd.ID}, produceError(aggregate, rec, err)
 	}
 
-	return Receipt{CommandID: cmd.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
+	return transport.Receipt{CommandID: cmd.ID, Partition: rec.Partition, Offset: rec.Offset}, nil
 }
 
 // Do publishes a command and waits for its outcome until ctx ends. A rejection is not an error: check the outcome's
 // Kind.
 //
 // The errors are the same as for [Publisher.Publish]. In addition, if no outcome arrives in time, the error wraps
-// [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps [ErrPending].
+// [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps [transport.ErrPending].
 func (p *Publisher) Do(
 	ctx context.Context,
 	cmd wire.Command,
@@ -288,7 +266,7 @@ func (p *Publisher) timeoutError(w *waiter) error {
 	p.waiters.mu.Lock()
 	defer p.waiters.mu.Unlock()
 	if w.offset >= 0 {
-		return ErrPending
+		return transport.ErrPending
 	}
 
 	return event.ErrOutcomeUnknown
@@ -356,7 +334,7 @@ func (p *Publisher) newRecord(
 		return nil, noSpan, fmt.Errorf("%w: aggregate %q", event.ErrUnknownType, cmd.Address().Log())
 	}
 	if cmd.ID == "" {
-		cmd.ID = NewCommandID()
+		cmd.ID = transport.NewCommandID()
 	}
 
 	if err := wire.CheckCommandID(cmd.ID); err != nil {

@@ -3,7 +3,6 @@ package publish
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -11,23 +10,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
-
-// Sent is a command as it is stored in the commands topic.
-type Sent struct {
-	wire.Command
-	// Data is the command's encoded body, and ContentType is its encoding.
-	ContentType string
-	Data        []byte
-	// At is when the command was published.
-	At time.Time
-}
 
 // Sent reads the command of an outcome from the commands topic.
 //
 // Errors wrap [event.ErrNotFound] if the topic no longer contains the command, [event.ErrUnknownType] for an unknown
 // aggregate type, [event.ErrMalformed], or [event.ErrUnavailable].
-func (p *Publisher) Sent(ctx context.Context, outcome wire.Outcome) (*Sent, error) {
+func (p *Publisher) Sent(ctx context.Context, outcome wire.Outcome) (*transport.Sent, error) {
 	aggregate := outcome.Address().Log()
 	partition := outcome.Partition
 	offset := outcome.CommandOffset
@@ -36,14 +26,14 @@ func (p *Publisher) Sent(ctx context.Context, outcome wire.Outcome) (*Sent, erro
 		return nil, fmt.Errorf("%w: aggregate type %q", event.ErrUnknownType, aggregate)
 	}
 
-	var found *Sent
+	var found *transport.Sent
 	var parseErr error
 	span := partitionlog.Span{Topic: destination.topics.Commands, Partition: partition, From: offset, To: offset + 1}
 	err := partitionlog.Read(ctx, p.client, span, nil, func(r *kgo.Record) error {
 		var names record.Names
 		inBoundary := outcome.Boundary != ""
 		cmd, contentType, err := record.ParseCommand(r, aggregate, inBoundary, &names)
-		found = &Sent{Command: cmd, ContentType: contentType, Data: append([]byte{}, r.Value...), At: r.Timestamp}
+		found = &transport.Sent{Command: cmd, ContentType: contentType, Data: append([]byte{}, r.Value...), At: r.Timestamp}
 		parseErr = err
 		return nil
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -38,7 +39,7 @@ type Model struct {
 	t          testing.TB
 	readers    *pgxpool.Pool
 	session    runner.Session
-	checkpoint runner.Checkpoint
+	checkpoint pgmodel.Checkpoint
 	versions   map[event.StreamKey]event.Version
 	tenant     string
 }
@@ -46,7 +47,7 @@ type Model struct {
 // setupTimeout is long because the PostgreSQL binaries may have to be downloaded.
 const setupTimeout = 5 * time.Minute
 
-var partition = runner.Partition{Aggregate: "test", Source: runner.Events, TopicID: [16]byte{1}}
+var partition = pgmodel.Partition{Aggregate: "test", Source: pgmodel.Events, TopicID: [16]byte{1}}
 
 // Given starts a PostgreSQL server, as `cqrsflow dev` does, and creates the read model's tables. The server stops at
 // the end of the test.
@@ -57,11 +58,11 @@ func Given(t testing.TB, spec projection.Spec) *Model {
 
 func modelOf(t testing.TB, spec projection.Spec) pgmodel.ReadModel {
 	t.Helper()
-	if err := pgmodel.CheckSpec(spec); err != nil {
+	if err := custom.CheckSpec(spec); err != nil {
 		t.Fatal(err)
 	}
 
-	return pgmodel.FromSpec(spec)
+	return custom.FromSpec(spec)
 }
 
 func start(t testing.TB, m pgmodel.ReadModel) *Model {
@@ -120,7 +121,7 @@ func (m *Model) In(tenant string) *Model {
 // test fails immediately. To test an erasure, pass decider.Forget(subject) or decider.ForgetAll() as an event.
 func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 	m.t.Helper()
-	batch := &runner.Batch{Partition: partition, From: m.checkpoint}
+	batch := &pgmodel.Batch{Partition: partition, From: m.checkpoint}
 	key := event.Address{Tenant: m.tenant, Stream: stream}.Key()
 	for i, body := range events {
 		if forgotten, ok := body.(*decider.Forgotten); ok {
@@ -145,7 +146,7 @@ func (m *Model) When(stream event.StreamID, events ...proto.Message) *Model {
 		})
 	}
 
-	batch.To = runner.Checkpoint{
+	batch.To = pgmodel.Checkpoint{
 		TopicID:       partition.TopicID,
 		Next:          m.checkpoint.Next + int64(len(events)),
 		CommandOffset: m.checkpoint.Next,

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -80,7 +80,7 @@ func (d *dev) invalidateSnapshots(ctx context.Context) error {
 	for _, log := range d.Program.Names() {
 		topic := topology.TopicsOf(d.prefix, log).Snapshots
 		for partition := range topics[topic].Partitions {
-			records = append(records, processor.SnapshotInvalidation(topic, partition))
+			records = append(records, record.SnapshotInvalidation(topic, partition))
 		}
 	}
 

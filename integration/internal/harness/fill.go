@@ -18,9 +18,9 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -205,7 +205,7 @@ func (w *writer) decide(ctx context.Context, target *order, at time.Time, typ st
 	}
 
 	command := wire.Command{
-		ID:           publish.NewCommandID(),
+		ID:           transport.NewCommandID(),
 		Type:         typ,
 		Stream:       target.id,
 		Time:         at.UTC().Truncate(time.Microsecond),

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -34,10 +35,10 @@ func (a *Admin) AwaitReadModels(ctx context.Context) error {
 
 // AwaitProjection waits until the active version of a projection has applied the events that the log has now.
 func (a *Admin) AwaitProjection(ctx context.Context, projection *Stored) error {
-	return a.awaitSource(ctx, projection, runner.Events)
+	return a.awaitSource(ctx, projection, pgmodel.Events)
 }
 
-func (a *Admin) awaitSource(ctx context.Context, projection *Stored, source runner.Source) error {
+func (a *Admin) awaitSource(ctx context.Context, projection *Stored, source pgmodel.Source) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -53,7 +53,7 @@ type PartitionReport struct {
 	Version int
 	// Aggregate is empty for a foreign topic, whose Source is Records.
 	Aggregate string
-	Source    runner.Source
+	Source    pgmodel.Source
 	Partition int32
 	// Next is the offset of the next record, and Lag the number of records from there to the end.
 	Next, Lag int64
@@ -62,4 +62,4 @@ type PartitionReport struct {
 }
 
 // Records is the source of a foreign topic's partitions.
-const Records runner.Source = "records"
+const Records pgmodel.Source = "records"

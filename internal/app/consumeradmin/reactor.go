@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -117,7 +117,7 @@ func (t *Transactional) Report() Report {
 	for _, partition := range status.Partitions {
 		report.Partitions = append(report.Partitions, PartitionReport{
 			Aggregate: partition.Aggregate,
-			Source:    runner.Events,
+			Source:    pgmodel.Events,
 			Partition: partition.Partition,
 			Next:      partition.Next,
 			Lag:       partition.Lag,

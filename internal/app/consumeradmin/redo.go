@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -60,11 +60,11 @@ func (r *redo) open(ctx context.Context) error {
 	}
 
 	// The history comes last, so that it has the rejections and erasures of everything that the consumer has finished.
-	if err := r.admin.awaitHistory(ctx, runner.Outcomes); err != nil {
+	if err := r.admin.awaitHistory(ctx, pgmodel.Outcomes); err != nil {
 		return err
 	}
 
-	return r.admin.awaitHistory(ctx, runner.Events)
+	return r.admin.awaitHistory(ctx, pgmodel.Events)
 }
 
 func (r *redo) maySee(subject jobs.Subject) bool { return r.isVisible == nil || r.isVisible(subject) }

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -124,7 +124,7 @@ func newSubscriberRedo(ctx context.Context, consumer *Stored) (s subscriberRedo,
 
 	all, err := s.admin.Store.Progress(ctx)
 	for _, progress := range all {
-		if progress.Consumer == s.Name() && progress.Source == runner.Events {
+		if progress.Consumer == s.Name() && progress.Source == pgmodel.Events {
 			s.next[event.Position{Aggregate: progress.Aggregate, Partition: progress.Partition}] = progress.Next
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/cause"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -48,7 +48,7 @@ func (a *Admin) findRejected(ctx context.Context, reactor string, plan operator.
 		return nil, err
 	}
 
-	if err := a.awaitHistory(ctx, runner.Outcomes); err != nil {
+	if err := a.awaitHistory(ctx, pgmodel.Outcomes); err != nil {
 		return nil, err
 	}
 
@@ -112,7 +112,7 @@ func (a *Admin) repeatedSpans(
 }
 
 // awaitHistory waits until the history has all records of a source that the log has now.
-func (a *Admin) awaitHistory(ctx context.Context, source runner.Source) error {
+func (a *Admin) awaitHistory(ctx context.Context, source pgmodel.Source) error {
 	model, err := a.ReadModel(history.Model{}.Name())
 	if err != nil {
 		return fmt.Errorf("%w: this process cannot read the history, which has the rejected commands; "+

@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -177,11 +178,11 @@ func describeAbandonedRebuild(progress pgstore.Progress) string {
 }
 
 // sourceTopic returns the topic of a source, or "" for a version that has no checkpoints yet.
-func sourceTopic(topics topology.Topics, source runner.Source) string {
+func sourceTopic(topics topology.Topics, source pgmodel.Source) string {
 	switch source {
-	case runner.Events:
+	case pgmodel.Events:
 		return topics.Events
-	case runner.Outcomes:
+	case pgmodel.Outcomes:
 		return topics.Outcomes
 	default:
 		return ""

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -70,7 +70,7 @@ func (m *Measurement) nextEventOffset(consumer Consumer, log string, partition i
 	}
 
 	for _, progress := range m.progress {
-		isOfTopic := progress.Aggregate == log && progress.Source == runner.Events
+		isOfTopic := progress.Aggregate == log && progress.Source == pgmodel.Events
 		isOfActiveVersion := progress.Consumer == consumer.Name() && progress.State != operator.VersionBuilding
 		if isOfTopic && isOfActiveVersion && progress.Partition == partition {
 			return progress.Next

@@ -23,6 +23,7 @@ import (
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -294,8 +295,8 @@ func TestMistakes(t *testing.T) {
 	} {
 		_, err := resolve(Builtins{
 			Projections: []pgmodel.Projection{
-				{Model: pgmodel.FromSpec(sales.Daily)},
-				{Model: claims{pgmodel.FromSpec(sales.Daily)}},
+				{Model: custom.FromSpec(sales.Daily)},
+				{Model: claims{custom.FromSpec(sales.Daily)}},
 			},
 			ReservedNames: []string{"purchases"},
 			Paths:         []string{"/v1/users/{id}"},

@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -229,11 +230,11 @@ func (r *resolver) addProjection(part Part) error {
 		return nil
 	}
 
-	if err := pgmodel.CheckSpec(*spec); err != nil {
+	if err := custom.CheckSpec(*spec); err != nil {
 		return err
 	}
 
-	resolved := pgmodel.ProjectionOf(*spec)
+	resolved := custom.ProjectionOf(*spec)
 	if err := pgmodel.CheckModel(resolved.Model); err != nil {
 		return err
 	}

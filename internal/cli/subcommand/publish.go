@@ -19,9 +19,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // Publish is the publish subcommand. Features also use it to send their commands.
@@ -111,7 +111,7 @@ func (c *Publish) Run(env *Env) error {
 	}
 	cmd.SendTo(stream, aggregate.Keyed)
 	if c.ID == "" {
-		cmd.ID = publish.NewCommandID()
+		cmd.ID = transport.NewCommandID()
 	} else if err := wire.CheckCommandID(c.ID); err != nil {
 		return UsageError{Err: err}
 	}
@@ -169,7 +169,7 @@ func (c *Publish) Run(env *Env) error {
 		if len(c.Await) == 0 {
 			outcome, err = publisher.Do(waitCtx, cmd, aggregate.Name, "application/json", body)
 		} else {
-			until := publish.Until{Events: c.Await, Types: env.Program.Types, History: env.historyLookup(settings)}
+			until := transport.Until{Events: c.Await, Types: env.Program.Types, History: env.historyLookup(settings)}
 			outcome, awaited, err = publisher.Await(waitCtx, cmd, aggregate.Name, "application/json", body, until)
 		}
 
@@ -203,7 +203,7 @@ func withRetryHint(err error, commandID string, outcome wire.Outcome) error {
 	return err
 }
 
-// historyLookup returns a function for publish.Until.History. The function connects to PostgreSQL on each call,
+// historyLookup returns a function for transport.Until.History. The function connects to PostgreSQL on each call,
 // because only repeated commands need the history.
 func (e *Env) historyLookup(
 	settings *config.Settings,

@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 func TestCopyAndInsertStoreUsualAndUnusualValues(t *testing.T) {
@@ -25,7 +24,7 @@ func TestCopyAndInsertStoreUsualAndUnusualValues(t *testing.T) {
 		Reactions:    3,
 		Metadata:     event.Metadata{"city": "Köln"},
 	}
-	batch := &runner.Batch{Events: []event.Recorded{{Envelope: usual}, {Envelope: unusual}}}
+	batch := &pgmodel.Batch{Events: []event.Recorded{{Envelope: usual}, {Envelope: unusual}}}
 
 	store := openMigratedStore(t)
 	for name, write := range map[string]func(pgx.Tx) error{

@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgcopy"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -37,7 +36,7 @@ var (
 
 // Projection returns the projection for Model. It reads all events and outcomes.
 func Projection() pgmodel.Projection {
-	return pgmodel.Projection{Model: Model{}, Sources: []runner.Source{runner.Events, runner.Outcomes}, Raw: true}
+	return pgmodel.Projection{Model: Model{}, Sources: []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes}, Raw: true}
 }
 
 // Name returns "history".
@@ -112,7 +111,7 @@ func (Model) Inherit(ctx context.Context, tx pgx.Tx, oldSchema string) error {
 }
 
 // Apply appends the batch.
-func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error {
 	if err := checkContiguous(batch); err != nil {
 		return err
 	}
@@ -136,7 +135,7 @@ func (Model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
 }
 
 // Queue implements pgmodel.Queued. It queues one INSERT statement for each event and outcome.
-func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Batch, _ pgmodel.Tables) error {
+func (Model) Queue(_ context.Context, statements *pgx.Batch, batch *pgmodel.Batch, _ pgmodel.Tables) error {
 	for i := range batch.Events {
 		row := make([]any, len(eventColumns))
 		fillEventRow(&batch.Events[i].Envelope, row)
@@ -173,7 +172,7 @@ func insertStatement(table string, columns []string) string {
 
 // checkContiguous checks that the versions within a batch have no gaps. Across batches, the log's order and the primary
 // key ensure this.
-func checkContiguous(b *runner.Batch) error {
+func checkContiguous(b *pgmodel.Batch) error {
 	last := make(map[event.Address]event.Version, len(b.Events))
 	for i := range b.Events {
 		e := &b.Events[i]

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
@@ -141,14 +142,14 @@ func TestRepeatedOrSkippedVersionIsCorrupt(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	part := runner.Partition{Aggregate: "order", Source: runner.Events}
+	part := pgmodel.Partition{Aggregate: "order", Source: pgmodel.Events}
 	s, err := sink.Open(t.Context(), part)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	batch := func(from int64, versions ...event.Version) *runner.Batch {
-		b := &runner.Batch{Partition: part, From: runner.Checkpoint{Next: from}, To: runner.Checkpoint{Next: from + 1}}
+	batch := func(from int64, versions ...event.Version) *pgmodel.Batch {
+		b := &pgmodel.Batch{Partition: part, From: pgmodel.Checkpoint{Next: from}, To: pgmodel.Checkpoint{Next: from + 1}}
 		for _, v := range versions {
 			b.Events = append(b.Events, event.Recorded{
 				Envelope: event.Envelope{
@@ -184,15 +185,15 @@ func TestInvalidTextInHeadersIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	part := runner.Partition{Aggregate: "order", Source: runner.Outcomes}
+	part := pgmodel.Partition{Aggregate: "order", Source: pgmodel.Outcomes}
 	s, err := sink.Open(t.Context(), part)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	b := &runner.Batch{
+	b := &pgmodel.Batch{
 		Partition: part,
-		To:        runner.Checkpoint{Next: 1},
+		To:        pgmodel.Checkpoint{Next: 1},
 		Outcomes: []wire.Outcome{{
 			Aggregate:     "order",
 			Stream:        "o",

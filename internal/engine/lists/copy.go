@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgcopy"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -21,7 +21,7 @@ import (
 const minCopiedStreams = 100
 
 // copyNewStreams writes the rows of a batch's new streams with COPY, if there are many. It returns the other events.
-func (m Model) copyNewStreams(ctx context.Context, tx pgx.Tx, batch *runner.Batch) ([]*event.Recorded, error) {
+func (m Model) copyNewStreams(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) ([]*event.Recorded, error) {
 	events := eventsOf(batch)
 	streams := beginningStreams(events)
 	if len(streams) < minCopiedStreams {
@@ -85,7 +85,7 @@ func (m Model) copiedColumns() []string {
 }
 
 // copyStream writes the row that results from all events of a new stream.
-func (m Model) copyStream(rows *pgcopy.Writer, batch *runner.Batch, events []*event.Recorded) error {
+func (m Model) copyStream(rows *pgcopy.Writer, batch *pgmodel.Batch, events []*event.Recorded) error {
 	added := &row{streamID: streamIDOf(events[0]), Snapshot: m.List.Type.EmptySnapshot()}
 	for _, recorded := range events {
 		if err := m.applyEvent(batch, added, recorded); err != nil {

@@ -20,7 +20,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
@@ -169,7 +168,7 @@ type row struct {
 const maxStreamsInMemory = 500
 
 // Apply implements pgmodel.ReadModel.
-func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	remaining, err := m.copyNewStreams(ctx, tx, b)
 	if err != nil {
 		return err
@@ -190,11 +189,11 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 }
 
 // Queue implements pgmodel.Queued.
-func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
+func (m Model) Queue(ctx context.Context, q *pgx.Batch, b *pgmodel.Batch, current pgmodel.Tables) error {
 	return m.fold(ctx, q, b, eventsOf(b), current)
 }
 
-func eventsOf(batch *runner.Batch) []*event.Recorded {
+func eventsOf(batch *pgmodel.Batch) []*event.Recorded {
 	events := make([]*event.Recorded, len(batch.Events))
 	for i := range events {
 		events[i] = &batch.Events[i]
@@ -228,7 +227,7 @@ func groupByStream(events []*event.Recorded, maxStreams int) (groups [][]*event.
 func (m Model) fold(
 	ctx context.Context,
 	statements *pgx.Batch,
-	batch *runner.Batch,
+	batch *pgmodel.Batch,
 	events []*event.Recorded,
 	tables pgmodel.Tables,
 ) error {
@@ -247,7 +246,7 @@ func (m Model) fold(
 }
 
 // applyEvent applies an event to its row, unless the row already includes the event.
-func (m Model) applyEvent(batch *runner.Batch, target *row, recorded *event.Recorded) error {
+func (m Model) applyEvent(batch *pgmodel.Batch, target *row, recorded *event.Recorded) error {
 	isNew, err := batch.Follows(recorded, target.Version)
 	if err != nil || !isNew {
 		return err
@@ -449,7 +448,7 @@ type encodedState struct {
 
 // rejectEncoding rejects the row's last event after an error of encode, such as for a time after the year 9999.
 func (r *row) rejectEncoding(err error) error {
-	return runner.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
+	return pgmodel.Reject(r.last, fmt.Errorf("the resulting state cannot be encoded: %w", err))
 }
 
 // encode returns the columns that are derived from a row's state.

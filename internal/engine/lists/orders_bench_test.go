@@ -10,14 +10,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
-
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -39,7 +37,7 @@ func BenchmarkOrders(b *testing.B) {
 		b.Fatal(err)
 	}
 
-	part := runner.Partition{Aggregate: "order", Source: runner.Events, TopicID: [16]byte{7}}
+	part := pgmodel.Partition{Aggregate: "order", Source: pgmodel.Events, TopicID: [16]byte{7}}
 	session, err := sink.Open(b.Context(), part)
 	if err != nil {
 		b.Fatal(err)
@@ -47,13 +45,13 @@ func BenchmarkOrders(b *testing.B) {
 
 	const n = 2500
 	orders := 0
-	at := runner.Checkpoint{}
+	at := pgmodel.Checkpoint{}
 	b.ReportAllocs()
 	for b.Loop() {
-		batch := &runner.Batch{
+		batch := &pgmodel.Batch{
 			Partition: part,
 			From:      at,
-			To:        runner.Checkpoint{TopicID: part.TopicID, Next: at.Next + 2*n, CommandOffset: at.Next + 2*n - 1},
+			To:        pgmodel.Checkpoint{TopicID: part.TopicID, Next: at.Next + 2*n, CommandOffset: at.Next + 2*n - 1},
 		}
 		usd := &typev1.Money{Amount: "11.77", Currency: "USD"}
 		for v := event.Version(1); v <= 2; v++ {

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // userSeparator joins the users of a relation, because PostgreSQL has no arrays of arrays with different lengths. It is
@@ -51,7 +51,7 @@ func (r *row) users(relation aggregates.Relation) (users []string, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, runner.Reject(r.last, fmt.Errorf("the relation %q: %w", relation.Name, err))
+		return nil, pgmodel.Reject(r.last, fmt.Errorf("the relation %q: %w", relation.Name, err))
 	}
 
 	users = slices.DeleteFunc(users, func(id string) bool { return event.CheckStreamID(id) != nil })

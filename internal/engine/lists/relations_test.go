@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
@@ -69,7 +69,7 @@ func TestAPanickingRelationRejectsTheEvent(t *testing.T) {
 
 	err := apply(side, side.Event("a", 1, searchtest.Trial(1, "", "ada")), side.Event("b", 1, searchtest.Trial(2, "")))
 
-	var rejection *runner.RejectionError
+	var rejection *pgmodel.RejectionError
 	require.True(t, asRejection(err, &rejection), "got %v, want a rejection", err)
 	assert.EqualValues(t, 1, rejection.Offset)
 	assert.ErrorContains(t, err, `"lead": the function panicked`)

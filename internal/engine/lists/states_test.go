@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
@@ -85,7 +85,7 @@ func TestStates(t *testing.T) {
 	assert.False(t, got.DeadLettered)
 	assert.Equal(t, `{"note":"\\u0000","owner":"cleo`+"\uFFFD"+`"}`, strings.ReplaceAll(string(got.JSON), " ", ""))
 
-	var p *runner.RejectionError
+	var p *pgmodel.RejectionError
 	if err := apply(b, sampleEvent("a", 4, 4, &samplev1.Sample{
 		MeasuredAt: &timestamppb.Timestamp{Seconds: math.MaxInt64},
 	})); !asRejection(err, &p) || p.Offset != 4 {
@@ -115,7 +115,7 @@ func TestManyStreamsInABatch(t *testing.T) {
 	}
 }
 
-func asRejection(err error, into **runner.RejectionError) bool {
+func asRejection(err error, into **pgmodel.RejectionError) bool {
 	return errors.As(err, into)
 }
 

@@ -1,5 +1,5 @@
 // Package pgmodel defines the interfaces between the engine and the read models in PostgreSQL. Built-in projections
-// implement them directly. [FromSpec] implements them for the custom projections of package projection.
+// implement them directly. Package custom implements them for the custom projections of package projection.
 package pgmodel
 
 import (
@@ -15,7 +15,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 // ReadModel defines the tables of a read model, and how events change them. Each version of a read model (see package
@@ -38,14 +37,14 @@ type ReadModel interface {
 	// neither commit it nor roll it back. Events up to the stored version have been applied before, and must change
 	// nothing.
 	//
-	// If an event can never be applied, Apply should call runner.Reject and return the result. It may return the
+	// If an event can never be applied, Apply should call Reject and return the result. It may return the
 	// server's errors as they are. If such an error is caused by an event's data, or Apply panics, the caller finds the
 	// event by calling Apply again with parts of the batch, possibly several times in one transaction. The caller then
 	// dead-letters the event.
 	//
 	// After any other error, the batch is retried until it succeeds, and later events wait. The error is logged, and
 	// after 30 s the process reports that it is not ready.
-	Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
+	Apply(ctx context.Context, tx pgx.Tx, b *Batch) error
 }
 
 // Parallel is a ReadModel whose partitions may be applied by several processes, concurrently and in any order. This
@@ -67,7 +66,7 @@ func IsParallel(model ReadModel) bool {
 type Queued interface {
 	ReadModel
 	// Queue adds the statements that Apply would execute for the batch. They name tables without a schema.
-	Queue(ctx context.Context, statements *pgx.Batch, batch *runner.Batch, current Tables) error
+	Queue(ctx context.Context, statements *pgx.Batch, batch *Batch, current Tables) error
 }
 
 // Tables gives access to the tables of a version, outside any transaction. Other batches may be applied at the same

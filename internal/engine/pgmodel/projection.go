@@ -1,13 +1,7 @@
 package pgmodel
 
 import (
-	"fmt"
-	"maps"
-	"slices"
-
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -15,56 +9,13 @@ import (
 type Projection struct {
 	Model ReadModel
 	// Aggregates are the aggregate types or whole boundaries to read. If it is empty, the projection reads all
-	// aggregates of the base configuration (see Config).
+	// aggregates of the base configuration (see runner.ConfigOf).
 	Aggregates []string
 	// The following fields are copied to the fields of runner.Config with the same names.
 	Wants        map[string][]string
 	Filter       func(*event.Envelope) bool
 	WantsOutcome func(*wire.Outcome) bool
-	Sources      []runner.Source
+	Sources      []Source
 	Raw          bool
 	Coalesces    bool
-}
-
-// Config returns the configuration of the projection's runners, without Version and Sink. base contains the fields that
-// all projections share: Prefix, Client, Aggregates, limits, Logger and OnBatch. Aggregates that the projection does
-// not read are left out.
-func (p Projection) Config(base runner.Config) (runner.Config, error) {
-	base.Name = p.Model.Name()
-	base.Wants = p.Wants
-	base.Filter = p.Filter
-	base.WantsOutcome = p.WantsOutcome
-	base.Sources = p.Sources
-	base.Raw = p.Raw
-	base.Coalesces = p.Coalesces
-	base.Ordered = !IsParallel(p.Model)
-	if len(p.Aggregates) == 0 {
-		return base, nil
-	}
-
-	registered := slices.Collect(maps.Values(base.Aggregates))
-	base.Aggregates = map[string]*aggregates.Type{}
-	readsPartOfBoundary := false
-	for _, name := range p.Aggregates {
-		log := aggregates.LogOf(registered, name)
-		if log == nil {
-			return base, fmt.Errorf("%w: projection %s reads the aggregate type %s, which is not registered",
-				event.ErrConfig, base.Name, name)
-		}
-
-		base.Aggregates[log.Name] = log
-		if log.Name != name {
-			readsPartOfBoundary = true
-		}
-	}
-
-	// The topic of a boundary also contains the events of its other aggregate types.
-	if readsPartOfBoundary {
-		base.Filter = func(e *event.Envelope) bool {
-			selected := slices.Contains(p.Aggregates, e.Aggregate) || slices.Contains(p.Aggregates, e.Boundary)
-			return selected && (p.Filter == nil || p.Filter(e))
-		}
-	}
-
-	return base, nil
 }

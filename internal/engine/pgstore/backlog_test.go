@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -44,7 +45,7 @@ type backlog struct {
 func newBacklog(t *testing.T, parallel bool) *backlog {
 	t.Helper()
 	b := &backlog{}
-	b.model = pgmodel.FromSpec(projection.Spec{
+	b.model = custom.FromSpec(projection.Spec{
 		Name: "backlog", SchemaVersion: 1, Parallel: parallel,
 		Migrations: fstest.MapFS{"00001_backlog.sql": {Data: []byte(backlogTables)}},
 		On:         []projection.Handler{projection.On(b.handle)},

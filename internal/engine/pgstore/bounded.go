@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -33,7 +34,7 @@ type boundedSink struct {
 // partitionKey identifies a partition.
 type partitionKey struct {
 	aggregate string
-	source    runner.Source
+	source    pgmodel.Source
 	number    int32
 }
 
@@ -65,7 +66,7 @@ func newBoundedSink(
 }
 
 // Open implements runner.Sink.
-func (bs *boundedSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (bs *boundedSink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	session, err := bs.JointSink.Open(ctx, p)
 	if err != nil {
 		return nil, err
@@ -93,7 +94,7 @@ type boundedSession struct {
 }
 
 // Apply implements runner.Session.
-func (s *boundedSession) Apply(ctx context.Context, b *runner.Batch) error {
+func (s *boundedSession) Apply(ctx context.Context, b *pgmodel.Batch) error {
 	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
@@ -127,7 +128,7 @@ func (bs *boundedSink) ApplyAll(ctx context.Context, steps []runner.Step) error 
 }
 
 // truncateBatch returns the part of a batch before an offset.
-func truncateBatch(batch runner.Batch, end int64) *runner.Batch {
+func truncateBatch(batch pgmodel.Batch, end int64) *pgmodel.Batch {
 	batch.To.Next = min(batch.To.Next, end)
 	if i := slices.IndexFunc(batch.Events, func(e event.Recorded) bool { return e.Offset >= end }); i >= 0 {
 		batch.Events = batch.Events[:i]
@@ -137,7 +138,7 @@ func truncateBatch(batch runner.Batch, end int64) *runner.Batch {
 		batch.Outcomes = batch.Outcomes[:i]
 	}
 
-	batch.AddDeadLetters = slices.DeleteFunc(slices.Clone(batch.AddDeadLetters), func(letter runner.DeadLetter) bool {
+	batch.AddDeadLetters = slices.DeleteFunc(slices.Clone(batch.AddDeadLetters), func(letter pgmodel.DeadLetter) bool {
 		return letter.Offset >= end
 	})
 	return &batch

@@ -12,7 +12,7 @@ import (
 type EventCheckpoint struct {
 	Aggregate string
 	Partition int32
-	// TopicID identifies the log that Next refers to, as in runner.Partition.
+	// TopicID identifies the log that Next refers to, as in pgmodel.Partition.
 	TopicID [16]byte
 	// Next is the offset to read next.
 	Next int64

@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -18,7 +17,7 @@ import (
 // rejectingModel dead-letters the events whose notes are "reject".
 type rejectingModel struct{ pgmodel.ReadModel }
 
-func (m rejectingModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (m rejectingModel) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	for _, e := range b.Events {
 		if e.Body.(*orderv1.OrderPlaced).GetNotes() == "reject" {
 			return consumers.DeadLetter(errors.New("unsupported notes"))

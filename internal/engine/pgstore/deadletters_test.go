@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -45,7 +46,7 @@ func withDeadLetters(t *testing.T) (*pgstore.Store, runner.Session) {
 	s := session(t, sink)
 	now := time.Now()
 	b := batch(0, 50)
-	b.AddDeadLetters = []runner.DeadLetter{
+	b.AddDeadLetters = []pgmodel.DeadLetter{
 		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, DeadLetteredAt: now},
 		{Stream: "a", Offset: 7, Reason: "behind", DeadLetteredAt: now},
 		{Stream: "b", Offset: 9, Reason: "no", Attempts: 1, DeadLetteredAt: now},
@@ -69,7 +70,7 @@ func TestDeadLettersAreListedAsJobs(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, []pgstore.Progress{{
 		Consumer: "words", Version: 1, SchemaVersion: 1, State: "active",
-		Aggregate: "order", Source: runner.Events, Partition: 3, Next: 50,
+		Aggregate: "order", Source: pgmodel.Events, Partition: 3, Next: 50,
 	}}, progress)
 }
 
@@ -84,7 +85,7 @@ func TestARetryAppliesToOneRevision(t *testing.T) {
 
 	failed := batch(50, 50)
 	failed.IsRetry = true
-	failed.AddDeadLetters = []runner.DeadLetter{{Stream: "a", Offset: 3, Attempts: 2, DeadLetteredAt: time.Now()}}
+	failed.AddDeadLetters = []pgmodel.DeadLetter{{Stream: "a", Offset: 3, Attempts: 2, DeadLetteredAt: time.Now()}}
 	require.NoError(t, s.Apply(t.Context(), failed))
 	require.NoError(t, store.ChangeJobs(t.Context(), jobs.Retry, dead))
 	requireStates(t, store, jobs.Dead, jobs.Blocked, jobs.Dead)

@@ -5,13 +5,13 @@ import (
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
-// findFailingEvent returns a *runner.RejectionError for the event that made a batch fail. It is the last event of the
+// findFailingEvent returns a *pgmodel.RejectionError for the event that made a batch fail. It is the last event of the
 // shortest prefix of the batch that also fails. Only prefixes are tried, because an event may depend on any earlier
 // event. cause is the batch's error, which is returned if the batch does not fail again.
-func (s *Sink) findFailingEvent(ctx context.Context, batch *runner.Batch, cause error) error {
+func (s *Sink) findFailingEvent(ctx context.Context, batch *pgmodel.Batch, cause error) error {
 	prefixes := &prefixSearch{sink: s, batch: batch}
 	defer prefixes.rollback(ctx)
 
@@ -36,11 +36,11 @@ func (s *Sink) findFailingEvent(ctx context.Context, batch *runner.Batch, cause 
 
 	// The item directly after the longest successful prefix has caused the failure. Outcomes follow the events.
 	if prefixes.longestGood < len(batch.Events) {
-		return runner.Reject(&batch.Events[prefixes.longestGood], prefixes.fault)
+		return pgmodel.Reject(&batch.Events[prefixes.longestGood], prefixes.fault)
 	}
 
 	outcome := &batch.Outcomes[prefixes.longestGood-len(batch.Events)]
-	return &runner.RejectionError{
+	return &pgmodel.RejectionError{
 		Aggregate: outcome.Address().Log(),
 		Stream:    outcome.Address().Key(),
 		Offset:    outcome.Offset,
@@ -50,7 +50,7 @@ func (s *Sink) findFailingEvent(ctx context.Context, batch *runner.Batch, cause 
 }
 
 // commandEnds returns the lengths of the batch's prefixes that end with the last event of a command, or an outcome.
-func commandEnds(b *runner.Batch) []int {
+func commandEnds(b *pgmodel.Batch) []int {
 	var ends []int
 	for n := 1; n <= len(b.Events)+len(b.Outcomes); n++ {
 		if n >= len(b.Events) || !sameCommand(&b.Events[n-1], &b.Events[n]) {
@@ -68,5 +68,5 @@ func sameCommand(a, b *event.Recorded) bool {
 
 // isDataError reports whether an error is caused by the content of an event, so that retrying would not help.
 func isDataError(err error) bool {
-	return errors.As(err, new(*runner.RejectionError)) || classify(err) == classData
+	return errors.As(err, new(*pgmodel.RejectionError)) || classify(err) == classData
 }

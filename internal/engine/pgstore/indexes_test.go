@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -34,7 +34,7 @@ func newIndexFixture(t *testing.T) *indexFixture { return newIndexFixtureAt(t, "
 
 func newIndexFixtureAt(t *testing.T, urlParameters string) *indexFixture {
 	t.Parallel()
-	model := pgmodel.FromSpec(projection.Spec{
+	model := custom.FromSpec(projection.Spec{
 		Name: "numbers", SchemaVersion: 1,
 		Migrations: fstest.MapFS{"00001_numbers.sql": {Data: []byte(numbersMigration)}},
 		Indexes:    map[string]string{"doubled": "numbers(twice(n)) WHERE n > 0"},

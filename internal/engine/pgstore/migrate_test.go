@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
@@ -112,15 +112,15 @@ func TestMigrationWithoutTransaction(t *testing.T) {
 
 	pooled.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // the mode that is used behind a pooler
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{PoolConfig: pooled},
-		pgmodel.FromSpec(m)); !errors.Is(err, event.ErrConfig) ||
+		custom.FromSpec(m)); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "through a pooler") {
 		t.Errorf("through a pooler: %v, want ErrConfig", err)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, pgmodel.FromSpec(m)),
-		pgstore.Migrate(ctx, pgstore.Config{PoolConfig: pooled}, pgmodel.FromSpec(m))); err != nil {
+	if err := errors.Join(pgstore.Migrate(ctx, pgstore.Config{URL: url}, custom.FromSpec(m)),
+		pgstore.Migrate(ctx, pgstore.Config{PoolConfig: pooled}, custom.FromSpec(m))); err != nil {
 		t.Error(err)
 	}
 }
@@ -135,13 +135,13 @@ func TestPrepareRepeatsALostMigrationForReaders(t *testing.T) {
 	earlier.Migrations = fstest.MapFS{"00001_create.sql": create}
 	later.Migrations = fstest.MapFS{"00001_create.sql": create, "00002_note.sql": addColumn}
 	cfg := pgstore.Config{URL: pgtest.URL(t)}
-	require.NoError(t, pgstore.Migrate(t.Context(), cfg, pgmodel.FromSpec(earlier)))
+	require.NoError(t, pgstore.Migrate(t.Context(), cfg, custom.FromSpec(earlier)))
 
 	store, err := pgstore.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer store.Close()
 
-	versions, err := store.Versions(pgmodel.FromSpec(later))
+	versions, err := store.Versions(custom.FromSpec(later))
 	require.NoError(t, err)
 	_, err = versions.Prepare(t.Context(), 1)
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -20,7 +21,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 // words is a read model that stores the bodies of events in a text column, which rejects "bad".
 type words struct {
 	schemaVersion int
-	before        func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
+	before        func(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error
 }
 
 func (w words) Name() string { return "words" }
@@ -40,7 +41,7 @@ func (w words) Forget(ctx context.Context, tx pgx.Tx, _ string, streams []string
 	return err
 }
 
-func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (w words) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	if w.before != nil {
 		if err := w.before(ctx, tx, b); err != nil {
 			return err
@@ -52,7 +53,7 @@ func (w words) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 		case "panic":
 			panic("an event that the read model did not think of")
 		case "reject":
-			return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("rejected")}
+			return &pgmodel.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("rejected")}
 		}
 
 		if _, err := tx.Exec(ctx, `INSERT INTO words VALUES ($1, $2, $3)`,
@@ -90,9 +91,9 @@ func connect(t *testing.T, url string, m words) (*pgstore.Store, *pgstore.Sink) 
 	return store, sink
 }
 
-var partition = runner.Partition{
+var partition = pgmodel.Partition{
 	Aggregate: "order",
-	Source:    runner.Events,
+	Source:    pgmodel.Events,
 	Topic:     "cqrsflow.order.events",
 	TopicID:   [16]byte{7},
 	Number:    3,
@@ -117,11 +118,11 @@ func wordEvent(stream string, version event.Version, word string) event.Recorded
 }
 
 // batch returns a batch that moves the checkpoint from one offset to another.
-func batch(from, to int64, events ...event.Recorded) *runner.Batch {
-	at := func(next int64) runner.Checkpoint {
-		return runner.Checkpoint{TopicID: partition.TopicID, Next: next, CommandOffset: next - 1}
+func batch(from, to int64, events ...event.Recorded) *pgmodel.Batch {
+	at := func(next int64) pgmodel.Checkpoint {
+		return pgmodel.Checkpoint{TopicID: partition.TopicID, Next: next, CommandOffset: next - 1}
 	}
-	b := &runner.Batch{Partition: partition, From: at(from), To: at(to), Events: events}
+	b := &pgmodel.Batch{Partition: partition, From: at(from), To: at(to), Events: events}
 	return b
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -23,11 +23,11 @@ func (s *Store) ReadPositions(ctx context.Context, prefix string) ([]ReadPositio
 			c.next_offset, c.leader_epoch
 		FROM {meta}.checkpoints c JOIN {meta}.versions v USING (consumer, version)`)
 	positions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (p ReadPosition, err error) {
-		var source runner.Source
+		var source pgmodel.Source
 		err = row.Scan(&p.Consumer, &p.IsActive, &p.Aggregate, &source, &p.Partition, &p.LogID, &p.At, &p.LeaderEpoch)
 		topics := topology.TopicsOf(prefix, p.Aggregate)
 		p.Topic = topics.Events
-		if source == runner.Outcomes {
+		if source == pgmodel.Outcomes {
 			p.Topic = topics.Outcomes
 		}
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // prefixSearch finds the shortest prefix of a batch that fails. A prefix of length n consists of the first n items of
@@ -16,7 +16,7 @@ import (
 // therefore costs only a few times as much as applying the batch once.
 type prefixSearch struct {
 	sink  *Sink
-	batch *runner.Batch
+	batch *pgmodel.Batch
 
 	// longestGood is the length of the longest prefix that has succeeded. shortestBad is the length of the shortest
 	// prefix that has failed, and fault is its error. fault is nil if no prefix has failed.
@@ -131,7 +131,7 @@ func (s *prefixSearch) rollback(ctx context.Context) {
 }
 
 // sliceBatch returns a batch with the events and outcomes between two prefix lengths.
-func sliceBatch(b *runner.Batch, from, to int) *runner.Batch {
+func sliceBatch(b *pgmodel.Batch, from, to int) *pgmodel.Batch {
 	events := len(b.Events)
 	part := *b
 	part.Events = b.Events[min(from, events):min(to, events)]

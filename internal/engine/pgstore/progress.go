@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -17,7 +17,7 @@ type Progress struct {
 	SchemaVersion int
 	State         operator.VersionState
 	Aggregate     string
-	Source        runner.Source
+	Source        pgmodel.Source
 	Partition     int32
 	Next          int64
 }

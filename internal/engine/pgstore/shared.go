@@ -67,7 +67,7 @@ type share struct {
 
 // newShare returns the sink's share of the next transaction, or nil if the steps need a separate transaction. merged is
 // the result of runner.Merge for the steps.
-func (s *Sink) newShare(ctx context.Context, steps []runner.Step, merged *runner.Batch) *share {
+func (s *Sink) newShare(ctx context.Context, steps []runner.Step, merged *pgmodel.Batch) *share {
 	size := len(merged.Events) + len(merged.Outcomes)
 	changesDeadLetters := func(step runner.Step) bool {
 		return len(step.Batch.AddDeadLetters)+len(step.Batch.RemoveDeadLetters) > 0

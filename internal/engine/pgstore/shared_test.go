@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -37,7 +38,7 @@ func newSharedModels(t *testing.T, n int) *sharedModels {
 	var models []pgmodel.ReadModel
 	for i := range n {
 		name := fmt.Sprint("m", i)
-		models = append(models, pgmodel.FromSpec(projection.Spec{
+		models = append(models, custom.FromSpec(projection.Spec{
 			Name: name, SchemaVersion: 1, SQLViews: map[string]string{name: "seen"},
 			Migrations: fstest.MapFS{
 				"00001_seen.sql": {
@@ -53,7 +54,7 @@ func newSharedModels(t *testing.T, n int) *sharedModels {
 					s.Arguments[1] = panickingValue{}
 				}
 				if e.Stream == "callback" {
-					s.Exec(func(pgconn.CommandTag) error { return runner.Reject(e, errors.New("no")) })
+					s.Exec(func(pgconn.CommandTag) error { return pgmodel.Reject(e, errors.New("no")) })
 				}
 			})},
 		}))
@@ -145,12 +146,12 @@ func TestFailureInASharedTransactionAffectsOneModel(t *testing.T) {
 	}{
 		"data": {
 			"1/(random() < 0)::int",
-			func(err error) bool { return errors.As(err, new(*runner.RejectionError)) },
+			func(err error) bool { return errors.As(err, new(*pgmodel.RejectionError)) },
 		},
-		"callback": {"1", func(err error) bool { return errors.As(err, new(*runner.RejectionError)) }},
+		"callback": {"1", func(err error) bool { return errors.As(err, new(*pgmodel.RejectionError)) }},
 		"bug": {
 			"no_such_column",
-			func(err error) bool { return err != nil && !errors.As(err, new(*runner.RejectionError)) },
+			func(err error) bool { return err != nil && !errors.As(err, new(*pgmodel.RejectionError)) },
 		},
 		"fenced": {"1", func(err error) bool { return errors.Is(err, wire.ErrFenced) }},
 	} {
@@ -230,7 +231,7 @@ func TestSearchForTheBadEventKeepsTheOrder(t *testing.T) {
 	for bad := range events {
 		some := append([]event.Recorded{}, events...)
 		some[bad] = eventWithNotes(string(events[bad].Key()), "1", "nobody")
-		if p, ok := errors.AsType[*runner.RejectionError](s.apply(t.Context(), 0, some...)); !ok ||
+		if p, ok := errors.AsType[*pgmodel.RejectionError](s.apply(t.Context(), 0, some...)); !ok ||
 			p.Stream != events[bad].Key() {
 			t.Errorf("rejected %v, want %s", p, events[bad].Key())
 		}
@@ -246,7 +247,7 @@ func TestArgumentPanics(t *testing.T) {
 	t.Parallel()
 	s := newSharedModels(t, 1)
 	if err := s.apply(t.Context(), 0, eventWithNotes("explosive", "1", "")); !errors.As(err,
-		new(*runner.RejectionError)) {
+		new(*pgmodel.RejectionError)) {
 		t.Error(err)
 	}
 

@@ -49,7 +49,7 @@ func (s *Store) Sink(m pgmodel.ReadModel, version int) (*Sink, error) {
 
 // Open takes over a partition by reading its checkpoint. If the version was retired or dropped, the error wraps
 // event.ErrUnavailable. The runner then keeps retrying until the rebuild.Driver notices the change and stops it.
-func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (s *Sink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	session := &session{sink: s, partition: p}
 	var state string
 	var topic *[16]byte
@@ -75,7 +75,7 @@ func (s *Sink) Open(ctx context.Context, p runner.Partition) (runner.Session, er
 
 	session.found = topic != nil
 	if session.found {
-		session.checkpoint = runner.Checkpoint{TopicID: *topic, Next: *next, CommandOffset: *command, Epochs: epochs}
+		session.checkpoint = pgmodel.Checkpoint{TopicID: *topic, Next: *next, CommandOffset: *command, Epochs: epochs}
 		last.Number = seek[0]
 		last.From = seek[1]
 		last.To = seek[2]
@@ -104,8 +104,8 @@ func (s *Sink) wrapError(ctx context.Context, operation string, err error) error
 // session is the session for an owned partition.
 type session struct {
 	sink       *Sink
-	partition  runner.Partition
-	checkpoint runner.Checkpoint
+	partition  pgmodel.Partition
+	checkpoint pgmodel.Checkpoint
 	// found reports whether the database contains a checkpoint for the partition.
 	found bool
 }
@@ -119,13 +119,13 @@ func (s *session) key() []any {
 }
 
 // Checkpoint implements runner.Session.
-func (s *session) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, s.found }
+func (s *session) Checkpoint() (pgmodel.Checkpoint, bool) { return s.checkpoint, s.found }
 
 // Close implements runner.Session. It does nothing, because a session holds no connection.
 func (s *session) Close() error { return nil }
 
 // DeadLetters returns the partition's dead letters, including the dropped ones that still permit a gap.
-func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
+func (s *session) DeadLetters(ctx context.Context) ([]pgmodel.DeadLetter, error) {
 	rows, _ := s.sink.store.pool.Query(ctx, `
 		SELECT stream, "offset", reason, attempts, dead_lettered_at, retry, false, dependent FROM {meta}.dead_letters
 		WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
@@ -133,8 +133,8 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 		SELECT stream, "offset", reason, attempts, dropped_at, false, true, false FROM {meta}.dropped
 		WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5 AND NOT passed
 		ORDER BY 2`, s.key()...)
-	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (runner.DeadLetter, error) {
-		var letter runner.DeadLetter
+	letters, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (pgmodel.DeadLetter, error) {
+		var letter pgmodel.DeadLetter
 		err := row.Scan(&letter.Stream, &letter.Offset, &letter.Reason, &letter.Attempts, &letter.DeadLetteredAt,
 			&letter.Retry, &letter.Dropped, &letter.IsDependent)
 		return letter, err
@@ -143,7 +143,7 @@ func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) 
 }
 
 // Apply implements runner.Session.
-func (s *session) Apply(ctx context.Context, b *runner.Batch) error {
+func (s *session) Apply(ctx context.Context, b *pgmodel.Batch) error {
 	return s.sink.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
@@ -181,7 +181,7 @@ const conflictPauseStep = 5 * time.Millisecond
 // applyAlone applies the steps in a separate transaction. It updates the checkpoints first, which locks their rows. If
 // another process applies a batch to the same partition, that batch waits for the lock, finds a changed checkpoint, and
 // fails as a whole.
-func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, merged *runner.Batch) error {
+func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, merged *pgmodel.Batch) error {
 	for attempt := 0; ; attempt++ {
 		err := pgx.BeginFunc(ctx, s.store.pool, func(tx pgx.Tx) error {
 			if err := s.advance(ctx, tx, steps); err != nil {
@@ -210,13 +210,13 @@ func (s *Sink) applyAlone(ctx context.Context, steps []runner.Step, merged *runn
 // isHandledByRunner reports whether the runner has specific handling for an error, which must then be returned
 // unchanged.
 func isHandledByRunner(err error) bool {
-	return errors.As(err, new(*runner.RejectionError)) || errors.Is(err, wire.ErrFenced) ||
+	return errors.As(err, new(*pgmodel.RejectionError)) || errors.Is(err, wire.ErrFenced) ||
 		errors.Is(err, event.ErrCorrupt) ||
 		errors.Is(err, runner.ErrHeld)
 }
 
 // applyToModel makes the read model apply the batch, unless it only moves checkpoints.
-func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+func (s *Sink) applyToModel(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error {
 	if len(batch.Events)+len(batch.Outcomes) == 0 {
 		return nil
 	}
@@ -350,7 +350,7 @@ func (s *Sink) advance(ctx context.Context, tx pgx.Tx, steps []runner.Step) erro
 
 // queueRemoveDeadLetters queues the statement that deletes the dead letters which a batch has resolved. The statement
 // fails with wire.ErrFenced if one of them no longer exists. key is the primary key of the partition's checkpoint.
-func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *runner.Batch) {
+func (s *Sink) queueRemoveDeadLetters(statements *pgx.Batch, key []any, batch *pgmodel.Batch) {
 	statement := s.store.SQL(`WITH p AS (DELETE FROM {meta}.dead_letters
 			WHERE consumer = $1 AND version = $2 AND aggregate = $3 AND source = $4 AND partition = $5
 				AND "offset" = ANY($6)
@@ -390,7 +390,7 @@ const (
 )
 
 // queueDeadLetters queues the statement that stores Batch.AddDeadLetters.
-func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, batch *runner.Batch) {
+func (s catalog) queueDeadLetters(statements *pgx.Batch, key []any, batch *pgmodel.Batch) {
 	letters := batch.AddDeadLetters
 	n := len(letters)
 	offsets := make([]int64, n)

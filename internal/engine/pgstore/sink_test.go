@@ -17,7 +17,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -42,7 +41,7 @@ func TestChangesAndCheckpointCommitTogether(t *testing.T) {
 	}
 
 	got, found := session(t, sink).Checkpoint()
-	want := runner.Checkpoint{TopicID: [16]byte{7}, Next: 9, CommandOffset: 8}
+	want := pgmodel.Checkpoint{TopicID: [16]byte{7}, Next: 9, CommandOffset: 8}
 	if diff := cmp.Diff(want, got); diff != "" || !found {
 		t.Errorf("found %v: %s", found, diff)
 	}
@@ -61,7 +60,7 @@ func (durable) Durable() bool { return true }
 func TestOnlyDurableBatchesWaitForTheDisk(t *testing.T) {
 	t.Parallel()
 	var setting string
-	m := words{before: func(ctx context.Context, tx pgx.Tx, _ *runner.Batch) error {
+	m := words{before: func(ctx context.Context, tx pgx.Tx, _ *pgmodel.Batch) error {
 		return tx.QueryRow(ctx, "SHOW synchronous_commit").Scan(&setting)
 	}}
 	for parameter, want := range map[string][3]string{
@@ -131,7 +130,7 @@ func TestRetryOfAFencedSessionChangesNothing(t *testing.T) {
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	b := batch(0, 5)
-	b.AddDeadLetters = []runner.DeadLetter{
+	b.AddDeadLetters = []pgmodel.DeadLetter{
 		{Stream: "a", Offset: 3, Reason: "bad\x00", Attempts: 1, DeadLetteredAt: time.Now()},
 	}
 	if err := s.Apply(t.Context(), b); err != nil {
@@ -161,7 +160,7 @@ func TestAFailedRetryDoesNotUndoADrop(t *testing.T) {
 	store, sink := open(t, words{})
 	s := session(t, sink)
 	first := batch(0, 5)
-	first.AddDeadLetters = []runner.DeadLetter{
+	first.AddDeadLetters = []pgmodel.DeadLetter{
 		{Stream: "dropped", Offset: 3, Attempts: 1},
 		{Stream: "kept", Offset: 4, Attempts: 1},
 	}
@@ -169,7 +168,7 @@ func TestAFailedRetryDoesNotUndoADrop(t *testing.T) {
 	require.NoError(t, store.ChangeJobs(t.Context(), jobs.Drop, listJobs(t, store)[:1]))
 	retry := batch(5, 5)
 	retry.IsRetry = true
-	retry.AddDeadLetters = []runner.DeadLetter{
+	retry.AddDeadLetters = []pgmodel.DeadLetter{
 		{Stream: "dropped", Offset: 3, Attempts: 2},
 		{Stream: "kept", Offset: 4, Attempts: 2},
 	}
@@ -186,7 +185,7 @@ func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
 	s := session(t, sink)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	b := batch(0, 5)
-	b.AddDeadLetters = []runner.DeadLetter{
+	b.AddDeadLetters = []pgmodel.DeadLetter{
 		{Stream: "a", Offset: 3, Reason: "no", Attempts: 1, DeadLetteredAt: at},
 		{Stream: "a", Offset: 4, Reason: "behind", DeadLetteredAt: at, Retry: true},
 	}
@@ -195,7 +194,7 @@ func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
 	}
 
 	again := batch(5, 5)
-	again.AddDeadLetters = []runner.DeadLetter{
+	again.AddDeadLetters = []pgmodel.DeadLetter{
 		{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, DeadLetteredAt: at},
 	}
 	again.RemoveDeadLetters = []int64{4}
@@ -208,7 +207,7 @@ func TestDeadLettersAreStoredWithTheBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	want := []runner.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, DeadLetteredAt: at}}
+	want := []pgmodel.DeadLetter{{Stream: "a", Offset: 3, Reason: "still no", Attempts: 2, DeadLetteredAt: at}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateApproxTime(0)); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
@@ -233,7 +232,7 @@ func TestTheEventWithRejectedDataIsFound(t *testing.T) {
 			}
 
 			err := s.Apply(t.Context(), b)
-			var p *runner.RejectionError
+			var p *pgmodel.RejectionError
 			if !errors.As(err, &p) {
 				t.Fatalf("got %v, want a *RejectionError", err)
 			}
@@ -255,7 +254,7 @@ func TestTheEventWithRejectedDataIsFound(t *testing.T) {
 func TestConflictsRepeatTheWholeBatch(t *testing.T) {
 	t.Parallel()
 	var attempts atomic.Int32
-	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+	m := words{before: func(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 		switch attempts.Add(1) {
 		case 1:
 			return &pgconn.PgError{Code: "40P01"}
@@ -277,7 +276,7 @@ func TestConflictsRepeatTheWholeBatch(t *testing.T) {
 func TestServerFailuresAreUnavailableAndNotRejections(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{"53100", "57P01", "08006", "55P03", "25006"} {
-		m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: code} }}
+		m := words{before: func(context.Context, pgx.Tx, *pgmodel.Batch) error { return &pgconn.PgError{Code: code} }}
 		_, sink := open(t, m)
 		err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one")))
 		if !errors.Is(err, event.ErrUnavailable) {
@@ -285,10 +284,10 @@ func TestServerFailuresAreUnavailableAndNotRejections(t *testing.T) {
 		}
 	}
 
-	m := words{before: func(context.Context, pgx.Tx, *runner.Batch) error { return &pgconn.PgError{Code: "42P01"} }}
+	m := words{before: func(context.Context, pgx.Tx, *pgmodel.Batch) error { return &pgconn.PgError{Code: "42P01"} }}
 	_, sink := open(t, m)
 	err := session(t, sink).Apply(t.Context(), batch(0, 5, wordEvent("a", 1, "one")))
-	var p *runner.RejectionError
+	var p *pgmodel.RejectionError
 	if err == nil || errors.As(err, &p) {
 		t.Errorf("a missing table: got %v, want an error that is not a rejection", err)
 	}
@@ -297,7 +296,7 @@ func TestServerFailuresAreUnavailableAndNotRejections(t *testing.T) {
 func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 	t.Parallel()
 	var once atomic.Bool
-	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+	m := words{before: func(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 		if !once.Swap(true) {
 			_, _ = tx.Exec(ctx, "SELECT pg_terminate_backend(pg_backend_pid())")
 		}
@@ -323,7 +322,7 @@ func TestConnectionKilledInTheMiddleIsUnavailable(t *testing.T) {
 func TestAbandonedBatchEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	entered := make(chan struct{})
-	m := words{before: func(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+	m := words{before: func(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 		close(entered)
 		_, err := tx.Exec(ctx, "SELECT pg_sleep(60)")
 		return err

@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
@@ -66,6 +65,6 @@ func (s *Store) OpenSnapshot(ctx context.Context, model pgmodel.ReadModel) (_ *S
 	}
 
 	snapshot.Version = active.Number
-	snapshot.Ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != runner.Events })
+	snapshot.Ends = slices.DeleteFunc(ends, func(c rebuild.Checkpoint) bool { return c.Source != pgmodel.Events })
 	return snapshot, nil
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 )
 
@@ -47,7 +47,7 @@ var waiting = projection.Spec{
 func TestSpec(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(waiting)); err != nil {
+	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, custom.FromSpec(waiting)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -56,7 +56,7 @@ func TestSpec(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(store.Close)
-	sink, err := store.Sink(pgmodel.FromSpec(waiting), 1)
+	sink, err := store.Sink(custom.FromSpec(waiting), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestSpec(t *testing.T) {
 		bad := of("c", 1, placed)
 		err := s.Apply(t.Context(),
 			batch(5, 9, of("b", 1, &orderv1.OrderPlaced{Customer: "bea"}), bad, of("a", 4, &orderv1.OrderPaid{})))
-		var p *runner.RejectionError
+		var p *pgmodel.RejectionError
 		require.ErrorAs(t, err, &p, customer)
 		assert.Equal(t, bad.Offset, p.Offset, customer)
 		assert.ErrorContains(t, p, why, customer)
@@ -115,7 +115,7 @@ func TestChangedMigrationIsRejected(t *testing.T) {
 		}
 
 		m.SchemaVersion, m.Migrations = schemaVersion, of
-		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(m))
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, custom.FromSpec(m))
 	}
 	const table, index = "CREATE TABLE waiting (id text);", "CREATE INDEX ON waiting (id);"
 	for _, tc := range []struct {
@@ -160,7 +160,7 @@ func TestJSON(t *testing.T) {
 // BenchmarkSpec queues a statement per event. Compare it with BenchmarkOrdersSink of package shop in the same run.
 func BenchmarkSpec(b *testing.B) {
 	url := pgtest.URL(b)
-	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, pgmodel.FromSpec(waiting)); err != nil {
+	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, custom.FromSpec(waiting)); err != nil {
 		b.Fatal(err)
 	}
 
@@ -169,7 +169,7 @@ func BenchmarkSpec(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer store.Close()
-	sink, err := store.Sink(pgmodel.FromSpec(waiting), 1)
+	sink, err := store.Sink(custom.FromSpec(waiting), 1)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -56,19 +55,6 @@ type catalog struct{ pgschema.Names }
 // hangs in a transaction would block the new owner of its partition.
 const setIdleTimeout = "SET LOCAL idle_in_transaction_session_timeout = '20s'"
 
-// ReleaseIdle makes a pool close idle connections within about a minute, because all processes share the server's
-// limited number of connections. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time,
-// that remains in effect.
-func ReleaseIdle(c *pgxpool.Config) {
-	const pgxDefault = 30 * time.Minute
-	if c.MaxConnIdleTime == pgxDefault {
-		// Each health check reverses the order in which idle connections are reused. If checks were more frequent than
-		// the idle timeout, the connections would be used in turn, and none would be idle long enough to be closed.
-		c.MaxConnIdleTime = 20 * time.Second
-		c.HealthCheckPeriod = 30 * time.Second
-	}
-}
-
 // Open connects to the database. Errors wrap event.ErrConfig or event.ErrUnavailable. In the latter case, the message
 // names the server.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
@@ -77,7 +63,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 
-	ReleaseIdle(poolConfig)
+	pgschema.ReleaseIdle(poolConfig)
 	params := poolConfig.ConnConfig.RuntimeParams
 	if params["application_name"] == "" {
 		params["application_name"] = "cqrsflow-projections"

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -27,8 +28,8 @@ func (s *session) shard() jobqueue.Shard {
 }
 
 // queueDiscard queues the statements for a batch that moves the checkpoint without reading events (see
-// runner.Batch.FirstValid).
-func (s *session) queueDiscard(statements *pgx.Batch, batch *runner.Batch) {
+// pgmodel.Batch.FirstValid).
+func (s *session) queueDiscard(statements *pgx.Batch, batch *pgmodel.Batch) {
 	isSeek := batch.To.Seek.Number != batch.From.Seek.Number
 	isSameLog := batch.To.TopicID == batch.From.TopicID
 

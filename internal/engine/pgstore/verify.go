@@ -138,14 +138,14 @@ func (v *Versions) fill(
 		return nil
 	}
 
-	cfg, err := projection.Config(base)
+	cfg, err := runner.ConfigOf(projection, base)
 	if err != nil {
 		return err
 	}
 
 	cfg.Version = version
 	cfg.Sink = bounded
-	cfg.Sources = []runner.Source{runner.Events}
+	cfg.Sources = []pgmodel.Source{pgmodel.Events}
 	filler, err := runner.New(cfg)
 	if err != nil {
 		return err

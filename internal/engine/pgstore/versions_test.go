@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
@@ -77,7 +78,7 @@ func begin(t *testing.T, v *pgstore.Versions) (int, runner.Session) {
 	return b.Number, s
 }
 
-func apply(t *testing.T, s runner.Session, b *runner.Batch) {
+func apply(t *testing.T, s runner.Session, b *pgmodel.Batch) {
 	t.Helper()
 	if err := s.Apply(t.Context(), b); err != nil {
 		t.Fatal(err)
@@ -149,9 +150,9 @@ func TestSwitchHappensWhenTheNewVersionHasCaughtUp(t *testing.T) {
 // version must reach the log's end.
 func TestVersionWhoseLogWasLostIsReplacedAtTheLogsEnd(t *testing.T) {
 	t.Parallel()
-	for name, lost := range map[string]func(*runner.Batch){
-		"beyond the end": func(*runner.Batch) {},
-		"another topic":  func(b *runner.Batch) { b.To.TopicID = [16]byte{1} },
+	for name, lost := range map[string]func(*pgmodel.Batch){
+		"beyond the end": func(*pgmodel.Batch) {},
+		"another topic":  func(b *pgmodel.Batch) { b.To.TopicID = [16]byte{1} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			store, sink := open(t, words{})
@@ -201,7 +202,7 @@ func TestConcurrentSwitchesSwitchOnce(t *testing.T) {
 }
 
 // applyWhenFree applies a batch as a runner does: it retries while Apply returns ErrHeld.
-func applyWhenFree(ctx context.Context, s runner.Session, b *runner.Batch) error {
+func applyWhenFree(ctx context.Context, s runner.Session, b *pgmodel.Batch) error {
 	for {
 		if err := s.Apply(ctx, b); !errors.Is(err, runner.ErrHeld) {
 			return err
@@ -523,7 +524,7 @@ func (reshaped) SchemaVersion() int { return 2 }
 
 func (reshaped) Views() map[string]string { return map[string]string{"words": "shorter"} }
 
-func (r reshaped) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (r reshaped) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	if _, err := tx.Exec(ctx, `CREATE OR REPLACE VIEW shorter AS SELECT word FROM words`); err != nil {
 		return err
 	}

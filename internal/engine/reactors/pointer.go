@@ -11,14 +11,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // pointer is a dead letter of a reactor. It does not contain the event, but points to it: it contains the event's
 // offset, and the reason for the failure. The event is in the events topic, in the partition with the same number as
 // the partition of the dead-letter topic that contains the pointer.
 type pointer struct {
-	runner.DeadLetter
+	pgmodel.DeadLetter
 	// version is the event's version. It distinguishes the event from another one at the same offset of a recreated
 	// topic.
 	version event.Version
@@ -148,7 +148,7 @@ func parsePointer(eventOffset int64, value []byte) (pointer, error) {
 		recordedTime: decoded.RecordedTime,
 		commands:     decoded.Commands,
 		isReadAgain:  decoded.ReadAgain,
-		DeadLetter: runner.DeadLetter{
+		DeadLetter: pgmodel.DeadLetter{
 			Stream: decoded.Stream, Offset: eventOffset, Reason: decoded.Reason, Attempts: decoded.Attempts,
 			Retry: decoded.Retry, DeadLetteredAt: decoded.DeadLetteredAt,
 		},
@@ -188,7 +188,7 @@ const maxReasonBytes = 1000
 // pointerTo returns a new pointer to an event, without a reason.
 func pointerTo(e *event.Envelope, isReadAgain bool) pointer {
 	return pointer{
-		DeadLetter:   runner.DeadLetter{Stream: e.Key(), Offset: e.Offset, DeadLetteredAt: time.Now()},
+		DeadLetter:   pgmodel.DeadLetter{Stream: e.Key(), Offset: e.Offset, DeadLetteredAt: time.Now()},
 		version:      e.Version,
 		eventType:    e.Type,
 		recordedTime: e.RecordedTime,

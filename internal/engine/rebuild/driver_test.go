@@ -24,6 +24,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
@@ -186,7 +187,7 @@ func (f *fixture) startProcessWith(projections ...pgmodel.Projection) *process {
 			f.t.Fatal(err)
 		}
 
-		config, err := projection.Config(runner.Config{
+		config, err := runner.ConfigOf(projection, runner.Config{
 			Client:                 f.log.Client(),
 			Aggregates:             logtest.Types(f.t, "order", "customer"),
 			BatchRecords:           f.batchRecords,
@@ -602,7 +603,7 @@ func TestVerifyComparesNumbersExactly(t *testing.T) {
 	f.sell(3)
 	numbers := pgmodel.Projection{
 		Aggregates: []string{"order"},
-		Model: pgmodel.FromSpec(projection.Spec{
+		Model: custom.FromSpec(projection.Spec{
 			Name: "numbers", SchemaVersion: 1,
 			Migrations: fstest.MapFS{
 				"00001_numbers.sql": {
@@ -676,7 +677,7 @@ type laterModel struct{ lists.Model }
 
 func (l laterModel) SchemaVersion() int { return l.Model.SchemaVersion() + 1 }
 
-func (l laterModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (l laterModel) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	if err := l.Model.Apply(ctx, tx, b); err != nil {
 		return err
 	}
@@ -685,7 +686,7 @@ func (l laterModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error
 	return err
 }
 
-func (l laterModel) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
+func (l laterModel) Queue(ctx context.Context, q *pgx.Batch, b *pgmodel.Batch, current pgmodel.Tables) error {
 	defer q.Queue(markLater)
 	return l.Model.Queue(ctx, q, b, current)
 }

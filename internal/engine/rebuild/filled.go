@@ -3,13 +3,14 @@ package rebuild
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // fixedEnds contains the log's ends at the first check. They do not move, so that a version that always lags under load
 // still reaches them.
-type fixedEnds map[runner.Partition]int64
+type fixedEnds map[pgmodel.Partition]int64
 
 // targets returns the log's ends, limited to the fixed ends, to which it adds the missing partitions. It reads the
 // log's ends each time, because records can expire.

@@ -15,7 +15,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -23,21 +22,21 @@ import (
 // faultyModel is a later release that fails for one order.
 type faultyModel struct{ laterModel }
 
-func rejectFirstOrder(b *runner.Batch) error {
+func rejectFirstOrder(b *pgmodel.Batch) error {
 	for i := range b.Events {
 		if b.Events[i].Stream == "o-0" {
-			return runner.Reject(&b.Events[i], errors.New("a fault of this release"))
+			return pgmodel.Reject(&b.Events[i], errors.New("a fault of this release"))
 		}
 	}
 
 	return nil
 }
 
-func (m faultyModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (m faultyModel) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	return cmp.Or(rejectFirstOrder(b), m.laterModel.Apply(ctx, tx, b))
 }
 
-func (m faultyModel) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
+func (m faultyModel) Queue(ctx context.Context, q *pgx.Batch, b *pgmodel.Batch, current pgmodel.Tables) error {
 	return cmp.Or(rejectFirstOrder(b), m.laterModel.Queue(ctx, q, b, current))
 }
 

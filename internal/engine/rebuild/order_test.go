@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
@@ -25,7 +26,7 @@ import (
 // customProjection returns a custom projection with one view, and creates its tables.
 func (f *fixture) customProjection(name, tables string, on ...projection.Handler) pgmodel.Projection {
 	f.t.Helper()
-	m := pgmodel.FromSpec(projection.Spec{
+	m := custom.FromSpec(projection.Spec{
 		Name:          name,
 		SchemaVersion: 1,
 		On:            on,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
@@ -66,7 +67,7 @@ func Progress(ends []runner.End, checkpoints []Checkpoint) (done, total int64) {
 }
 
 // findCheckpoint returns the checkpoint of a partition, and false if there is none.
-func findCheckpoint(checkpoints []Checkpoint, p runner.Partition) (Checkpoint, bool) {
+func findCheckpoint(checkpoints []Checkpoint, p pgmodel.Partition) (Checkpoint, bool) {
 	for _, checkpoint := range checkpoints {
 		if checkpoint.Aggregate == p.Aggregate && checkpoint.Source == p.Source && checkpoint.Partition == p.Number {
 			return checkpoint, true

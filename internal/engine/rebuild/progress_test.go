@@ -6,17 +6,18 @@ import (
 	"context"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 func checkpointAt(next int64, topic byte) []rebuild.Checkpoint {
-	return []rebuild.Checkpoint{{Aggregate: "order", Source: runner.Events, TopicID: [16]byte{topic}, Next: next}}
+	return []rebuild.Checkpoint{{Aggregate: "order", Source: pgmodel.Events, TopicID: [16]byte{topic}, Next: next}}
 }
 
 func logEnds(start, end int64) []runner.End {
 	return []runner.End{
-		{Partition: runner.Partition{Aggregate: "order", Source: runner.Events}, Start: start, End: end},
+		{Partition: pgmodel.Partition{Aggregate: "order", Source: pgmodel.Events}, Start: start, End: end},
 	}
 }
 

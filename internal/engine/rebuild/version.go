@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
@@ -41,9 +42,9 @@ func Of(versions []Version, s operator.VersionState) (Version, bool) {
 // Checkpoint is how far a version has processed a partition, according to its store.
 type Checkpoint struct {
 	Aggregate string
-	Source    runner.Source
+	Source    pgmodel.Source
 	Partition int32
-	// TopicID identifies the log to which Next refers, as in runner.Partition.
+	// TopicID identifies the log to which Next refers, as in pgmodel.Partition.
 	TopicID [16]byte
 	// Next is the offset to read next.
 	Next int64

@@ -8,13 +8,14 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // draft is the batch that a worker will pass to the sink next. It also contains the information that the worker needs
 // to move on once the batch is stored. To "draft" a batch means to fill this struct.
 type draft struct {
-	batch Batch
+	batch pgmodel.Batch
 	// recordCount is how many records of the queue the batch covers.
 	recordCount int
 	// foreignCount is how many of these records are foreign, which means that cqrsflow did not write them.
@@ -41,7 +42,7 @@ type attempts struct {
 
 // resetDraft drops the last batch, and returns an empty batch at the checkpoint. The new batch reuses the memory of the
 // last batch.
-func (w *worker) resetDraft() *Batch {
+func (w *worker) resetDraft() *pgmodel.Batch {
 	batch := &w.batch
 	clear(batch.Events)
 	clear(batch.Outcomes)
@@ -58,7 +59,7 @@ func (w *worker) resetDraft() *Batch {
 
 	partition := w.partition
 	partition.TopicID = w.topicID
-	*batch = Batch{
+	*batch = pgmodel.Batch{
 		Partition:         partition,
 		From:              w.checkpoint,
 		To:                w.checkpoint,
@@ -137,7 +138,7 @@ func (w *worker) handleResult(err error, began time.Time) {
 }
 
 // finishBatch updates the worker after the sink has stored the batch.
-func (w *worker) finishBatch(batch *Batch, took time.Duration) {
+func (w *worker) finishBatch(batch *pgmodel.Batch, took time.Duration) {
 	for _, letter := range batch.AddDeadLetters {
 		w.deadLetters.add(letter)
 	}

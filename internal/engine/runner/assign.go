@@ -22,12 +22,12 @@ func (r *Runner) onAssigned(_ context.Context, _ *kgo.Client, partitions map[str
 		for _, n := range numbers {
 			partition, isKnown := r.partitionByTopic[topic]
 			partition.Number = n
-			if !isKnown || r.mu.workers[partition.key()] != nil {
+			if !isKnown || r.mu.workers[keyOf(partition)] != nil {
 				continue
 			}
 
 			w := newWorker(r, partition)
-			r.mu.workers[partition.key()] = w
+			r.mu.workers[keyOf(partition)] = w
 			go w.run() // stopWorkers waits for it
 		}
 	}
@@ -100,7 +100,7 @@ func (r *Runner) stopWorkers(workers []*worker, graceful bool) {
 	defer r.mu.Unlock()
 	for _, w := range workers {
 		r.commits.forget(w.partition)
-		delete(r.mu.workers, w.partition.key())
+		delete(r.mu.workers, keyOf(w.partition))
 	}
 
 	r.assigned.Store(int64(len(r.mu.workers)))

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -47,15 +48,15 @@ func (w *worker) draftRecords(records []*kgo.Record) {
 
 	batch := w.resetDraft()
 	batch.To = w.position
-	batch.records = records
+	batch.Records = records
 	w.recordCount = len(records)
-	if w.partition.Source == Outcomes {
+	if w.partition.Source == pgmodel.Outcomes {
 		w.addOutcomes(batch, records)
 	} else {
 		w.haltErr = w.addEvents(batch, records)
 	}
 
-	if !batch.mustBeStored(exact) {
+	if !mustBeStored(batch, exact) {
 		w.advance()
 		return
 	}
@@ -64,14 +65,14 @@ func (w *worker) draftRecords(records []*kgo.Record) {
 }
 
 // mustBeStored reports whether a batch of records must be passed to the sink.
-func (b *Batch) mustBeStored(exactCheckpoints bool) bool {
+func mustBeStored(b *pgmodel.Batch, exactCheckpoints bool) bool {
 	if len(b.Events)+len(b.Outcomes)+len(b.AddDeadLetters) > 0 {
 		return true
 	}
 
 	// A query that reads its own writes waits until the stored CommandOffset reaches its command. So a new
 	// CommandOffset must be stored even if the projection does not want the command's events.
-	if b.Partition.Source == Events && b.To.CommandOffset != b.From.CommandOffset {
+	if b.Partition.Source == pgmodel.Events && b.To.CommandOffset != b.From.CommandOffset {
 		return true
 	}
 
@@ -81,14 +82,14 @@ func (b *Batch) mustBeStored(exactCheckpoints bool) bool {
 
 // addEvents adds records to the batch, as events or dead letters. An error stops the partition after the preceding
 // records have been applied.
-func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
+func (w *worker) addEvents(batch *pgmodel.Batch, records []*kgo.Record) error {
 	// complete is the batch as it was before the current transaction over several streams. If the partition must
 	// stop, the batch is cut back to complete, so that no transaction is applied in part.
 	complete := *batch
 	for _, rec := range records {
 		if rec.Attrs.IsControl() {
-			batch.To.advancePast(rec)
-			complete.To.advancePast(rec)
+			batch.To.AdvancePast(rec)
+			complete.To.AdvancePast(rec)
 			continue
 		}
 
@@ -117,12 +118,12 @@ func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
 		}
 
 		if verdict == verdictApply {
-			batch.correctTime(recorded, rec)
+			correctTime(batch, recorded, rec)
 		} else {
 			batch.Events = batch.Events[:len(batch.Events)-1]
 		}
 
-		batch.To.advancePast(rec)
+		batch.To.AdvancePast(rec)
 		if !inTransaction {
 			complete.Events = batch.Events
 			complete.AddDeadLetters = batch.AddDeadLetters
@@ -134,30 +135,30 @@ func (w *worker) addEvents(batch *Batch, records []*kgo.Record) error {
 }
 
 // correctTime records an event's merge time (see mergeTime), if the merge time differs from the recorded time.
-func (b *Batch) correctTime(e *event.Recorded, rec *kgo.Record) {
+func correctTime(b *pgmodel.Batch, e *event.Recorded, rec *kgo.Record) {
 	at := mergeTime(e.RecordedTime, rec)
 	if at.Equal(e.RecordedTime) {
 		return
 	}
 
-	if b.correctedTimes == nil {
-		b.correctedTimes = map[int64]time.Time{}
+	if b.CorrectedTimes == nil {
+		b.CorrectedTimes = map[int64]time.Time{}
 	}
 
-	b.correctedTimes[e.Offset] = at
+	b.CorrectedTimes[e.Offset] = at
 }
 
 // decodeOrDeadLetter decodes a wanted event, or dead-letters it. It returns verdictApply if the event stays in the
 // batch, and an error only with verdictHalt.
-func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (verdict, error) {
+func (w *worker) decodeOrDeadLetter(batch *pgmodel.Batch, recorded *event.Recorded) (verdict, error) {
 	stream := recorded.Key()
 	if firstOffset, blocked := w.newlyBlocked[stream]; blocked {
-		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, firstOffset))
+		batch.AddDeadLetters = append(batch.AddDeadLetters, blockedLetter(stream, recorded.Offset, firstOffset))
 		return verdictDeadLetter, nil
 	}
 
 	if letters := w.deadLetters.lettersOf(stream); len(letters) > 0 && letters[0].Offset < recorded.Offset {
-		batch.addDeadLetter(blockedLetter(stream, recorded.Offset, letters[0].Offset))
+		batch.AddDeadLetters = append(batch.AddDeadLetters, blockedLetter(stream, recorded.Offset, letters[0].Offset))
 		return verdictDeadLetter, nil
 	}
 
@@ -169,7 +170,7 @@ func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (ver
 
 	if err != nil && !w.runner.cfg.Once {
 		w.newlyBlocked[stream] = recorded.Offset
-		batch.addDeadLetter(rejectedLetter(stream, recorded.Offset, err, firstAttempt))
+		batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(stream, recorded.Offset, err, firstAttempt))
 		w.log.Error("event cannot be decoded; its stream is dead-lettered",
 			"stream", stream, "offset", recorded.Offset, "error", err)
 		return verdictDeadLetter, nil
@@ -181,7 +182,7 @@ func (w *worker) decodeOrDeadLetter(batch *Batch, recorded *event.Recorded) (ver
 
 // allowGapIfDropped lets the stream's version jump in this batch if an operator has dropped events of the stream. The
 // batch then removes the dead letters of the dropped events.
-func (w *worker) allowGapIfDropped(b *Batch, stream event.StreamKey) {
+func (w *worker) allowGapIfDropped(b *pgmodel.Batch, stream event.StreamKey) {
 	dropped := w.deadLetters.droppedOffsets(stream)
 	if dropped == nil || b.Gaps[stream] {
 		return
@@ -196,9 +197,9 @@ func (w *worker) allowGapIfDropped(b *Batch, stream event.StreamKey) {
 }
 
 // addOutcomes adds records to the batch, as outcomes or dead letters.
-func (w *worker) addOutcomes(batch *Batch, records []*kgo.Record) {
+func (w *worker) addOutcomes(batch *pgmodel.Batch, records []*kgo.Record) {
 	for _, rec := range records {
-		batch.To.advancePast(rec)
+		batch.To.AdvancePast(rec)
 		if rec.Attrs.IsControl() {
 			continue
 		}
@@ -212,7 +213,7 @@ func (w *worker) addOutcomes(batch *Batch, records []*kgo.Record) {
 				batch.Outcomes = append(batch.Outcomes, outcome)
 			}
 		case verdictDeadLetter:
-			batch.addDeadLetter(rejectedLetter(record.KeyOf(rec), rec.Offset, err, firstAttempt))
+			batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(record.KeyOf(rec), rec.Offset, err, firstAttempt))
 			w.log.Error("outcome cannot be decoded; it is dead-lettered",
 				"stream", record.KeyOf(rec), "offset", rec.Offset, "error", err)
 		default:
@@ -222,12 +223,12 @@ func (w *worker) addOutcomes(batch *Batch, records []*kgo.Record) {
 }
 
 // deadLetter removes the rejected events and the later events of their streams from the batch, and dead-letters them.
-func (w *worker) deadLetter(rejections []*RejectionError) {
+func (w *worker) deadLetter(rejections []*pgmodel.RejectionError) {
 	batch := &w.batch
 	w.hadRejection = true
 
 	// Outcomes do not depend on each other, so only the rejected outcomes are dead-lettered.
-	if w.partition.Source == Outcomes {
+	if w.partition.Source == pgmodel.Outcomes {
 		for _, rejection := range rejections {
 			w.deadLetterOutcome(batch, rejection)
 		}
@@ -235,7 +236,7 @@ func (w *worker) deadLetter(rejections []*RejectionError) {
 		return
 	}
 
-	firstRejection := map[event.StreamKey]*RejectionError{}
+	firstRejection := map[event.StreamKey]*pgmodel.RejectionError{}
 	for _, rejection := range rejections {
 		if known := firstRejection[rejection.Stream]; known == nil || rejection.Offset < known.Offset {
 			firstRejection[rejection.Stream] = rejection
@@ -255,12 +256,12 @@ func (w *worker) deadLetter(rejections []*RejectionError) {
 			kept = append(kept, recorded)
 		case recorded.Offset == rejection.Offset:
 			previous, _ := w.deadLetters.find(stream, recorded.Offset)
-			batch.addDeadLetter(rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
+			batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
 		default:
 			previous, _ := w.deadLetters.find(stream, recorded.Offset)
 			letter := blockedLetter(stream, recorded.Offset, rejection.Offset)
 			letter.Attempts = previous.Attempts
-			batch.addDeadLetter(letter)
+			batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
 		}
 	}
 
@@ -290,20 +291,20 @@ func (w *worker) deadLetter(rejections []*RejectionError) {
 }
 
 // deadLetterOutcome removes a rejected outcome from the batch, and dead-letters it.
-func (w *worker) deadLetterOutcome(b *Batch, rejection *RejectionError) {
+func (w *worker) deadLetterOutcome(b *pgmodel.Batch, rejection *pgmodel.RejectionError) {
 	stream := rejection.Stream
 	offset := rejection.Offset
 	b.Outcomes = slices.DeleteFunc(b.Outcomes, func(o wire.Outcome) bool { return o.Offset == offset })
 	w.removals[stream] = slices.DeleteFunc(w.removals[stream], func(o int64) bool { return o == offset })
 
 	previous, _ := w.deadLetters.find(stream, offset)
-	b.addDeadLetter(rejectedLetter(stream, offset, rejection.Err, previous.Attempts+1))
+	b.AddDeadLetters = append(b.AddDeadLetters, rejectedLetter(stream, offset, rejection.Err, previous.Attempts+1))
 	w.log.Error("outcome was rejected; it is dead-lettered", "stream", stream, "offset", offset, "error", rejection.Err)
 }
 
 // clearRetryMarks clears DeadLetter.Retry for the streams that the batch dead-letters again. A stream is thus retried
 // once for each request of an operator, and not forever.
-func (w *worker) clearRetryMarks(batch *Batch) {
+func (w *worker) clearRetryMarks(batch *pgmodel.Batch) {
 	inBatch := make(map[int64]bool, len(batch.AddDeadLetters))
 	for i := range batch.AddDeadLetters {
 		letter := &batch.AddDeadLetters[i]
@@ -317,7 +318,7 @@ func (w *worker) clearRetryMarks(batch *Batch) {
 		for _, letter := range w.deadLetters.lettersOf(stream) {
 			if letter.Retry && letter.Offset >= firstOffset && !inBatch[letter.Offset] {
 				letter.Retry = false
-				batch.addDeadLetter(letter)
+				batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
 			}
 		}
 	}
@@ -325,14 +326,9 @@ func (w *worker) clearRetryMarks(batch *Batch) {
 	slices.SortFunc(batch.AddDeadLetters, compareLetters)
 }
 
-// addDeadLetter makes the batch add or replace a dead letter in the store.
-func (b *Batch) addDeadLetter(letter DeadLetter) {
-	b.AddDeadLetters = append(b.AddDeadLetters, letter)
-}
-
 // blockedLetter returns the dead letter for an event that waits behind an earlier dead letter of its stream.
-func blockedLetter(stream event.StreamKey, offset, firstOffset int64) DeadLetter {
-	return DeadLetter{
+func blockedLetter(stream event.StreamKey, offset, firstOffset int64) pgmodel.DeadLetter {
+	return pgmodel.DeadLetter{
 		Stream:         stream,
 		Offset:         offset,
 		Reason:         fmt.Sprintf("behind the event at offset %d", firstOffset),
@@ -341,8 +337,8 @@ func blockedLetter(stream event.StreamKey, offset, firstOffset int64) DeadLetter
 }
 
 // rejectedLetter returns the dead letter for an event or outcome that could not be decoded or applied.
-func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts int) DeadLetter {
-	var rejection *RejectionError
+func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts int) pgmodel.DeadLetter {
+	var rejection *pgmodel.RejectionError
 	if errors.As(err, &rejection) {
 		err = rejection.Err
 	}
@@ -352,7 +348,7 @@ func rejectedLetter(stream event.StreamKey, offset int64, err error, attempts in
 		reason = strings.ToValidUTF8(reason[:maxReasonBytes], "") // the cut may split a character
 	}
 
-	return DeadLetter{
+	return pgmodel.DeadLetter{
 		Stream:         stream,
 		Offset:         offset,
 		Reason:         reason,

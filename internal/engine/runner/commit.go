@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // commitTimeout limits one commit to the consumer group.
@@ -42,7 +43,7 @@ type commits struct {
 }
 
 // mark records the offset to commit for a partition. All records before the offset next have been applied.
-func (c *commits) mark(p Partition, next int64) {
+func (c *commits) mark(p pgmodel.Partition, next int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.dirty == nil {
@@ -56,7 +57,7 @@ func (c *commits) mark(p Partition, next int64) {
 }
 
 // setMetadata sets the metadata of a partition's next commits.
-func (c *commits) setMetadata(p Partition, metadata string) {
+func (c *commits) setMetadata(p pgmodel.Partition, metadata string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.metadata == nil {
@@ -82,7 +83,7 @@ func withMetadata(ctx context.Context, metadata map[partitionKey]string) context
 }
 
 // forget drops the uncommitted offset of a partition that this member no longer owns.
-func (c *commits) forget(p Partition) {
+func (c *commits) forget(p pgmodel.Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.mu.dirty[p.Topic], p.Number)

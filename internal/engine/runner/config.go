@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -45,7 +46,7 @@ type Config struct {
 	// WantsOutcome selects the outcomes to apply. The default is IsEventless.
 	WantsOutcome func(*wire.Outcome) bool
 	// Sources are the topics to read. The default is Events.
-	Sources []Source
+	Sources []pgmodel.Source
 	// Raw leaves bodies undecoded (event.Recorded.Body is nil), for a store that keeps the bytes. Event types that are
 	// not registered are then accepted, too.
 	Raw bool
@@ -111,7 +112,7 @@ type Config struct {
 type Progress struct {
 	Consumer  string
 	Version   int
-	Partition Partition
+	Partition pgmodel.Partition
 	// Events and Outcomes count the applied events and outcomes. DeadLetters counts the stored dead letters.
 	Events, Outcomes, DeadLetters int
 	// Took is how long the sink took to store the batch.
@@ -119,7 +120,7 @@ type Progress struct {
 	// RecordedTime is the recorded time of the last event or outcome, or zero if there is none.
 	RecordedTime time.Time
 	// Checkpoint is the partition's checkpoint after the batch.
-	Checkpoint Checkpoint
+	Checkpoint pgmodel.Checkpoint
 }
 
 // withDefaults returns a copy of the configuration in which unset fields have their default values.
@@ -143,7 +144,7 @@ func (c Config) withDefaults() Config {
 	c.RebalanceTimeout = cmp.Or(c.RebalanceTimeout, 60*time.Second)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
 	if len(c.Sources) == 0 {
-		c.Sources = []Source{Events}
+		c.Sources = []pgmodel.Source{pgmodel.Events}
 	}
 	if c.Logger == nil {
 		c.Logger = slog.Default()
@@ -188,7 +189,7 @@ func (c Config) validate() error {
 	}
 
 	for _, source := range c.Sources {
-		if source != Events && source != Outcomes {
+		if source != pgmodel.Events && source != pgmodel.Outcomes {
 			return invalid("Sources", source, "events or outcomes")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // deadLetterIndex is a copy in memory of a partition's dead letters, by stream and in offset order.
@@ -17,13 +18,13 @@ type deadLetterIndex struct {
 // streamLetters contains the dead letters of one stream.
 type streamLetters struct {
 	// letters contains the dead letters that block the stream, in offset order.
-	letters []DeadLetter
+	letters []pgmodel.DeadLetter
 	// dropped contains the offsets of the events that an operator has dropped.
 	dropped []int64
 }
 
 // load replaces the contents of the index.
-func (d *deadLetterIndex) load(letters []DeadLetter) {
+func (d *deadLetterIndex) load(letters []pgmodel.DeadLetter) {
 	*d = deadLetterIndex{}
 	for _, letter := range letters {
 		d.add(letter)
@@ -31,7 +32,7 @@ func (d *deadLetterIndex) load(letters []DeadLetter) {
 }
 
 // add adds a dead letter, or replaces the dead letter with the same offset.
-func (d *deadLetterIndex) add(letter DeadLetter) {
+func (d *deadLetterIndex) add(letter pgmodel.DeadLetter) {
 	if d.byStream == nil {
 		d.byStream = map[event.StreamKey]*streamLetters{}
 	}
@@ -68,7 +69,7 @@ func (d *deadLetterIndex) remove(stream event.StreamKey, offsets []int64) {
 
 	isRemoved := func(offset int64) bool { return slices.Contains(offsets, offset) }
 	wasBlocked := len(entry.letters) > 0
-	entry.letters = slices.DeleteFunc(entry.letters, func(letter DeadLetter) bool { return isRemoved(letter.Offset) })
+	entry.letters = slices.DeleteFunc(entry.letters, func(letter pgmodel.DeadLetter) bool { return isRemoved(letter.Offset) })
 	entry.dropped = slices.DeleteFunc(entry.dropped, isRemoved)
 
 	if wasBlocked && len(entry.letters) == 0 {
@@ -80,7 +81,7 @@ func (d *deadLetterIndex) remove(stream event.StreamKey, offsets []int64) {
 }
 
 // lettersOf returns a stream's dead letters that are not dropped.
-func (d *deadLetterIndex) lettersOf(stream event.StreamKey) []DeadLetter {
+func (d *deadLetterIndex) lettersOf(stream event.StreamKey) []pgmodel.DeadLetter {
 	if entry := d.byStream[stream]; entry != nil {
 		return entry.letters
 	}
@@ -89,11 +90,11 @@ func (d *deadLetterIndex) lettersOf(stream event.StreamKey) []DeadLetter {
 }
 
 // find returns the dead letter at an offset. It returns the zero value and false if there is none, or if it is dropped.
-func (d *deadLetterIndex) find(stream event.StreamKey, offset int64) (DeadLetter, bool) {
+func (d *deadLetterIndex) find(stream event.StreamKey, offset int64) (pgmodel.DeadLetter, bool) {
 	letters := d.lettersOf(stream)
 	i, found := searchOffset(letters, offset)
 	if !found {
-		return DeadLetter{}, false
+		return pgmodel.DeadLetter{}, false
 	}
 
 	return letters[i], true
@@ -128,8 +129,8 @@ func (d *deadLetterIndex) droppedOffsets(stream event.StreamKey) []int64 {
 
 // due returns up to limit dead letters of the streams that must be retried. The result is in offset order, so the limit
 // cuts off only the later dead letters of a stream.
-func (d *deadLetterIndex) due(source Source, limit int) []DeadLetter {
-	var due []DeadLetter
+func (d *deadLetterIndex) due(source pgmodel.Source, limit int) []pgmodel.DeadLetter {
+	var due []pgmodel.DeadLetter
 	for _, entry := range d.byStream {
 		if !entry.isDue() {
 			continue
@@ -138,13 +139,13 @@ func (d *deadLetterIndex) due(source Source, limit int) []DeadLetter {
 		// An outcome that fails again does not end the retry of its stream. So the outcomes before the first mark have
 		// had their attempt, and would otherwise be retried for ever.
 		first := 0
-		if source == Outcomes {
+		if source == pgmodel.Outcomes {
 			first = max(0, slices.IndexFunc(entry.letters, isMarked))
 		}
 
 		// Only an operator has a failed event retried. After a restore, it can follow events that were never tried.
 		letters := entry.letters[first:]
-		firstFailed := slices.IndexFunc(letters, func(letter DeadLetter) bool { return letter.Attempts > 0 })
+		firstFailed := slices.IndexFunc(letters, func(letter pgmodel.DeadLetter) bool { return letter.Attempts > 0 })
 		if firstFailed >= 0 && !slices.ContainsFunc(letters, isMarked) {
 			letters = letters[:firstFailed]
 		}
@@ -171,14 +172,14 @@ func (s *streamLetters) isDue() bool {
 	return s.letters[0].Attempts == 0 || slices.ContainsFunc(s.letters, isMarked)
 }
 
-func isMarked(letter DeadLetter) bool { return letter.Retry }
+func isMarked(letter pgmodel.DeadLetter) bool { return letter.Retry }
 
 // compareLetters orders dead letters by offset.
-func compareLetters(a, b DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) }
+func compareLetters(a, b pgmodel.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) }
 
 // searchOffset is slices.BinarySearch for dead letters in offset order.
-func searchOffset(letters []DeadLetter, offset int64) (index int, found bool) {
-	return slices.BinarySearchFunc(letters, offset, func(letter DeadLetter, offset int64) int {
+func searchOffset(letters []pgmodel.DeadLetter, offset int64) (index int, found bool) {
+	return slices.BinarySearchFunc(letters, offset, func(letter pgmodel.DeadLetter, offset int64) int {
 		return cmp.Compare(letter.Offset, offset)
 	})
 }

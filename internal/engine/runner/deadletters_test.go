@@ -14,7 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
@@ -22,7 +22,7 @@ import (
 const partition0 = "order.events/0"
 
 // streamsAndAttempts formats each dead letter as "stream:attempts".
-func streamsAndAttempts(deadLetters []runner.DeadLetter) (out []string) {
+func streamsAndAttempts(deadLetters []pgmodel.DeadLetter) (out []string) {
 	for _, p := range deadLetters {
 		out = append(out, string(p.Stream)+":"+string(rune('0'+p.Attempts)))
 	}
@@ -78,10 +78,10 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	sink := newMemorySink()
 	var broken atomic.Bool
 	broken.Store(true)
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		for _, e := range b.Events {
 			if e.Stream == "bad" && e.Version == 2 && broken.Load() {
-				return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
+				return &pgmodel.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 			}
 		}
 
@@ -100,7 +100,7 @@ func TestRetryDrainsInOrderBetweenBatches(t *testing.T) {
 	if diff := cmp.Diff([]string{"bad:2", "bad:0", "bad:0"}, streamsAndAttempts(deadLetters)); diff != "" {
 		t.Errorf("dead letters (-want +got): %s", diff)
 	}
-	if slices.ContainsFunc(deadLetters, func(p runner.DeadLetter) bool { return p.Retry }) {
+	if slices.ContainsFunc(deadLetters, func(p pgmodel.DeadLetter) bool { return p.Retry }) {
 		t.Errorf("a mark is left: %+v", deadLetters)
 	}
 
@@ -124,7 +124,7 @@ func TestARetryThatIsRequestedAgainDuringItsFailureBeginsAnew(t *testing.T) {
 	log.Append(t, "order", placed("bad"), paid("bad"), paid("bad"), paid("bad"), paid("bad"))
 	sink := newMemorySink()
 	var isFixed atomic.Bool
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if isFixed.Load() {
 			return nil
 		}
@@ -234,14 +234,14 @@ func TestManyDeadLettersDrainInSeveralBatches(t *testing.T) {
 	sink := newMemorySink()
 	var broken atomic.Bool
 	broken.Store(true)
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if len(b.Events) > 500 && b.From == b.To {
 			t.Errorf("a retry batch has %d events, want at most 500", len(b.Events))
 		}
 
 		for _, e := range b.Events {
 			if e.Stream == "bad" && broken.Load() {
-				return &runner.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
+				return &pgmodel.RejectionError{Offset: e.Offset, Stream: e.Key(), Err: errors.New("refused")}
 			}
 		}
 
@@ -287,17 +287,17 @@ func TestEachOutcomeOfALongStreamIsRetriedOnce(t *testing.T) {
 
 	log.Append(t, "order", commands...)
 	sink := newMemorySink()
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		var rejections []error
 		for _, o := range b.Outcomes {
 			rejections = append(rejections,
-				&runner.RejectionError{Outcome: true, Offset: o.Offset, Stream: "bad", Err: errors.New("a bug")})
+				&pgmodel.RejectionError{Outcome: true, Offset: o.Offset, Stream: "bad", Err: errors.New("a bug")})
 		}
 
 		return errors.Join(rejections...)
 	}
 	cfg := config(t, log, sink)
-	cfg.Sources = []runner.Source{runner.Outcomes}
+	cfg.Sources = []pgmodel.Source{pgmodel.Outcomes}
 	start(t, cfg)
 	poll.Until(t, "all outcomes are dead-lettered", func() bool {
 		return len(sink.deadLetters(partition)) == outcomes

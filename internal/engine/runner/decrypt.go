@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
 
@@ -52,7 +53,7 @@ func (l *lane) decrypt(workers []*worker, recordsOf func(i int) []*kgo.Record) (
 
 // encryptedEvents returns the wanted events that have encrypted fields.
 func (r *reader) encryptedEvents(records []*kgo.Record) (events []*event.Envelope) {
-	if r.partition.Source != Events {
+	if r.partition.Source != pgmodel.Events {
 		return nil
 	}
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/ciphertest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -120,12 +120,12 @@ func TestRetriedDeadLetterWaitsForKeys(t *testing.T) {
 	log.Append(t, "order", placedEncrypted(t, "secret"))
 	sink := newMemorySink()
 	var fixed atomic.Bool
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if len(b.Events) == 0 || fixed.Load() {
 			return nil
 		}
 
-		return &runner.RejectionError{Offset: b.Events[0].Offset, Stream: b.Events[0].Key(), Err: errors.New("a bug")}
+		return &pgmodel.RejectionError{Offset: b.Events[0].Offset, Stream: b.Events[0].Key(), Err: errors.New("a bug")}
 	}
 	cipher := &ciphertest.Cipher{}
 	cfg := config(t, log, sink)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -20,10 +21,10 @@ import (
 // These tests drop a dead letter after its retry has begun. The dropped event must not be applied afterwards.
 
 // rejectAll rejects each event of a batch. It returns nil for a batch without events.
-func rejectAll(batch *runner.Batch) error {
+func rejectAll(batch *pgmodel.Batch) error {
 	var rejections []error
 	for i := range batch.Events {
-		rejections = append(rejections, runner.Reject(&batch.Events[i], errors.New("a bug")))
+		rejections = append(rejections, pgmodel.Reject(&batch.Events[i], errors.New("a bug")))
 	}
 
 	return errors.Join(rejections...)
@@ -76,7 +77,7 @@ func TestAnEventThatIsDroppedAfterAnUnsuccessfulRetryIsNotApplied(t *testing.T) 
 			joint := newJointSink()
 			sink := joint.memorySink
 			var isFixed, isDropped atomic.Bool
-			sink.before = func(_ context.Context, batch *runner.Batch) error {
+			sink.before = func(_ context.Context, batch *pgmodel.Batch) error {
 				switch {
 				case !isFixed.Load():
 					return rejectAll(batch)
@@ -111,7 +112,7 @@ func TestADropEndsARetryThatKeepsFailing(t *testing.T) {
 	log.Append(t, "order", placed("bad"))
 	sink := newMemorySink()
 	var isRetried atomic.Bool
-	sink.before = func(_ context.Context, batch *runner.Batch) error {
+	sink.before = func(_ context.Context, batch *pgmodel.Batch) error {
 		switch {
 		case !isRetried.Load():
 			return rejectAll(batch)
@@ -145,7 +146,7 @@ func TestAnEventThatIsDroppedDuringALongRetryIsNotApplied(t *testing.T) {
 
 	sink := newMemorySink()
 	var isFixed atomic.Bool
-	sink.before = func(_ context.Context, batch *runner.Batch) error {
+	sink.before = func(_ context.Context, batch *pgmodel.Batch) error {
 		if !isFixed.Load() {
 			return rejectAll(batch)
 		}
@@ -187,7 +188,7 @@ func TestARetryWaitsWhileItsDeadLettersCannotBeRead(t *testing.T) {
 		failedReads.Add(1)
 		return event.ErrUnavailable
 	}
-	sink.before = func(_ context.Context, batch *runner.Batch) error {
+	sink.before = func(_ context.Context, batch *pgmodel.Batch) error {
 		switch {
 		case !isFixed.Load():
 			return rejectAll(batch)
@@ -217,13 +218,13 @@ func TestAnEventThatIsDroppedDuringTheRejectionOfAnotherIsNotApplied(t *testing.
 	log := logtest.New(t, 1, "order")
 	log.Append(t, "order", placed("rejected"), placed("dropped"))
 	sink := newMemorySink()
-	sink.before = func(_ context.Context, batch *runner.Batch) error {
+	sink.before = func(_ context.Context, batch *pgmodel.Batch) error {
 		switch {
 		case !batch.IsRetry:
 			return rejectAll(batch)
 		case len(batch.Events) > 0 && batch.Events[0].Stream == "rejected":
 			dropStream(sink, "dropped")
-			return runner.Reject(&batch.Events[0], errors.New("another bug"))
+			return pgmodel.Reject(&batch.Events[0], errors.New("another bug"))
 		default:
 			return nil
 		}

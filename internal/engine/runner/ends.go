@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -17,7 +18,7 @@ import (
 // End contains the first offset of a partition, and the offset after its last committed record. The Partition's TopicID
 // is not set.
 type End struct {
-	Partition  Partition
+	Partition  pgmodel.Partition
 	Start, End int64
 }
 
@@ -51,17 +52,17 @@ func (c Config) Ends(ctx context.Context, adm *kadm.Client) ([]End, error) {
 }
 
 // partitionsByTopic returns a Partition without a number for each topic that the projection reads.
-func (c Config) partitionsByTopic() map[string]Partition {
-	partitions := map[string]Partition{}
+func (c Config) partitionsByTopic() map[string]pgmodel.Partition {
+	partitions := map[string]pgmodel.Partition{}
 	for name := range c.Aggregates {
 		topics := topology.TopicsOf(c.Prefix, name)
 		for _, source := range c.Sources {
 			topic := topics.Events
-			if source == Outcomes {
+			if source == pgmodel.Outcomes {
 				topic = topics.Outcomes
 			}
 
-			partitions[topic] = Partition{Aggregate: name, Source: source, Topic: topic}
+			partitions[topic] = pgmodel.Partition{Aggregate: name, Source: source, Topic: topic}
 		}
 	}
 
@@ -80,7 +81,7 @@ func (c Config) FirstWanted(ctx context.Context, client *kgo.Client, end End, fr
 	_, err := partitionlog.Find(ctx, client, span, func(rec *kgo.Record) bool {
 		// The verdict says everything that matters here.
 		var result verdict
-		if end.Partition.Source == Outcomes {
+		if end.Partition.Source == pgmodel.Outcomes {
 			_, result, _ = records.parseOutcome(rec)
 		} else {
 			result, _ = records.parseEnvelope(rec, new(event.Envelope))

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 )
@@ -21,7 +22,7 @@ func TestEndsListsAllTopicsTogether(t *testing.T) {
 	requests := log.Cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Count: -1, Observe: true})
 	cfg := runner.Config{
 		Aggregates: logtest.Types(t, "order", "customer"),
-		Sources:    []runner.Source{runner.Events, runner.Outcomes},
+		Sources:    []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes},
 	}
 
 	ends, err := cfg.Ends(t.Context(), kadm.NewClient(log.Admin))

@@ -207,7 +207,7 @@ func (f *fetcher) poll(ctx context.Context) {
 func cursorsOf(isPaused map[*subscription]bool) map[partitionKey]*cursor {
 	cursors := map[partitionKey]*cursor{}
 	for sub, paused := range isPaused {
-		key := sub.worker.partition.key()
+		key := keyOf(sub.worker.partition)
 		c := cursors[key]
 		if c == nil {
 			c = &cursor{next: sub.next.Offset, paused: true}

@@ -7,18 +7,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 )
 
 // discardSink is a sink that keeps only its checkpoint.
-type discardSink struct{ at Checkpoint }
+type discardSink struct{ at pgmodel.Checkpoint }
 
-func (s *discardSink) Open(context.Context, Partition) (Session, error)  { return s, nil }
-func (s *discardSink) Checkpoint() (Checkpoint, bool)                    { return s.at, false }
-func (s *discardSink) DeadLetters(context.Context) ([]DeadLetter, error) { return nil, nil }
-func (s *discardSink) Apply(_ context.Context, b *Batch) error           { s.at = b.To; return nil }
-func (s *discardSink) Close() error                                      { return nil }
+func (s *discardSink) Open(context.Context, pgmodel.Partition) (Session, error)  { return s, nil }
+func (s *discardSink) Checkpoint() (pgmodel.Checkpoint, bool)                    { return s.at, false }
+func (s *discardSink) DeadLetters(context.Context) ([]pgmodel.DeadLetter, error) { return nil, nil }
+func (s *discardSink) Apply(_ context.Context, b *pgmodel.Batch) error           { s.at = b.To; return nil }
+func (s *discardSink) Close() error                                              { return nil }
 
 // A worker releases records as soon as they are applied, so that an idle partition keeps no fetches in memory.
 func TestAnIdleWorkerHoldsNoRecords(t *testing.T) {

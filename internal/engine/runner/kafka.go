@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 )
 
@@ -19,7 +20,7 @@ func unavailable(operation string, err error) error {
 }
 
 // topicID returns the ID of the partition's topic.
-func (k kafka) topicID(ctx context.Context, p Partition) ([16]byte, error) {
+func (k kafka) topicID(ctx context.Context, p pgmodel.Partition) ([16]byte, error) {
 	topics, err := kafkaclient.Complete(k.adm.ListTopics(ctx, p.Topic))
 	if err != nil {
 		return [16]byte{}, unavailable("get the topic ID of "+p.Topic, err)
@@ -51,7 +52,7 @@ func (k kafka) ends(ctx context.Context, committed bool, topics ...string) (kadm
 }
 
 // committed returns the offset that a group has committed for a partition. Its field At is -1 if there is none.
-func (k kafka) committed(ctx context.Context, group string, partition Partition) (kadm.Offset, error) {
+func (k kafka) committed(ctx context.Context, group string, partition pgmodel.Partition) (kadm.Offset, error) {
 	offsets, err := k.adm.FetchOffsets(ctx, group)
 	if err != nil {
 		return kadm.Offset{}, unavailable("get the offsets of the consumer group "+group, err)

@@ -72,7 +72,7 @@ func (l *lane) add(w *worker) {
 	defer l.mu.Unlock()
 
 	l.mu.workers = append(l.mu.workers, w)
-	slices.SortFunc(l.mu.workers, func(a, b *worker) int { return a.partition.compare(b.partition) })
+	slices.SortFunc(l.mu.workers, func(a, b *worker) int { return comparePartitions(a.partition, b.partition) })
 	l.signal()
 
 	if !l.mu.hasGoroutine {

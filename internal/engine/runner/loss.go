@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -18,7 +19,7 @@ import (
 var errLost = fmt.Errorf("%w: the log lost data", event.ErrCorrupt)
 
 // dataLossError returns the error for a partition whose log lost records that the projection has processed.
-func (r *Runner) dataLossError(p Partition, reason string) error {
+func (r *Runner) dataLossError(p pgmodel.Partition, reason string) error {
 	return fmt.Errorf("%w of %s: %s; check the brokers first: if the data comes back, restart this role; "+
 		"to continue without it, stop every role and run `cqrsflow recover --lost %s/%d`; "+
 		"until then, queries return the old rows",
@@ -27,7 +28,7 @@ func (r *Runner) dataLossError(p Partition, reason string) error {
 
 // checkTruncation returns an error that wraps errLost if the log was cut off before a checkpoint, even if the log has
 // grown beyond the checkpoint again.
-func (r *Runner) checkTruncation(ctx context.Context, p Partition, checkpoint Checkpoint) error {
+func (r *Runner) checkTruncation(ctx context.Context, p pgmodel.Partition, checkpoint pgmodel.Checkpoint) error {
 	var read kadm.Offsets
 	read.Add(checkpoint.In(p.Topic, p.Number))
 	truncated, err := topology.TruncatedOffsets(ctx, r.kafka.adm, read)
@@ -41,7 +42,7 @@ func (r *Runner) checkTruncation(ctx context.Context, p Partition, checkpoint Ch
 
 // outdatedRowsError returns the error for a partition whose rows were written before the log was recovered from a loss.
 // generation is the time of the recovery, in Unix milliseconds.
-func (r *Runner) outdatedRowsError(p Partition, generation int64) error {
+func (r *Runner) outdatedRowsError(p pgmodel.Partition, generation int64) error {
 	return fmt.Errorf("%w of %s: it was recovered at %s, but the rows are older; "+
 		"to rebuild them, run `cqrsflow projection rebuild %s`; until then, queries return the old rows",
 		errLost, p, time.UnixMilli(generation).UTC().Format(time.RFC3339), r.cfg.Name)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -79,7 +80,7 @@ func TestRecoveryNeedsARebuild(t *testing.T) {
 	sink.mu.Unlock()
 	// Reset the partition, as a rebuild does.
 	sink.edit("order.events/1", func(s *partitionState) {
-		*s = partitionState{deadLetters: map[int64]runner.DeadLetter{}}
+		*s = partitionState{deadLetters: map[int64]pgmodel.DeadLetter{}}
 	})
 	r, _ = start(t, config(t, log, sink))
 	awaitStates(t, r, runner.Live, runner.Live)

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // If a partition is lost while a commit is in flight (Runner.end(…, false) forgets it), and the commit fails, its
@@ -26,7 +28,7 @@ func TestLostWhileACommitIsInFlight(t *testing.T) {
 	}
 	defer cl.Close()
 	c := commits{client: cl, log: slog.New(slog.DiscardHandler)}
-	p := Partition{Topic: "order.events", Number: 0}
+	p := pgmodel.Partition{Topic: "order.events", Number: 0}
 	forgotten := 0
 	cluster.ControlKey(int16(kmsg.OffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -25,8 +26,8 @@ type memorySink struct {
 		sessions   int // open sessions
 	}
 	// before, if set, is called with every batch before it is applied, without the lock.
-	before func(ctx context.Context, b *runner.Batch) error
-	onOpen func(p runner.Partition) error
+	before func(ctx context.Context, b *pgmodel.Batch) error
+	onOpen func(p pgmodel.Partition) error
 	// onDeadLetters, if set, is called before dead letters are read. Its error is returned by DeadLetters.
 	onDeadLetters func() error
 	// after, if set, is called after a batch was applied. Its error is returned by Apply.
@@ -35,9 +36,9 @@ type memorySink struct {
 
 // partitionState is the stored state of one partition.
 type partitionState struct {
-	checkpoint  runner.Checkpoint
+	checkpoint  pgmodel.Checkpoint
 	found       bool
-	deadLetters map[int64]runner.DeadLetter
+	deadLetters map[int64]pgmodel.DeadLetter
 }
 
 func newMemorySink() *memorySink {
@@ -47,17 +48,17 @@ func newMemorySink() *memorySink {
 	return m
 }
 
-func (m *memorySink) at(p runner.Partition) *partitionState {
+func (m *memorySink) at(p pgmodel.Partition) *partitionState {
 	s := m.mu.partitions[p.String()]
 	if s == nil {
-		s = &partitionState{deadLetters: map[int64]runner.DeadLetter{}}
+		s = &partitionState{deadLetters: map[int64]pgmodel.DeadLetter{}}
 		m.mu.partitions[p.String()] = s
 	}
 
 	return s
 }
 
-func (m *memorySink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (m *memorySink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	if m.onOpen != nil {
 		if err := m.onOpen(p); err != nil {
 			return nil, err
@@ -73,15 +74,15 @@ func (m *memorySink) Open(ctx context.Context, p runner.Partition) (runner.Sessi
 
 type memorySession struct {
 	m          *memorySink
-	p          runner.Partition
-	checkpoint runner.Checkpoint
+	p          pgmodel.Partition
+	checkpoint pgmodel.Checkpoint
 	found      bool
 	closed     bool
 }
 
-func (s *memorySession) Checkpoint() (runner.Checkpoint, bool) { return s.checkpoint, s.found }
+func (s *memorySession) Checkpoint() (pgmodel.Checkpoint, bool) { return s.checkpoint, s.found }
 
-func (s *memorySession) DeadLetters(context.Context) ([]runner.DeadLetter, error) {
+func (s *memorySession) DeadLetters(context.Context) ([]pgmodel.DeadLetter, error) {
 	if s.m.onDeadLetters != nil {
 		if err := s.m.onDeadLetters(); err != nil {
 			return nil, err
@@ -90,16 +91,16 @@ func (s *memorySession) DeadLetters(context.Context) ([]runner.DeadLetter, error
 
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
-	var out []runner.DeadLetter
+	var out []pgmodel.DeadLetter
 	for _, p := range s.m.at(s.p).deadLetters {
 		out = append(out, p)
 	}
 
-	slices.SortFunc(out, func(a, b runner.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b pgmodel.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out, nil
 }
 
-func (s *memorySession) Apply(ctx context.Context, b *runner.Batch) error {
+func (s *memorySession) Apply(ctx context.Context, b *pgmodel.Batch) error {
 	if s.m.before != nil {
 		if err := s.m.before(ctx, b); err != nil {
 			return err
@@ -109,7 +110,7 @@ func (s *memorySession) Apply(ctx context.Context, b *runner.Batch) error {
 	return s.store(b)
 }
 
-func (s *memorySession) store(b *runner.Batch) error {
+func (s *memorySession) store(b *pgmodel.Batch) error {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	if s.closed {
@@ -197,7 +198,7 @@ func (m *memorySink) count() int {
 }
 
 // deadLetters returns the dead letters of a partition, sorted by offset.
-func (m *memorySink) deadLetters(p string) []runner.DeadLetter {
+func (m *memorySink) deadLetters(p string) []pgmodel.DeadLetter {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	st := m.mu.partitions[p]
@@ -205,12 +206,12 @@ func (m *memorySink) deadLetters(p string) []runner.DeadLetter {
 		return nil
 	}
 
-	var out []runner.DeadLetter
+	var out []pgmodel.DeadLetter
 	for _, q := range st.deadLetters {
 		out = append(out, q)
 	}
 
-	slices.SortFunc(out, func(a, b runner.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(out, func(a, b pgmodel.DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
 	return out
 }
 

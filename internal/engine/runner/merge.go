@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -57,7 +58,7 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 			}
 		}
 
-		if w.partition.Source == Events {
+		if w.partition.Source == pgmodel.Events {
 			queuedThrough = earlier(queuedThrough, newest[i])
 		}
 	}
@@ -72,7 +73,7 @@ func (l *lane) limitToWatermark(workers []*worker, windows []window) {
 	for i, w := range workers {
 		end, ok := l.watermark.ends.Lookup(w.partition.Topic, w.partition.Number)
 		isAtEnd := ok && windows[i].through >= end.Offset
-		if w.partition.Source == Events && !isAtEnd {
+		if w.partition.Source == pgmodel.Events && !isAtEnd {
 			readThrough = earlier(readThrough, newest[i])
 		}
 	}
@@ -182,7 +183,7 @@ func mergeTime(recorded time.Time, rec *kgo.Record) time.Time {
 // Merge returns the events, outcomes and gaps of several batches as one batch. Events are ordered by recorded time, and
 // the events of one partition keep their order. The other fields of the result are not set. If there is only one batch,
 // Merge returns that batch unchanged.
-func Merge(steps []Step) *Batch {
+func Merge(steps []Step) *pgmodel.Batch {
 	if len(steps) == 1 {
 		return steps[0].Batch
 	}
@@ -192,13 +193,13 @@ func Merge(steps []Step) *Batch {
 		at    time.Time
 	}
 
-	merged := &Batch{Gaps: map[event.StreamKey]bool{}}
+	merged := &pgmodel.Batch{Gaps: map[event.StreamKey]bool{}}
 	var events []timedEvent
 	for _, step := range steps {
 		var at time.Time
 		for i := range step.Batch.Events {
 			e := &step.Batch.Events[i]
-			at = later(at, cmp.Or(step.Batch.correctedTimes[e.Offset], e.RecordedTime))
+			at = later(at, cmp.Or(step.Batch.CorrectedTimes[e.Offset], e.RecordedTime))
 			events = append(events, timedEvent{event: e, at: at})
 		}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -77,7 +78,7 @@ type resumePoint struct {
 
 // resumeOnce returns the checkpoint at which a sink with Config.Once continues, and stores it if it differs from the
 // stored one. If an operator has to decide, the error wraps event.ErrCorrupt.
-func (w *worker) resumeOnce(ctx context.Context, p Partition, log logRange) (Checkpoint, error) {
+func (w *worker) resumeOnce(ctx context.Context, p pgmodel.Partition, log logRange) (pgmodel.Checkpoint, error) {
 	stored, _ := w.session.Checkpoint()
 	point, err := w.runner.findResumePoint(ctx, w.session, p, log)
 	if err != nil {
@@ -102,13 +103,13 @@ func (w *worker) resumeOnce(ctx context.Context, p Partition, log logRange) (Che
 	return moveCheckpoint(ctx, w.session, p, point)
 }
 
-func (r *Runner) describeDoubt(p Partition, point resumePoint) string {
+func (r *Runner) describeDoubt(p pgmodel.Partition, point resumePoint) string {
 	return fmt.Sprintf("%s, so it is not known which events of %s the subscriber has handled; pause it, and decide "+
 		"with `cqrsflow consumer seek %s --to start|end|TIME`", point.doubt, p, r.cfg.Name)
 }
 
 // findResumePoint compares the checkpoint of a session with the state in the consumer group. It changes nothing.
-func (r *Runner) findResumePoint(ctx context.Context, session Session, p Partition, log logRange) (resumePoint, error) {
+func (r *Runner) findResumePoint(ctx context.Context, session Session, p pgmodel.Partition, log logRange) (resumePoint, error) {
 	stored, found := session.Checkpoint()
 	committed, err := r.kafka.committed(ctx, r.cfg.group(), p)
 	if err != nil {
@@ -177,7 +178,7 @@ func (r *Runner) findResumePoint(ctx context.Context, session Session, p Partiti
 // afterRecovery completes a point whose stored checkpoint refers to the log as it was before a loss. hasState is false
 // if the recovery has left no committed offset.
 func (r *Runner) afterRecovery(
-	ctx context.Context, p Partition, point *resumePoint, log logRange, state topology.SubscriberState, hasState bool,
+	ctx context.Context, p pgmodel.Partition, point *resumePoint, log logRange, state topology.SubscriberState, hasState bool,
 ) error {
 	// The records that were written after the recovery are new, although they may have the offsets of lost ones.
 	since, err := partitionlog.Since(ctx, r.kafka.adm, p.Number, log.recoveredAt, p.Topic)
@@ -196,7 +197,7 @@ func (r *Runner) afterRecovery(
 // afterLostProgress completes a point if the store has lost the progress from point.next on. The consumer group has
 // that progress, except for the dead letters.
 func (r *Runner) afterLostProgress(
-	ctx context.Context, p Partition, point *resumePoint, session OnceSession, state topology.SubscriberState,
+	ctx context.Context, p pgmodel.Partition, point *resumePoint, session OnceSession, state topology.SubscriberState,
 ) error {
 	unhandled, err := session.Unhandled(ctx)
 	if err != nil {
@@ -252,7 +253,7 @@ func IsRecentOffset(
 
 // markDoubt records that the events from point.next up to end may or may not have been handled. If the sink wants none
 // of them, the point moves to end instead.
-func (r *Runner) markDoubt(ctx context.Context, p Partition, point *resumePoint, end int64, reason string) error {
+func (r *Runner) markDoubt(ctx context.Context, p pgmodel.Partition, point *resumePoint, end int64, reason string) error {
 	span := partitionlog.Span{Topic: p.Topic, Partition: p.Number, From: point.next, To: end}
 	wantsAny, err := partitionlog.Find(ctx, r.client, span, newReader(&r.cfg, p).wantsRecord)
 	if !wantsAny {
@@ -267,12 +268,12 @@ func (r *Runner) markDoubt(ctx context.Context, p Partition, point *resumePoint,
 
 // moveCheckpoint stores the checkpoint of a resumePoint, and removes the dead letters and waiting events that do not
 // fit it.
-func moveCheckpoint(ctx context.Context, session Session, p Partition, to resumePoint) (Checkpoint, error) {
+func moveCheckpoint(ctx context.Context, session Session, p pgmodel.Partition, to resumePoint) (pgmodel.Checkpoint, error) {
 	from, _ := session.Checkpoint()
-	batch := Batch{
+	batch := pgmodel.Batch{
 		Partition:  p,
 		From:       from,
-		To:         Checkpoint{TopicID: p.TopicID, Next: to.next, CommandOffset: noCommand, Seek: to.seek},
+		To:         pgmodel.Checkpoint{TopicID: p.TopicID, Next: to.next, CommandOffset: noCommand, Seek: to.seek},
 		FirstValid: &to.firstValid,
 	}
 	if err := session.Apply(ctx, &batch); err != nil {

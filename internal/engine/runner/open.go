@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -77,13 +78,13 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 	case owner.cfg.Once:
 		checkpoint, err = w.resumeOnce(ctx, partition, bounds)
 		found = true
-	case !found && partition.Source == Events && bounds.start > recovery.FirstEvent():
+	case !found && partition.Source == pgmodel.Events && bounds.start > recovery.FirstEvent():
 		// A stream whose events were all deleted leaves no gap in its versions, so its rows would be missing silently.
 		err = fmt.Errorf("%w of %s: the log starts at %d, so its first events were deleted; restore the missing "+
 			"records, or accept their loss with `cqrsflow recover --lost %s/%d`",
 			errLost, partition, bounds.start, partition.Topic, partition.Number)
 	case !found:
-		checkpoint = Checkpoint{TopicID: partition.TopicID, Next: bounds.start, CommandOffset: noCommand}
+		checkpoint = pgmodel.Checkpoint{TopicID: partition.TopicID, Next: bounds.start, CommandOffset: noCommand}
 	}
 
 	if err != nil {
@@ -138,7 +139,7 @@ func (w *worker) openOnce(ctx context.Context) (int64, error) {
 }
 
 // checkForDataLoss returns an error that wraps errLost if the log cannot be continued from the checkpoint.
-func (w *worker) checkForDataLoss(partition Partition, checkpoint Checkpoint, bounds logRange) error {
+func (w *worker) checkForDataLoss(partition pgmodel.Partition, checkpoint pgmodel.Checkpoint, bounds logRange) error {
 	w.mu.Lock()
 	outOfRange := w.mu.outOfRange
 	w.mu.outOfRange = 0
@@ -158,7 +159,7 @@ func (w *worker) checkForDataLoss(partition Partition, checkpoint Checkpoint, bo
 	case checkpoint.Next > bounds.end:
 		reason := fmt.Sprintf("the checkpoint, %d, is beyond the log's end, %d", checkpoint.Next, bounds.end)
 		return w.runner.dataLossError(partition, reason)
-	case checkpoint.Next < bounds.start && partition.Source == Events:
+	case checkpoint.Next < bounds.start && partition.Source == pgmodel.Events:
 		return fmt.Errorf("%w of %s: the log starts at %d, after the checkpoint, %d; correct its retention with "+
 			"`cqrsflow topology apply`, and restore the missing records",
 			errLost, partition, bounds.start, checkpoint.Next)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -30,7 +30,7 @@ func TestPartitionThatCannotBeOpenedDoesNotBlockOthers(t *testing.T) {
 
 	sink := newMemorySink()
 	var leader atomic.Bool
-	sink.onOpen = func(p runner.Partition) error {
+	sink.onOpen = func(p pgmodel.Partition) error {
 		if p.Number == 2 && !leader.Load() {
 			return errors.New("no leader")
 		}
@@ -54,7 +54,7 @@ func TestDeadLetteredOutcomeExpired(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemorySink()
 	cfg := config(t, log, sink)
-	cfg.Sources = []runner.Source{runner.Events, runner.Outcomes}
+	cfg.Sources = []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes}
 	c := placed("o-1")
 	c.Outcome = "cmd-1"
 	log.Append(t, "order", c)
@@ -74,13 +74,13 @@ func TestDeadLetteredOutcomeExpired(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	place := runner.Partition{Aggregate: "order", Source: runner.Outcomes}.String()
+	place := pgmodel.Partition{Aggregate: "order", Source: pgmodel.Outcomes}.String()
 	sink.mu.Lock()
 	if sink.mu.partitions[place] == nil {
 		t.Fatalf("the sink has no partition %s", place)
 	}
 
-	sink.mu.partitions[place].deadLetters[0] = runner.DeadLetter{
+	sink.mu.partitions[place].deadLetters[0] = pgmodel.DeadLetter{
 		Stream:         "o-1",
 		Offset:         0,
 		Attempts:       1,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -32,7 +33,7 @@ type jointSink struct {
 
 func newJointSink() *jointSink { return &jointSink{memorySink: newMemorySink()} }
 
-func (j *jointSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (j *jointSink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	s, err := j.memorySink.Open(ctx, p)
 	return jointSession{s, j}, err
 }
@@ -42,7 +43,7 @@ type jointSession struct {
 	of *jointSink
 }
 
-func (s jointSession) Apply(ctx context.Context, b *runner.Batch) error {
+func (s jointSession) Apply(ctx context.Context, b *pgmodel.Batch) error {
 	return s.of.ApplyAll(ctx, []runner.Step{{Session: s, Batch: b}})
 }
 
@@ -135,7 +136,7 @@ func TestOrderedMergesPartitionsAndAggregates(t *testing.T) {
 	want := appendAlternating(t, log, 0, 30)
 	sink := newJointSink()
 	var down atomic.Bool
-	sink.before = func(context.Context, *runner.Batch) error {
+	sink.before = func(context.Context, *pgmodel.Batch) error {
 		if down.Load() {
 			return event.ErrUnavailable
 		}
@@ -170,7 +171,7 @@ func TestOrderedWaitsForEveryPartition(t *testing.T) {
 	log.Append(t, "order", placed(second))
 	sink := newJointSink()
 	var attempts atomic.Int32
-	sink.onOpen = func(p runner.Partition) error {
+	sink.onOpen = func(p pgmodel.Partition) error {
 		if p.String() == partition0 && attempts.Add(1) < 8 {
 			return errors.New("no leader")
 		}
@@ -271,9 +272,9 @@ func TestJointSinkIsolatesFailures(t *testing.T) {
 	sink := newJointSink()
 	var broken atomic.Bool
 	rejected := event.StreamID(streamIn(log, 1, "refused"))
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if i := slices.IndexFunc(b.Events, func(e event.Recorded) bool { return e.Stream == rejected }); i >= 0 {
-			return runner.Reject(&b.Events[i], errors.New("no"))
+			return pgmodel.Reject(&b.Events[i], errors.New("no"))
 		}
 		if broken.Load() && b.Partition.Number == 2 {
 			return errors.New("a bug")
@@ -324,7 +325,7 @@ func TestRunnersShareTheFetch(t *testing.T) {
 	var stuck sync.RWMutex
 	var shared *runner.Feed
 	sinks := []*memorySink{newMemorySink(), newMemorySink(), newMemorySink()}
-	sinks[2].before = func(context.Context, *runner.Batch) error {
+	sinks[2].before = func(context.Context, *pgmodel.Batch) error {
 		stuck.RLock()
 		defer stuck.RUnlock()
 		return nil
@@ -379,7 +380,7 @@ func TestOrderedRepeatsAnUndoneTransactionFirst(t *testing.T) {
 	start(t, orderedConfig(t, log, sink))
 	log.Append(t, "order", placed(first))
 	sink.expect(t, []event.StreamID{event.StreamID(first)})
-	var before runner.Checkpoint
+	var before pgmodel.Checkpoint
 	sink.edit(partition0, func(s *partitionState) { before = s.checkpoint })
 	log.Append(t, "order", placed(second))
 	sink.expect(t, []event.StreamID{event.StreamID(first), event.StreamID(second)})

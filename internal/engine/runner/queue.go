@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
@@ -101,7 +102,7 @@ func (w *worker) enqueue(sub *subscription, records []*kgo.Record, end int64) {
 	if sub != w.mu.sub {
 		return
 	}
-	if w.partition.Source == Events {
+	if w.partition.Source == pgmodel.Events {
 		records = w.dropMarkersWithinCommandsLocked(records)
 	}
 	if w.isBoundary {

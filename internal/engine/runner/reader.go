@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -33,7 +34,7 @@ const (
 
 // reader turns the records of one partition into events or outcomes. It is not safe for concurrent use.
 type reader struct {
-	partition Partition
+	partition pgmodel.Partition
 	aggregate *aggregates.Type
 	// raw is Config.Raw.
 	raw bool
@@ -53,7 +54,7 @@ type reader struct {
 	names record.Names
 }
 
-func newReader(cfg *Config, p Partition) *reader {
+func newReader(cfg *Config, p pgmodel.Partition) *reader {
 	aggregate := cfg.Aggregates[p.Aggregate]
 	r := &reader{
 		partition: p, aggregate: aggregate, raw: cfg.Raw, filter: cfg.Filter,
@@ -106,7 +107,7 @@ func (r *reader) parseEnvelope(rec *kgo.Record, envelope *event.Envelope) (verdi
 // the record is not an event.
 func (r *reader) peek(rec *kgo.Record) (time.Time, verdict) {
 	typ, recorded, ok := record.PeekEvent(rec, &r.names)
-	if !ok || r.partition.Source != Events {
+	if !ok || r.partition.Source != pgmodel.Events {
 		return time.Time{}, verdictSkip
 	}
 
@@ -179,11 +180,8 @@ func (r *reader) parseOutcome(rec *kgo.Record) (wire.Outcome, verdict, error) {
 
 func (r *reader) selects(outcome wire.Outcome) bool {
 	if r.wantsOutcome == nil {
-		return IsEventless(&outcome)
+		return pgmodel.IsEventless(&outcome)
 	}
 
 	return r.wantsOutcome(new(outcome)) // a copy, so that the default needs no allocation
 }
-
-// IsEventless reports whether a command has appended no events. Any other outcome can be derived from its events.
-func IsEventless(outcome *wire.Outcome) bool { return len(outcome.Events) == 0 || outcome.Replayed }

@@ -6,17 +6,18 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // Rejections returns every *RejectionError in an error's tree. A sink reports several rejections with errors.Join.
-func Rejections(err error) []*RejectionError {
+func Rejections(err error) []*pgmodel.RejectionError {
 	switch err := err.(type) { //nolint:errorlint // this function does the unwrapping
-	case *RejectionError:
-		return []*RejectionError{err}
+	case *pgmodel.RejectionError:
+		return []*pgmodel.RejectionError{err}
 	case interface{ Unwrap() error }:
 		return Rejections(err.Unwrap())
 	case interface{ Unwrap() []error }:
-		var all []*RejectionError
+		var all []*pgmodel.RejectionError
 		for _, inner := range err.Unwrap() {
 			all = append(all, Rejections(inner)...)
 		}
@@ -28,10 +29,10 @@ func Rejections(err error) []*RejectionError {
 }
 
 // deadLetterRejected turns the rejected events of the workers' batches into dead letters.
-func deadLetterRejected(drafted []*worker, rejections []*RejectionError) error {
-	byWorker := map[*worker][]*RejectionError{}
+func deadLetterRejected(drafted []*worker, rejections []*pgmodel.RejectionError) error {
+	byWorker := map[*worker][]*pgmodel.RejectionError{}
 	for _, rejection := range rejections {
-		i := slices.IndexFunc(drafted, func(w *worker) bool { return w.batch.contains(rejection) })
+		i := slices.IndexFunc(drafted, func(w *worker) bool { return containsRejected(&w.batch, rejection) })
 		if i < 0 {
 			return fmt.Errorf("%w: the sink rejected an event at offset %d that was not in its batch: %s",
 				event.ErrCorrupt, rejection.Offset, rejection.Err.Error())

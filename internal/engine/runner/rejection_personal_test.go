@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 func TestDeadLetterQuotesNoPersonalData(t *testing.T) {
@@ -25,7 +26,7 @@ func TestDeadLetterQuotesNoPersonalData(t *testing.T) {
 			w.newlyBlocked = map[event.StreamKey]int64{}
 			w.removals = map[event.StreamKey][]int64{}
 			w.batch.Events = []event.Recorded{{Envelope: event.Envelope{Stream: "a"}}}
-			if err := deadLetterRejected([]*worker{w}, Rejections(Reject(&w.batch.Events[0], cause))); err != nil {
+			if err := deadLetterRejected([]*worker{w}, Rejections(pgmodel.Reject(&w.batch.Events[0], cause))); err != nil {
 				t.Fatal(err)
 			}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
@@ -26,7 +27,7 @@ var ErrNoHandler = errors.New("this release has no handler for the event: retry 
 
 // retry is a dead letter that is due to be retried.
 type retry struct {
-	DeadLetter
+	pgmodel.DeadLetter
 	// rec is nil if the record has expired.
 	rec *kgo.Record
 }
@@ -234,7 +235,7 @@ func (w *worker) reloadDeadLetters(ctx context.Context) bool {
 }
 
 // readRecords reads the records of dead letters from the log.
-func (w *worker) readRecords(ctx context.Context, due []DeadLetter) ([]retry, error) {
+func (w *worker) readRecords(ctx context.Context, due []pgmodel.DeadLetter) ([]retry, error) {
 	available, expired, err := w.splitExpired(ctx, due)
 	if err != nil {
 		return nil, err
@@ -266,10 +267,10 @@ func (w *worker) readRecords(ctx context.Context, due []DeadLetter) ([]retry, er
 func (w *worker) draftRetries(n int) {
 	batch := w.resetDraft()
 	batch.IsRetry = true
-	batch.records = w.retryRecords(n)
+	batch.Records = w.retryRecords(n)
 	w.retryCount = n
 
-	var retried []DeadLetter
+	var retried []pgmodel.DeadLetter
 	for _, next := range w.retries[:n] {
 		if next.rec == nil {
 			w.removeDeadLetter(next.DeadLetter)
@@ -277,7 +278,7 @@ func (w *worker) draftRetries(n int) {
 		}
 
 		retried = append(retried, next.DeadLetter)
-		if w.partition.Source == Outcomes {
+		if w.partition.Source == pgmodel.Outcomes {
 			w.retryOutcome(batch, next)
 		} else {
 			w.retryEvent(batch, next)
@@ -290,7 +291,7 @@ func (w *worker) draftRetries(n int) {
 }
 
 // retryOutcome adds a dead-lettered outcome to the batch, or dead-letters it again.
-func (w *worker) retryOutcome(batch *Batch, due retry) {
+func (w *worker) retryOutcome(batch *pgmodel.Batch, due retry) {
 	outcome, verdict, err := w.reader.parseOutcome(due.rec)
 	switch verdict {
 	case verdictApply:
@@ -299,16 +300,16 @@ func (w *worker) retryOutcome(batch *Batch, due retry) {
 	case verdictSkip:
 		w.removeDeadLetter(due.DeadLetter)
 	default:
-		batch.addDeadLetter(rejectedLetter(due.Stream, due.Offset, err, due.Attempts+1))
+		batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(due.Stream, due.Offset, err, due.Attempts+1))
 	}
 }
 
 // retryEvent adds a dead-lettered event to the batch, or dead-letters it again.
-func (w *worker) retryEvent(batch *Batch, due retry) {
+func (w *worker) retryEvent(batch *pgmodel.Batch, due retry) {
 	if firstOffset, blocked := w.newlyBlocked[due.Stream]; blocked {
 		letter := blockedLetter(due.Stream, due.Offset, firstOffset)
 		letter.Attempts = due.Attempts
-		batch.addDeadLetter(letter)
+		batch.AddDeadLetters = append(batch.AddDeadLetters, letter)
 		return
 	}
 
@@ -328,7 +329,7 @@ func (w *worker) retryEvent(batch *Batch, due retry) {
 	if err != nil {
 		batch.Events = batch.Events[:len(batch.Events)-1]
 		w.newlyBlocked[due.Stream] = due.Offset
-		batch.addDeadLetter(rejectedLetter(due.Stream, due.Offset, err, due.Attempts+1))
+		batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(due.Stream, due.Offset, err, due.Attempts+1))
 		return
 	}
 
@@ -337,13 +338,13 @@ func (w *worker) retryEvent(batch *Batch, due retry) {
 }
 
 // removeDeadLetter makes the batch remove a dead letter from the store.
-func (w *worker) removeDeadLetter(letter DeadLetter) {
+func (w *worker) removeDeadLetter(letter pgmodel.DeadLetter) {
 	w.removals[letter.Stream] = append(w.removals[letter.Stream], letter.Offset)
 }
 
 // splitExpired splits dead letters by whether the log still contains their records. Only outcomes expire.
-func (w *worker) splitExpired(ctx context.Context, due []DeadLetter) (available, expired []DeadLetter, err error) {
-	if w.partition.Source != Outcomes {
+func (w *worker) splitExpired(ctx context.Context, due []pgmodel.DeadLetter) (available, expired []pgmodel.DeadLetter, err error) {
+	if w.partition.Source != pgmodel.Outcomes {
 		return due, nil, nil
 	}
 
@@ -364,7 +365,7 @@ func (w *worker) splitExpired(ctx context.Context, due []DeadLetter) (available,
 
 // carryRetryMarks sets DeadLetter.Retry on each stream's first dead letter that did not fit into this batch. The retry
 // then continues there, even after a restart.
-func (w *worker) carryRetryMarks(batch *Batch, retried []DeadLetter) {
+func (w *worker) carryRetryMarks(batch *pgmodel.Batch, retried []pgmodel.DeadLetter) {
 	lastOffsets := map[event.StreamKey]int64{}
 	for _, letter := range retried {
 		lastOffsets[letter.Stream] = letter.Offset
@@ -372,11 +373,11 @@ func (w *worker) carryRetryMarks(batch *Batch, retried []DeadLetter) {
 
 	for stream, lastOffset := range lastOffsets {
 		letters := w.deadLetters.lettersOf(stream)
-		i := slices.IndexFunc(letters, func(letter DeadLetter) bool { return letter.Offset > lastOffset })
+		i := slices.IndexFunc(letters, func(letter pgmodel.DeadLetter) bool { return letter.Offset > lastOffset })
 		if i >= 0 && !letters[i].Retry {
 			next := letters[i]
 			next.Retry = true
-			batch.addDeadLetter(next)
+			batch.AddDeadLetters = append(batch.AddDeadLetters, next)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -21,7 +22,7 @@ func TestRevokedPartitionIsNeverAcknowledged(t *testing.T) {
 	entered := make(chan struct{}, 1)
 	abandoned := make(chan struct{}, 1)
 	finish := make(chan struct{})
-	sink.before = func(ctx context.Context, b *runner.Batch) error {
+	sink.before = func(ctx context.Context, b *pgmodel.Batch) error {
 		entered <- struct{}{}
 		<-ctx.Done() // the batch does not end until it is abandoned
 		abandoned <- struct{}{}
@@ -86,7 +87,7 @@ func TestPolledRecordsDoNotOutliveTheirAssignment(t *testing.T) {
 	sink := newMemorySink()
 	var stuck atomic.Bool
 	unstick := make(chan struct{})
-	sink.before = func(ctx context.Context, b *runner.Batch) error {
+	sink.before = func(ctx context.Context, b *pgmodel.Batch) error {
 		if !stuck.Load() {
 			return nil
 		}

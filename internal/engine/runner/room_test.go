@@ -14,6 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -26,8 +27,8 @@ type blockingSink struct {
 	began, free chan struct{}
 }
 
-func (s *blockingSink) Open(context.Context, Partition) (Session, error) { return s, nil }
-func (s *blockingSink) Apply(ctx context.Context, b *Batch) error {
+func (s *blockingSink) Open(context.Context, pgmodel.Partition) (Session, error) { return s, nil }
+func (s *blockingSink) Apply(ctx context.Context, b *pgmodel.Batch) error {
 	s.once.Do(func() { close(s.began) })
 	<-s.free
 	return s.discardSink.Apply(ctx, b)
@@ -133,7 +134,7 @@ type partlyBlockingSink struct {
 	slow   *blockingSink
 }
 
-func (s *partlyBlockingSink) Open(ctx context.Context, p Partition) (Session, error) {
+func (s *partlyBlockingSink) Open(ctx context.Context, p pgmodel.Partition) (Session, error) {
 	if p.Number == s.number {
 		return s.slow.Open(ctx, p)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/txn"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -27,7 +28,7 @@ type Runner struct {
 	// topics are the names of the topics to read.
 	topics []string
 	// partitionByTopic contains a template for the partitions of each topic. Number is not set.
-	partitionByTopic map[string]Partition
+	partitionByTopic map[string]pgmodel.Partition
 	// client is the member of the consumer group. It does not fetch records.
 	client  *kgo.Client
 	kafka   kafka
@@ -73,7 +74,7 @@ type partitionKey struct {
 	number int32
 }
 
-func (p Partition) key() partitionKey { return partitionKey{p.Topic, p.Number} }
+func keyOf(p pgmodel.Partition) partitionKey { return partitionKey{p.Topic, p.Number} }
 
 // New returns a Runner for cfg. Errors wrap event.ErrConfig.
 func New(cfg Config) (*Runner, error) {

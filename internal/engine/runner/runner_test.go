@@ -19,6 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -236,7 +237,7 @@ func TestRebalanceAppliesEachEventOnce(t *testing.T) {
 	log := logtest.New(t, 8, "order")
 	sink := newMemorySink()
 	var slow atomic.Bool
-	sink.before = func(ctx context.Context, b *runner.Batch) error {
+	sink.before = func(ctx context.Context, b *pgmodel.Batch) error {
 		if slow.Load() { // so that partitions are revoked with a batch in progress
 			select {
 			case <-time.After(5 * time.Millisecond):
@@ -277,7 +278,7 @@ func TestStoreOutageStopsFetchingAndLosesNothing(t *testing.T) {
 	log := logtest.New(t, 2, "order")
 	sink := newMemorySink()
 	var down atomic.Bool
-	sink.before = func(context.Context, *runner.Batch) error {
+	sink.before = func(context.Context, *pgmodel.Batch) error {
 		if down.Load() {
 			return fmt.Errorf("%w: the store is down", event.ErrUnavailable)
 		}
@@ -316,7 +317,7 @@ func TestAHangingBatchIsReportedUntilItFails(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemorySink()
 	fail := make(chan struct{})
-	sink.before = func(ctx context.Context, _ *runner.Batch) error {
+	sink.before = func(ctx context.Context, _ *pgmodel.Batch) error {
 		select {
 		case <-fail:
 			return fmt.Errorf("%w: the store is down", event.ErrUnavailable)
@@ -349,7 +350,7 @@ func TestRunnerWaitsForAnUnavailableStoreAtStart(t *testing.T) {
 	log := logtest.New(t, 2, "order")
 	sink := newMemorySink()
 	var attempts atomic.Int32
-	sink.onOpen = func(runner.Partition) error {
+	sink.onOpen = func(pgmodel.Partition) error {
 		if attempts.Add(1) < 8 {
 			return fmt.Errorf("%w: not yet", event.ErrUnavailable)
 		}
@@ -390,7 +391,7 @@ func TestUndoneTransactionsAreRepeated(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemorySink()
 	var crashed atomic.Bool
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if b.From == b.To && !crashed.Swap(true) {
 			sink.edit("order.events/0", func(s *partitionState) {
 				s.checkpoint.Next = 0
@@ -413,7 +414,7 @@ func TestAFailoverIsNoticedWithoutFurtherEvents(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemorySink()
 	var confirmations atomic.Int32
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if b.From == b.To && confirmations.Add(1) == 2 {
 			sink.edit("order.events/0", func(s *partitionState) {
 				s.checkpoint.Next = 0
@@ -520,7 +521,7 @@ func TestWantedTypesOnlyAndCommandOffsetAtTheLastEvent(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemorySink()
 	var events atomic.Int32
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		events.Add(int32(len(b.Events)))
 		b.Events = nil // the sink would reject the gaps between versions
 		return nil
@@ -545,7 +546,7 @@ func TestCommandOffsetWaitsForTheCommandsLastEvent(t *testing.T) {
 	log := logtest.New(t, 1, "order")
 	sink := newMemorySink()
 	seen := map[event.Version]int64{}
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		for _, e := range b.Events {
 			seen[e.Version] = b.To.CommandOffset
 		}
@@ -597,7 +598,7 @@ func TestOutcomesHaveASeparateCheckpoint(t *testing.T) {
 	log := logtest.New(t, 2, "order")
 	sink := newMemorySink()
 	cfg := config(t, log, sink)
-	cfg.Sources = []runner.Source{runner.Events, runner.Outcomes}
+	cfg.Sources = []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes}
 	c := placed("o-1")
 	c.Outcome = "cmd-1"
 	log.Append(t, "order", c, logtest.Command{Stream: "o-2", Outcome: "cmd-2"})
@@ -631,7 +632,7 @@ func TestConfigIsChecked(t *testing.T) {
 		{"Version", func(c *runner.Config) { c.Version = -1 }},
 		{"Aggregates", func(c *runner.Config) { c.Aggregates = nil }},
 		{"Sink", func(c *runner.Config) { c.Sink = nil }},
-		{"Sources", func(c *runner.Config) { c.Sources = []runner.Source{"commands"} }},
+		{"Sources", func(c *runner.Config) { c.Sources = []pgmodel.Source{"commands"} }},
 		{"Wants", func(c *runner.Config) { c.Wants = map[string][]string{"order": {"order.v1.Nothing"}} }},
 		{"Ordered", func(c *runner.Config) { c.Ordered = true }},
 		{"BatchRecords", func(c *runner.Config) { c.BatchRecords = -1 }},

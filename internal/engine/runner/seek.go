@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/seek"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -17,7 +18,7 @@ import (
 
 // seeker is a partition during a seek.
 type seeker struct {
-	partition Partition
+	partition pgmodel.Partition
 	session   OnceSession
 	// point is where the partition would continue without the seek.
 	point resumePoint
@@ -134,7 +135,7 @@ func (r *Runner) openForSeek(ctx context.Context, client *kgo.Client) ([]*seeker
 	return seekers, nil
 }
 
-func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topology.Recoveries) (*seeker, error) {
+func (r *Runner) openSeeker(ctx context.Context, p pgmodel.Partition, recoveries topology.Recoveries) (*seeker, error) {
 	topicID, err := r.kafka.topicID(ctx, p)
 	if err != nil {
 		return nil, err
@@ -185,7 +186,7 @@ func (r *Runner) openSeeker(ctx context.Context, p Partition, recoveries topolog
 }
 
 // readRange returns the current range of a partition.
-func (r *Runner) readRange(ctx context.Context, p Partition, recoveredAt int64) (logRange, error) {
+func (r *Runner) readRange(ctx context.Context, p pgmodel.Partition, recoveredAt int64) (logRange, error) {
 	span, err := partitionlog.Whole(ctx, r.kafka.adm, p.Topic, p.Number)
 	return logRange{start: span.From, end: span.To, recoveredAt: recoveredAt}, err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 )
 
@@ -22,7 +23,7 @@ func (r *Runner) storeAsJobs(ctx context.Context, s *seeker) error {
 	}
 
 	checkpoint, _ := s.session.Checkpoint()
-	batch := Batch{Partition: s.partition, From: checkpoint, To: checkpoint}
+	batch := pgmodel.Batch{Partition: s.partition, From: checkpoint, To: checkpoint}
 	events := newReader(&r.cfg, s.partition)
 	events.canDecrypt = true // The jobs get no bodies.
 	span := partitionlog.Span{
@@ -40,7 +41,7 @@ func (r *Runner) storeAsJobs(ctx context.Context, s *seeker) error {
 			batch.Events = append(batch.Events, e)
 		}
 
-		batch.To.advancePast(rec)
+		batch.To.AdvancePast(rec)
 		if e.LastOfCommand {
 			batch.To.CommandOffset = e.CommandOffset
 		}

@@ -1,6 +1,10 @@
 package runner
 
-import "time"
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+)
 
 // This file contains the states of a worker and all transitions between them. doc.go lists the transitions.
 
@@ -124,7 +128,7 @@ func (w *worker) becomeFailed(cause error) {
 }
 
 // onBatchStored updates the durability. Only a batch that leaves the checkpoint unchanged waits for the disk.
-func (w *worker) onBatchStored(b *Batch) {
+func (w *worker) onBatchStored(b *pgmodel.Batch) {
 	if b.From != b.To || b.CompareOnly {
 		w.state.durability = checkpointUnconfirmed
 		return

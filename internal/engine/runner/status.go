@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 )
 
 // State is the life cycle state of a partition's worker. The package documentation lists the transitions.
@@ -38,11 +40,11 @@ type Status struct {
 
 // PartitionStatus is the status of a partition.
 type PartitionStatus struct {
-	Partition Partition
+	Partition pgmodel.Partition
 	State     State
 	// Reason describes the last error of the partition, if any.
 	Reason     string
-	Checkpoint Checkpoint
+	Checkpoint pgmodel.Checkpoint
 	// End is the last known end of the log. Lag is how many offsets the checkpoint is behind it. They are -1 if
 	// unknown.
 	End, Lag int64
@@ -80,7 +82,7 @@ func (r *Runner) Status() Status {
 		status.Partitions = append(status.Partitions, w.status())
 	}
 
-	slices.SortFunc(status.Partitions, func(a, b PartitionStatus) int { return a.Partition.compare(b.Partition) })
+	slices.SortFunc(status.Partitions, func(a, b PartitionStatus) int { return comparePartitions(a.Partition, b.Partition) })
 
 	// Stopped partitions are reported first, because the other reasons resolve themselves.
 	for _, partition := range status.Partitions {
@@ -106,7 +108,7 @@ func (r *Runner) Status() Status {
 		case partition.State == Opening:
 			status.setNotReady("%s is being opened", partition.Partition)
 		case targets != nil && !r.hasReachedTarget(partition, targets):
-			remaining := targets[partition.Partition.key()] - partition.Checkpoint.Next
+			remaining := targets[keyOf(partition.Partition)] - partition.Checkpoint.Next
 			status.setNotReady("%s has %d records left to process", partition.Partition, remaining)
 		}
 	}
@@ -160,7 +162,7 @@ func (r *Runner) hasReachedTarget(p PartitionStatus, targets map[partitionKey]in
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	key := p.Partition.key()
+	key := keyOf(p.Partition)
 	if p.Checkpoint.Next >= targets[key] {
 		r.mu.reachedTarget[key] = true
 	}

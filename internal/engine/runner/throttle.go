@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 )
 
@@ -45,5 +46,5 @@ func (w *worker) growBatchLimit() {
 // A batch does not end within a command, because a deferred SQL constraint may hold only after all of the command's
 // events.
 func (w *worker) isThrottledAt(n int, last *kgo.Record) bool {
-	return n >= w.batchLimit && (w.partition.Source == Outcomes || !record.MidCommand(last))
+	return n >= w.batchLimit && (w.partition.Source == pgmodel.Outcomes || !record.MidCommand(last))
 }

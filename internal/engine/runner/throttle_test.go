@@ -12,16 +12,17 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // rejectFirst rejects the first event of a batch whose stream has the prefix.
-func rejectFirst(b *runner.Batch, prefix string) error {
+func rejectFirst(b *pgmodel.Batch, prefix string) error {
 	for i := range b.Events {
 		if strings.HasPrefix(string(b.Events[i].Stream), prefix) {
-			return runner.Reject(&b.Events[i], errors.New("refused"))
+			return pgmodel.Reject(&b.Events[i], errors.New("refused"))
 		}
 	}
 
@@ -46,7 +47,7 @@ func TestDeadLettersAreCommittedAsTheyOccur(t *testing.T) {
 			sink := newJointSink()
 			var rejections atomic.Int64
 			var restarted atomic.Bool
-			sink.before = func(_ context.Context, b *runner.Batch) error {
+			sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 				if rejections.Load() >= bad/2 && !restarted.Load() {
 					return event.ErrUnavailable
 				}
@@ -97,7 +98,7 @@ func TestThrottledPartitionsKeepTheOrder(t *testing.T) {
 	log.Append(t, "order", commands...)
 	sink := newJointSink()
 	var deployed atomic.Bool
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if deployed.Load() {
 			return rejectFirst(b, "x-bad-")
 		}
@@ -138,7 +139,7 @@ type lateSink struct {
 	mayOpen <-chan struct{}
 }
 
-func (s lateSink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (s lateSink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	if p.Number == topology.PartitionOf("x-fixed-1", 3) {
 		<-s.mayOpen
 	}

@@ -5,12 +5,13 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 )
 
 // addSpans adds a span to the trace of each event and outcome that was just stored, including retries. The span
 // covers the time that the sink took for the batch.
-func (w *worker) addSpans(batch *Batch, began time.Time) {
+func (w *worker) addSpans(batch *pgmodel.Batch, began time.Time) {
 	cfg := &w.runner.cfg
 	if cfg.Tracer == nil {
 		return

@@ -7,12 +7,11 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -59,7 +58,7 @@ func TestTransactionsReachTheSinkWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	sink.before = func(_ context.Context, b *runner.Batch) error {
+	sink.before = func(_ context.Context, b *pgmodel.Batch) error {
 		if n := len(b.Events); n != 0 && n != size {
 			t.Errorf("a batch has %d events, a transaction %d", n, size)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -18,7 +19,7 @@ import (
 // the worker to a lane, which applies its batches. state.go contains the worker's states and transitions.
 type worker struct {
 	runner    *Runner
-	partition Partition
+	partition pgmodel.Partition
 	// isBoundary reports whether the partition can contain transactions over several streams.
 	isBoundary bool
 	lane       *lane
@@ -39,11 +40,11 @@ type worker struct {
 	// The following fields belong to the lane's goroutine while the lane has the partition, and otherwise to the
 	// worker's goroutine.
 	state            workerState
-	topicID          [16]byte   // the Partition.TopicID of the current session
-	session          Session    // nil while the partition is not open
-	position         Checkpoint // after the last record that was read
-	checkpoint       Checkpoint // after the last record that was stored
-	lastRecorded     time.Time  // the recorded time of the last event or outcome that was read
+	topicID          [16]byte           // the Partition.TopicID of the current session
+	session          Session            // nil while the partition is not open
+	position         pgmodel.Checkpoint // after the last record that was read
+	checkpoint       pgmodel.Checkpoint // after the last record that was stored
+	lastRecorded     time.Time          // the recorded time of the last event or outcome that was read
 	deadLetters      deadLetterIndex
 	deadLettersRead  time.Time // when deadLetters was last read from the store
 	retries          []retry   // the dead letters that are being retried, in offset order
@@ -89,7 +90,7 @@ func (s stall) exceeds(limit time.Duration) bool {
 }
 
 // newWorker returns the worker for a newly assigned partition. The caller must start its goroutine, worker.run.
-func newWorker(owner *Runner, assigned Partition) *worker {
+func newWorker(owner *Runner, assigned pgmodel.Partition) *worker {
 	w := &worker{
 		runner:     owner,
 		partition:  assigned,
@@ -113,7 +114,7 @@ func newWorker(owner *Runner, assigned Partition) *worker {
 	w.mu.status = PartitionStatus{
 		Partition:  assigned,
 		State:      Opening,
-		Checkpoint: Checkpoint{CommandOffset: noCommand},
+		Checkpoint: pgmodel.Checkpoint{CommandOffset: noCommand},
 		End:        -1, // not known yet
 	}
 	return w

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -33,7 +34,7 @@ const loadTimeout = 30 * time.Second
 var errLoaded = errors.New("the event has been loaded")
 
 // attempt implements jobqueue.Config.Attempt.
-func (s *Subscriber) attempt(ctx context.Context, p runner.Partition, job *jobs.Row) jobs.Result {
+func (s *Subscriber) attempt(ctx context.Context, p pgmodel.Partition, job *jobs.Row) jobs.Result {
 	err := s.loadOrCall(ctx, p, job)
 	switch {
 	case err == nil:
@@ -61,7 +62,7 @@ func (s *Subscriber) attempt(ctx context.Context, p runner.Partition, job *jobs.
 	return result
 }
 
-func (s *Subscriber) loadOrCall(ctx context.Context, p runner.Partition, job *jobs.Row) error {
+func (s *Subscriber) loadOrCall(ctx context.Context, p pgmodel.Partition, job *jobs.Row) error {
 	rec, err := s.recordOf(ctx, p, job)
 	if err != nil {
 		return err
@@ -89,7 +90,7 @@ func (s *Subscriber) loadOrCall(ctx context.Context, p runner.Partition, job *jo
 }
 
 // recordOf returns the copy in a job, or else the record at the job's offset, or nil.
-func (s *Subscriber) recordOf(ctx context.Context, p runner.Partition, job *jobs.Row) (rec *kgo.Record, err error) {
+func (s *Subscriber) recordOf(ctx context.Context, p pgmodel.Partition, job *jobs.Row) (rec *kgo.Record, err error) {
 	if job.Record != nil {
 		if rec, _, err = jobqueue.Decode(job); err != nil {
 			return nil, consumers.DeadLetter(err)
@@ -115,7 +116,7 @@ func (s *Subscriber) recordOf(ctx context.Context, p runner.Partition, job *jobs
 }
 
 // decode sets the body of an event, and checks that it has a handler.
-func (s *Subscriber) decode(ctx context.Context, p runner.Partition, recorded *event.Recorded) error {
+func (s *Subscriber) decode(ctx context.Context, p pgmodel.Partition, recorded *event.Recorded) error {
 	erased, err := personal.DecryptFor(ctx, s.Cipher, personal.ForEffects, &recorded.Envelope)
 	if err != nil {
 		return fmt.Errorf("%w: decrypt the event: %w", event.ErrUnavailable, err)

@@ -20,15 +20,15 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
 // bank stands for the processor. It rejects the first command to the stream "target", and accepts all other commands.
 type bank struct {
-	publish.Transport
+	transport.Transport
 	// pay sends a command to a stream.
 	pay func(context.Context, event.StreamID, ...producer.CommandOption) error
 	// answer decides all commands to the stream "target", if it is set.
@@ -42,7 +42,7 @@ type bank struct {
 func newBank(t *testing.T) *bank {
 	b := &bank{}
 	var publisher producer.Publisher
-	hidden.Set[publish.Transport](&publisher, b)
+	hidden.Set[transport.Transport](&publisher, b)
 	client, err := producer.NewClient(&publisher, order.Aggregate)
 	require.NoError(t, err)
 

@@ -63,7 +63,7 @@ type backlog struct {
 
 	// endOfRun is the last event of the run that is being read, or the zero value outside of a run.
 	endOfRun eventKey
-	batch    runner.Batch
+	batch    pgmodel.Batch
 }
 
 type eventRange struct{ first, last eventKey }
@@ -209,14 +209,14 @@ func (r *resumption) Finish(ctx context.Context, log contract.RestoredLog) ([]*k
 
 // batchOf returns the checkpoint, the jobs and the replay of a partition. The checkpoint is at the end of the
 // partition if no unread event follows the last handled event.
-func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32) *runner.Batch {
+func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32) *pgmodel.Batch {
 	topic := log.Topics(name).Events
 	id := log.TopicIDs[topic]
 	b := cmp.Or(r.backlogs[event.Position{Aggregate: name, Partition: number}], &backlog{})
 
 	batch := b.batch
-	batch.Partition = runner.Partition{
-		Aggregate: name, Source: runner.Events, Topic: topic, Number: number,
+	batch.Partition = pgmodel.Partition{
+		Aggregate: name, Source: pgmodel.Events, Topic: topic, Number: number,
 		TopicID: id,
 	}
 	batch.To.TopicID = id
@@ -237,7 +237,7 @@ func (r *resumption) batchOf(log contract.RestoredLog, name string, number int32
 }
 
 // storeBatch stores a batch, and returns the offset that a running subscriber would commit for it.
-func storeBatch(ctx context.Context, sink runner.Sink, batch *runner.Batch) (kadm.Offset, error) {
+func storeBatch(ctx context.Context, sink runner.Sink, batch *pgmodel.Batch) (kadm.Offset, error) {
 	session, err := sink.Open(ctx, batch.Partition)
 	if err != nil {
 		return kadm.Offset{}, err

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -43,7 +44,7 @@ const (
 type session struct {
 	runner.Session
 	subscriber *Subscriber
-	partition  runner.Partition
+	partition  pgmodel.Partition
 	// dispatcher is nil until Start has succeeded.
 	dispatcher *jobqueue.Dispatcher
 	// backlog includes the jobs that have been done since it was read.
@@ -117,7 +118,7 @@ func (s *session) Unhandled(ctx context.Context) (runner.Unhandled, error) {
 }
 
 // DeadLetters implements runner.OnceSession.
-func (s *session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
+func (s *session) DeadLetters(ctx context.Context) ([]pgmodel.DeadLetter, error) {
 	return nil, s.readBacklog(ctx)
 }
 
@@ -138,7 +139,7 @@ func (s *session) readBacklog(ctx context.Context) error {
 }
 
 // Apply implements runner.Session.
-func (s *session) Apply(ctx context.Context, batch *runner.Batch) error {
+func (s *session) Apply(ctx context.Context, batch *pgmodel.Batch) error {
 	if len(batch.Events) == 0 {
 		return s.Session.Apply(ctx, batch)
 	}
@@ -182,7 +183,7 @@ func (s *session) checkRoom(ctx context.Context) error {
 		runner.ErrHeld, s.backlog.Waiting)
 }
 
-func (s *session) jobsOf(ctx context.Context, batch *runner.Batch) []jobs.Row {
+func (s *session) jobsOf(ctx context.Context, batch *pgmodel.Batch) []jobs.Row {
 	now := s.subscriber.Queue.Now()
 	rows := make([]jobs.Row, len(batch.Events))
 	for i := range batch.Events {

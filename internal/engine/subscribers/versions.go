@@ -45,7 +45,7 @@ func (progress) Migrations() fs.FS {
 
 func (progress) Views() map[string]string { return nil }
 
-func (progress) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
+func (progress) Apply(context.Context, pgx.Tx, *pgmodel.Batch) error { return nil }
 
 // Durable implements pgmodel.Durable. Checkpoints must be on disk, because otherwise the handlers would be called again
 // after a crash of PostgreSQL.
@@ -81,7 +81,7 @@ type sink struct {
 }
 
 // Open implements runner.Sink.
-func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (s sink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	stored, err := s.stored.Open(ctx, p)
 	if err != nil {
 		return nil, err

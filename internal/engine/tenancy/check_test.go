@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
@@ -28,7 +28,7 @@ func migrationFile(statements string) *fstest.MapFile {
 
 func migrate(t *testing.T, url string, schemaVersion int, files fstest.MapFS) error {
 	spec := projection.Spec{Name: "note", SchemaVersion: schemaVersion, Migrations: files}
-	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, tenancy.Model(pgmodel.FromSpec(spec)))
+	return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, tenancy.Model(custom.FromSpec(spec)))
 }
 
 func TestObjectsThatCanCrossTenantsAreRejected(t *testing.T) {

@@ -18,7 +18,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 )
 
 //go:embed tenants.sql
@@ -83,7 +82,7 @@ type unreadableFS struct{ err error }
 func (u unreadableFS) Open(string) (fs.File, error) { return nil, u.err }
 
 // Apply applies the events of each tenant in the batch, after it has set that tenant.
-func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (m model) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	for tenant, part := range byTenant(b) {
 		if _, err := tx.Exec(ctx, Enter, tenant); err != nil {
 			return err
@@ -98,7 +97,7 @@ func (m model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 }
 
 // Apply sends the statements of all tenants together. It needs one round trip, however often the tenant changes.
-func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	var q pgx.Batch
 	if err := m.Queue(ctx, &q, b, pgmodel.Tables{DB: tx}); err != nil {
 		return err
@@ -108,7 +107,7 @@ func (m queued) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 }
 
 // Queue queues the statements of each tenant in the batch, after a statement that sets that tenant.
-func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *runner.Batch, current pgmodel.Tables) error {
+func (m queued) Queue(ctx context.Context, q *pgx.Batch, b *pgmodel.Batch, current pgmodel.Tables) error {
 	db := current.DB
 	for tenant, part := range byTenant(b) {
 		q.Queue(Enter, tenant)
@@ -140,8 +139,8 @@ func (w tenantDB) SendBatch(ctx context.Context, q *pgx.Batch) pgx.BatchResults 
 }
 
 // byTenant divides a batch wherever the tenant changes, which preserves the order of the events.
-func byTenant(batch *runner.Batch) iter.Seq2[string, *runner.Batch] {
-	return func(yield func(string, *runner.Batch) bool) {
+func byTenant(batch *pgmodel.Batch) iter.Seq2[string, *pgmodel.Batch] {
+	return func(yield func(string, *pgmodel.Batch) bool) {
 		for events := batch.Events; len(events) > 0; {
 			n := 1
 			for n < len(events) && events[n].Tenant == events[0].Tenant {

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
 )
@@ -27,7 +28,7 @@ func TestModelKeepsOptionalInterfaces(t *testing.T) {
 	} {
 		t.Run(spec.Name, func(t *testing.T) {
 			t.Parallel()
-			inner := pgmodel.FromSpec(spec)
+			inner := custom.FromSpec(spec)
 			wrapped := tenancy.Model(inner)
 
 			assert.Equal(t, spec.Parallel, pgmodel.IsParallel(wrapped), "Parallel")

@@ -14,9 +14,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 const moreRights = `
@@ -36,9 +36,9 @@ func ownedByAda(t *testing.T) *fixture {
 // logAnnotation puts a command with the text "confidential" into the log.
 func (f *fixture) logAnnotation(stream event.StreamID) {
 	f.processor.sent = &struct {
-		publish.Sent
+		transport.Sent
 		at int64
-	}{Sent: publish.Sent{
+	}{Sent: transport.Sent{
 		Command:     wire.Command{Type: "order.v1.AnnotateOrder", Aggregate: "order", Stream: stream},
 		ContentType: "application/json",
 		Data:        []byte(`{"text":"confidential"}`),

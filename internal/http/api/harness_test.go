@@ -24,7 +24,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -32,6 +31,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -65,7 +65,7 @@ type processor struct {
 	override func(c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
 	// sent is the only command in the log, at an offset.
 	sent *struct {
-		publish.Sent
+		transport.Sent
 		at int64
 	}
 	// follow are the outcomes that follow from each accepted command.
@@ -96,9 +96,9 @@ func (p *processor) Publish(
 	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-) (publish.Receipt, error) {
+) (transport.Receipt, error) {
 	_, err := p.Do(ctx, c, aggregate, contentType, body)
-	return publish.Receipt{CommandID: c.ID}, err
+	return transport.Receipt{CommandID: c.ID}, err
 }
 
 func (p *processor) Enqueue(
@@ -113,7 +113,7 @@ func (p *processor) Enqueue(
 	return nil
 }
 
-func (p *processor) Sent(_ context.Context, o wire.Outcome) (*publish.Sent, error) {
+func (p *processor) Sent(_ context.Context, o wire.Outcome) (*transport.Sent, error) {
 	if p.sent == nil || o.CommandOffset != p.sent.at {
 		return nil, event.ErrNotFound
 	}
@@ -191,7 +191,7 @@ func (p *processor) Await(
 	c wire.Command,
 	aggregate, contentType string,
 	body []byte,
-	u publish.Until,
+	u transport.Until,
 ) (first, last wire.Outcome, err error) {
 	if first, err = p.Do(ctx, c, aggregate, contentType, body); err != nil || first.Kind != event.Accepted {
 		return first, last, err

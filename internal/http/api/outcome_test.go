@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -96,7 +96,7 @@ func TestResponses(t *testing.T) {
 			path:     "/v1/orders/o1/place",
 			body:     placeBody,
 			headers:  []string{"Prefer", "respond-async, wait=5"},
-			override: fails(publish.ErrPending),
+			override: fails(transport.ErrPending),
 			status:   202,
 			want:     map[string]string{"Location": "/v1/orders/o1/commands/key"},
 		},

@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // Each command is decided on the current state, and nothing is published.
@@ -101,10 +101,10 @@ func TestTheCommandItself(t *testing.T) {
 		Principal:     "user:ada",
 	}
 	f.processor.sent = &struct {
-		publish.Sent
+		transport.Sent
 		at int64
 	}{
-		publish.Sent{
+		transport.Sent{
 			Command:     wire.Command{Type: "order.v1.AnnotateOrder"},
 			ContentType: "application/json",
 			Data:        []byte(`{"text":"ring twice"}`),

@@ -18,8 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -201,18 +201,18 @@ func throughHistory(t *testing.T, e event.Envelope) event.Envelope {
 
 	sink, err := store.Sink(history.Model{}, 1)
 	l.must(err)
-	partition := runner.Partition{
+	partition := pgmodel.Partition{
 		Aggregate: e.Boundary,
-		Source:    runner.Events,
+		Source:    pgmodel.Events,
 		TopicID:   [16]byte{1},
 		Number:    e.Partition,
 	}
 	session, err := sink.Open(t.Context(), partition)
 	l.must(err)
-	l.must(session.Apply(t.Context(), &runner.Batch{
+	l.must(session.Apply(t.Context(), &pgmodel.Batch{
 		Partition: partition,
-		From:      runner.Checkpoint{CommandOffset: -1},
-		To:        runner.Checkpoint{TopicID: partition.TopicID, Next: e.Offset + 1, CommandOffset: e.CommandOffset},
+		From:      pgmodel.Checkpoint{CommandOffset: -1},
+		To:        pgmodel.Checkpoint{TopicID: partition.TopicID, Next: e.Offset + 1, CommandOffset: e.CommandOffset},
 		Events:    []event.Recorded{{Envelope: e}},
 	}))
 

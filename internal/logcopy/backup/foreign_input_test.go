@@ -19,6 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
@@ -176,7 +177,7 @@ func (l *fixture) projectionOrder() (streams []string) {
 	slices.SortFunc(events, func(a, b event.Envelope) int { return int(a.Offset - b.Offset) })
 	steps := make([]runner.Step, l.Settings.Topology.Partitions)
 	for i := range steps {
-		steps[i].Batch = &runner.Batch{}
+		steps[i].Batch = &pgmodel.Batch{}
 	}
 
 	for _, e := range events {

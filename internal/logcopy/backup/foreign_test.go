@@ -124,7 +124,7 @@ func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
 	m.t.Cleanup(store.Close)
 	versions, err := store.Versions(s.Projection.Model)
 	m.must(err)
-	cfg, err := s.Projection.Config(runner.Config{
+	cfg, err := runner.ConfigOf(s.Projection, runner.Config{
 		Client:     m.kafka,
 		Aggregates: m.Program.ByName(),
 		Once:       true,

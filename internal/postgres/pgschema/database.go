@@ -170,3 +170,16 @@ func (d Database) unreachable(pool *pgxpool.Config, err error) error {
 	return fmt.Errorf("%w: PostgreSQL at %s:%d, database %s (%s): %w",
 		event.ErrUnavailable, c.Host, c.Port, c.Database, d.variable(), err)
 }
+
+// ReleaseIdle makes a pool close idle connections within about a minute, because all processes share the server's
+// limited number of connections. By default, pgx keeps them for half an hour. If the URL sets pool_max_conn_idle_time,
+// that remains in effect.
+func ReleaseIdle(c *pgxpool.Config) {
+	const pgxDefault = 30 * time.Minute
+	if c.MaxConnIdleTime == pgxDefault {
+		// Each health check reverses the order in which idle connections are reused. If checks were more frequent than
+		// the idle timeout, the connections would be used in turn, and none would be idle long enough to be closed.
+		c.MaxConnIdleTime = 20 * time.Second
+		c.HealthCheckPeriod = 30 * time.Second
+	}
+}

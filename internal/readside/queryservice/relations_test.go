@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -350,7 +350,7 @@ func TestStaleRowsDoNotKeepAccess(t *testing.T) {
 			batch := searchtest.Batch(f.side.Rows, f.side.Event("b", 2, nil))
 			batch.Events = nil
 			for i, id := range []event.StreamKey{"b", "c"} {
-				batch.AddDeadLetters = append(batch.AddDeadLetters, runner.DeadLetter{Stream: id, Offset: int64(i)})
+				batch.AddDeadLetters = append(batch.AddDeadLetters, pgmodel.DeadLetter{Stream: id, Offset: int64(i)})
 			}
 
 			return f.side.Rows.Apply(f.ada, batch)

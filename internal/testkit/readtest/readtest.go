@@ -137,8 +137,8 @@ func open(t testing.TB, url string) *Side {
 		}
 
 		for _, aggregate := range shoptest.Names() {
-			for _, source := range []runner.Source{runner.Events, runner.Outcomes} {
-				session, err := sink.Open(t.Context(), runner.Partition{
+			for _, source := range []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes} {
+				session, err := sink.Open(t.Context(), pgmodel.Partition{
 					Aggregate: aggregate,
 					Source:    source,
 					Topic:     "cqrsflow." + aggregate + "." + string(source),
@@ -161,7 +161,7 @@ func open(t testing.TB, url string) *Side {
 func (s *Side) Pool() pgschema.DB { return s.store.Pool() }
 
 // key returns the key of a session in Side.sessions.
-func key(projection, aggregate string, source runner.Source) string {
+func key(projection, aggregate string, source pgmodel.Source) string {
 	return projection + "/" + aggregate + "/" + string(source)
 }
 
@@ -290,7 +290,7 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 	}
 
 	last := events[len(events)-1]
-	b := s.batch(projection, last.Aggregate, runner.Events, last.Offset+1)
+	b := s.batch(projection, last.Aggregate, pgmodel.Events, last.Offset+1)
 	b.To.CommandOffset = last.CommandOffset
 	for _, e := range events {
 		if projection != "daily_sales" || e.Type == "order.v1.OrderPaid" {
@@ -305,7 +305,7 @@ func (s *Side) Apply(projection string, events ...event.Recorded) {
 // the events.
 func (s *Side) ApplyOutcome(o wire.Outcome) {
 	s.t.Helper()
-	b := s.batch("history", o.Aggregate, runner.Outcomes, o.Offset+1)
+	b := s.batch("history", o.Aggregate, pgmodel.Outcomes, o.Offset+1)
 	o.State = nil
 	if len(o.Events) == 0 || o.Replayed {
 		b.Outcomes = []wire.Outcome{o}
@@ -317,8 +317,8 @@ func (s *Side) ApplyOutcome(o wire.Outcome) {
 // DeadLetter adds a dead letter for an event of a stream to a projection.
 func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.t.Helper()
-	b := s.batch(projection, aggregate, runner.Events, s.next[key(projection, aggregate, runner.Events)]+1)
-	b.AddDeadLetters = []runner.DeadLetter{
+	b := s.batch(projection, aggregate, pgmodel.Events, s.next[key(projection, aggregate, pgmodel.Events)]+1)
+	b.AddDeadLetters = []pgmodel.DeadLetter{
 		{
 			Stream:         event.StreamKey(stream),
 			Offset:         b.From.Next,
@@ -343,17 +343,17 @@ func reads(projection, aggregate string) bool {
 }
 
 // batch returns an empty batch that moves a projection from its current checkpoint to the offset "next".
-func (s *Side) batch(projection, aggregate string, source runner.Source, next int64) *runner.Batch {
+func (s *Side) batch(projection, aggregate string, source pgmodel.Source, next int64) *pgmodel.Batch {
 	k := key(projection, aggregate, source)
 	from, found := s.sessions[k].Checkpoint()
 	if !found {
 		from.CommandOffset = -1
 	}
 
-	to := runner.Checkpoint{TopicID: [16]byte{7}, Next: next, CommandOffset: from.CommandOffset}
+	to := pgmodel.Checkpoint{TopicID: [16]byte{7}, Next: next, CommandOffset: from.CommandOffset}
 	s.next[k] = next
-	return &runner.Batch{
-		Partition: runner.Partition{
+	return &pgmodel.Batch{
+		Partition: pgmodel.Partition{
 			Aggregate: aggregate,
 			Source:    source,
 			Topic:     "cqrsflow." + aggregate + "." + string(source),
@@ -365,7 +365,7 @@ func (s *Side) batch(projection, aggregate string, source runner.Source, next in
 	}
 }
 
-func (s *Side) apply(projection string, b *runner.Batch) {
+func (s *Side) apply(projection string, b *pgmodel.Batch) {
 	s.t.Helper()
 	session := s.sessions[key(projection, b.Partition.Aggregate, b.Partition.Source)]
 	if err := session.Apply(s.t.Context(), b); err != nil {
@@ -392,7 +392,7 @@ func Runner(store *pgstore.Store, p pgmodel.Projection, version int, base runner
 		return nil, err
 	}
 
-	cfg, err := p.Config(base)
+	cfg, err := runner.ConfigOf(p, base)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -17,7 +18,7 @@ var (
 
 // Sales is the custom projection of daily sales.
 var Sales = pgmodel.Projection{
-	Model:      pgmodel.FromSpec(sales.Daily),
+	Model:      custom.FromSpec(sales.Daily),
 	Aggregates: []string{"order"},
 	Wants:      map[string][]string{"order": {"order.v1.OrderPaid"}},
 }

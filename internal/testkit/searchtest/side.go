@@ -99,9 +99,9 @@ func (s *Side) Open(versions rebuild.Store) runner.Session {
 		s.t.Fatal(err)
 	}
 
-	session, err := sink.Open(s.t.Context(), runner.Partition{
+	session, err := sink.Open(s.t.Context(), pgmodel.Partition{
 		Aggregate: s.List.Type.Name,
-		Source:    runner.Events,
+		Source:    pgmodel.Events,
 		TopicID:   [16]byte{7},
 	})
 	if err != nil {
@@ -128,13 +128,13 @@ func (s *Side) Event(stream string, version event.Version, state proto.Message) 
 }
 
 // Batch returns events as the next batch of a session.
-func Batch(session runner.Session, events ...event.Recorded) *runner.Batch {
+func Batch(session runner.Session, events ...event.Recorded) *pgmodel.Batch {
 	last := events[len(events)-1]
 	from, _ := session.Checkpoint()
-	return &runner.Batch{
-		Partition: runner.Partition{Aggregate: last.Aggregate, Source: runner.Events, TopicID: [16]byte{7}},
+	return &pgmodel.Batch{
+		Partition: pgmodel.Partition{Aggregate: last.Aggregate, Source: pgmodel.Events, TopicID: [16]byte{7}},
 		From:      from,
-		To:        runner.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset},
+		To:        pgmodel.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset},
 		Events:    events,
 	}
 }

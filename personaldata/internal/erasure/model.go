@@ -21,7 +21,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -84,7 +83,7 @@ func (model) Views() map[string]string {
 	}
 }
 
-func (m model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+func (m model) Apply(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error {
 	var statements pgx.Batch
 	if err := m.Queue(ctx, &statements, batch, pgmodel.Tables{}); err != nil || statements.Len() == 0 {
 		return err
@@ -93,7 +92,7 @@ func (m model) Apply(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error 
 	return tx.SendBatch(ctx, &statements).Close()
 }
 
-func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Batch, _ pgmodel.Tables) error {
+func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *pgmodel.Batch, _ pgmodel.Tables) error {
 	var unencrypted subjectRows
 	var keys keyRows
 	seen := map[eventType]bool{}
@@ -101,7 +100,7 @@ func (m model) Queue(_ context.Context, statements *pgx.Batch, batch *runner.Bat
 		e := &batch.Events[i]
 		if e.Type == personal.ForgottenType {
 			if err := m.queueForgotten(statements, &e.Envelope); err != nil {
-				return runner.Reject(e, err)
+				return pgmodel.Reject(e, err)
 			}
 
 			continue

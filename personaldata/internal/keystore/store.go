@@ -25,7 +25,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgmigrate"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -105,7 +104,7 @@ func Open(cfg Config) (*Store, error) {
 	poolConfig.MinIdleConns = 0
 	poolConfig.PingTimeout = pingTimeout
 	poolConfig.ConnConfig.RuntimeParams["application_name"] = "cqrsflow-personal-data"
-	pgstore.ReleaseIdle(poolConfig)
+	pgschema.ReleaseIdle(poolConfig)
 	pool, err := pgxpool.NewWithConfig(context.Background(), poolConfig)
 	if err != nil {
 		return nil, fmt.Errorf("%w: PostgreSQL pool for the keys of personal data: %w", event.ErrConfig, err)

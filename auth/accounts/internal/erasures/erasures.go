@@ -17,6 +17,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -49,7 +50,7 @@ func Spec(names pgschema.Names) projection.Spec {
 // Projection returns [Spec] together with the events that it reads.
 func Projection(names pgschema.Names) pgmodel.Projection {
 	return pgmodel.Projection{
-		Model:      pgmodel.FromSpec(Spec(names)),
+		Model:      custom.FromSpec(Spec(names)),
 		Aggregates: []string{"user"},
 		Wants:      map[string][]string{"user": {codec.NameOf[*userv1.UserErased]()}},
 	}

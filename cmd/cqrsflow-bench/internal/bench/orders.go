@@ -13,6 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -77,7 +78,7 @@ type order struct {
 // batch contains events that are applied together.
 type batch struct {
 	events []event.Envelope
-	to     runner.Checkpoint // the checkpoint after the events
+	to     pgmodel.Checkpoint // the checkpoint after the events
 }
 
 // Row is an order after a batch.
@@ -238,7 +239,7 @@ func (w *partitionWriter) endBatch() {
 		return
 	}
 
-	w.batch.to = runner.Checkpoint{TopicID: topicID, Next: w.offset, CommandOffset: w.offset - 1}
+	w.batch.to = pgmodel.Checkpoint{TopicID: topicID, Next: w.offset, CommandOffset: w.offset - 1}
 	w.done = append(w.done, w.batch)
 	w.batch = batch{}
 }
@@ -247,10 +248,10 @@ func (w *partitionWriter) endBatch() {
 var topicID = [16]byte{'b', 'e', 'n', 'c', 'h'}
 
 // partition describes partition p of that topic.
-func partition(p int) runner.Partition {
-	return runner.Partition{
+func partition(p int) pgmodel.Partition {
+	return pgmodel.Partition{
 		Aggregate: "order",
-		Source:    runner.Events,
+		Source:    pgmodel.Events,
 		Topic:     "cqrsflow.order.events",
 		TopicID:   topicID,
 		Number:    int32(p),
@@ -279,7 +280,7 @@ func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (tim
 
 // projectPartition applies the batches of one partition to a session.
 func projectPartition(ctx context.Context, session runner.Session, p int, batches []batch, raw bool) error {
-	current := runner.Batch{Partition: partition(p), To: runner.Checkpoint{TopicID: topicID, CommandOffset: -1}}
+	current := pgmodel.Batch{Partition: partition(p), To: pgmodel.Checkpoint{TopicID: topicID, CommandOffset: -1}}
 	for i := range batches {
 		current.Events = current.Events[:0]
 		for j := range batches[i].events {

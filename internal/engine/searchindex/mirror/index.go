@@ -11,7 +11,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -163,10 +162,10 @@ func (x Index) Views() map[string]string { return map[string]string{x.Name(): "d
 
 // Apply implements pgmodel.ReadModel. It does nothing: the sink of Versions.Prepare has sent the documents, outside
 // the transaction that stores the progress.
-func (x Index) Apply(context.Context, pgx.Tx, *runner.Batch) error { return nil }
+func (x Index) Apply(context.Context, pgx.Tx, *pgmodel.Batch) error { return nil }
 
 // Queue implements pgmodel.Queued. Like Apply, it does nothing.
-func (Index) Queue(context.Context, *pgx.Batch, *runner.Batch, pgmodel.Tables) error { return nil }
+func (Index) Queue(context.Context, *pgx.Batch, *pgmodel.Batch, pgmodel.Tables) error { return nil }
 
 // indexName returns the name in Elasticsearch of the index with a suffix.
 func (x Index) indexName(suffix string) string { return x.Client.Name(x.Name() + "-" + suffix) }

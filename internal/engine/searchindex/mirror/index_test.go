@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -109,14 +110,14 @@ func TestRefusedDocuments(t *testing.T) {
 	batch := searchtest.Batch(s.Mirror, events...)
 	for _, status := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable, http.StatusForbidden} {
 		server.Reject(func(id string) int { return map[string]int{"b": status}[id] })
-		var poison *runner.RejectionError
+		var poison *pgmodel.RejectionError
 		if err := s.Mirror.Apply(t.Context(), batch); !errors.Is(err, event.ErrUnavailable) || errors.As(err, &poison) {
 			t.Errorf("after %d: %v", status, err)
 		}
 	}
 
 	server.Reject(func(id string) int { return map[string]int{"b": http.StatusBadRequest}[id] })
-	var poison *runner.RejectionError
+	var poison *pgmodel.RejectionError
 	require.ErrorAs(t, s.Mirror.Apply(t.Context(), batch), &poison)
 	assert.EqualValues(t, "b", poison.Stream)
 	assert.EqualValues(t, 1, poison.Offset)
@@ -268,7 +269,7 @@ func TestDeadLetteredRows(t *testing.T) {
 		t.Helper()
 		b := searchtest.Batch(to, second, third)
 		b.Events = b.Events[1:]
-		b.AddDeadLetters = []runner.DeadLetter{{
+		b.AddDeadLetters = []pgmodel.DeadLetter{{
 			Stream: "a", Offset: second.Offset, Reason: reason.Error(), Attempts: 1, DeadLetteredAt: time.Now(),
 			IsDependent: errors.Is(reason, runner.ErrDependent),
 		}}
@@ -277,7 +278,7 @@ func TestDeadLetteredRows(t *testing.T) {
 		}
 	}
 	park(s.Rows, errors.New("a test"))
-	var poison *runner.RejectionError
+	var poison *pgmodel.RejectionError
 	if err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, second, third)); !errors.As(err, &poison) ||
 		poison.Offset != second.Offset {
 		t.Fatalf("an event whose row is dead-lettered: %v", err)

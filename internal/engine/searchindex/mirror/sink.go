@@ -12,6 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -29,7 +30,7 @@ type sink struct {
 }
 
 // Open implements runner.Sink.
-func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, error) {
+func (s sink) Open(ctx context.Context, p pgmodel.Partition) (runner.Session, error) {
 	stored, err := s.Sink.Open(ctx, p)
 	if err != nil {
 		return nil, err
@@ -42,14 +43,14 @@ func (s sink) Open(ctx context.Context, p runner.Partition) (runner.Session, err
 type session struct {
 	runner.Session
 	sink
-	partition runner.Partition
+	partition pgmodel.Partition
 	// rejectedAt contains, for each stream whose document was rejected, the offset that the list had reached by then.
 	rejectedAt map[event.StreamKey]int64
 }
 
 // DeadLetters implements runner.Session. Streams that were dead-lettered because of their rows are retried once the
 // rows are up to date.
-func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
+func (s session) DeadLetters(ctx context.Context) ([]pgmodel.DeadLetter, error) {
 	letters, err := s.Session.DeadLetters(ctx)
 	if err != nil {
 		return nil, err
@@ -81,8 +82,8 @@ func (s session) DeadLetters(ctx context.Context) ([]runner.DeadLetter, error) {
 
 // markChanged marks the streams for a retry that have had an event since their documents were rejected. The event may
 // correct the document or delete it, and a document does not depend on the order of events.
-func (s session) markChanged(letters []runner.DeadLetter) {
-	first := map[event.StreamKey]*runner.DeadLetter{}
+func (s session) markChanged(letters []pgmodel.DeadLetter) {
+	first := map[event.StreamKey]*pgmodel.DeadLetter{}
 	for i, letter := range letters {
 		switch head := first[letter.Stream]; {
 		case letter.Dropped:
@@ -97,7 +98,7 @@ func (s session) markChanged(letters []runner.DeadLetter) {
 }
 
 // rejectStale rejects the events that a list has dead-lettered, because the rows do not include these events.
-func (s session) rejectStale(ctx context.Context, batch *runner.Batch) error {
+func (s session) rejectStale(ctx context.Context, batch *pgmodel.Batch) error {
 	ids := make([]string, len(batch.Events))
 	for i := range batch.Events {
 		ids[i] = string(batch.Events[i].Key())
@@ -112,7 +113,7 @@ func (s session) rejectStale(ctx context.Context, batch *runner.Batch) error {
 	for i := range batch.Events {
 		from, isStale := staleFrom[batch.Events[i].Key()]
 		if isStale && batch.Events[i].Offset >= from {
-			rejections = append(rejections, runner.Reject(&batch.Events[i], runner.ErrDependent))
+			rejections = append(rejections, pgmodel.Reject(&batch.Events[i], runner.ErrDependent))
 		}
 	}
 
@@ -141,7 +142,7 @@ func (s session) deadLetteredRows(ctx context.Context, streams []string) (map[ev
 }
 
 // Apply implements runner.Session.
-func (s session) Apply(ctx context.Context, batch *runner.Batch) error {
+func (s session) Apply(ctx context.Context, batch *pgmodel.Batch) error {
 	if len(batch.Events) > 0 || batch.To.Next != batch.From.Next {
 		if err := s.mirror(ctx, batch); err != nil {
 			s.recordFailure(ctx, err)
@@ -153,7 +154,7 @@ func (s session) Apply(ctx context.Context, batch *runner.Batch) error {
 }
 
 // mirror writes a batch to the index.
-func (s session) mirror(ctx context.Context, batch *runner.Batch) error {
+func (s session) mirror(ctx context.Context, batch *pgmodel.Batch) error {
 	current, err := s.readReadyStatus(ctx, batch)
 	if err != nil {
 		return err
@@ -200,7 +201,7 @@ func (s session) mirror(ctx context.Context, batch *runner.Batch) error {
 }
 
 // readReadyStatus reads the status, and checks it with checkReady.
-func (s session) readReadyStatus(ctx context.Context, batch *runner.Batch) (status, error) {
+func (s session) readReadyStatus(ctx context.Context, batch *pgmodel.Batch) (status, error) {
 	current, err := s.index.readStatus(ctx, s.db, s.version)
 	if err != nil {
 		return status{}, err
@@ -210,7 +211,7 @@ func (s session) readReadyStatus(ctx context.Context, batch *runner.Batch) (stat
 }
 
 // checkReady returns runner.ErrHeld if a batch must wait.
-func (s session) checkReady(current status, batch *runner.Batch) error {
+func (s session) checkReady(current status, batch *pgmodel.Batch) error {
 	// PostgreSQL records another index after either of them was lost. A checkpoint must not be stored then, because it
 	// would count documents that only the former index contains. The driver replaces the sink soon.
 	if current.name != s.name {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -148,7 +149,7 @@ func (x Index) storeError(ctx context.Context, action string, err error) error {
 }
 
 // checkListsReady returns runner.ErrHeld unless the documents of a batch can be built from the current rows.
-func (x Index) checkListsReady(current status, batch *runner.Batch) error {
+func (x Index) checkListsReady(current status, batch *pgmodel.Batch) error {
 	for _, list := range x.lists() {
 		rows := current.lists[list.Name()]
 		// A custom index decodes the states, which only the release that has written them can do.
@@ -171,7 +172,7 @@ func (x Index) checkListsReady(current status, batch *runner.Batch) error {
 }
 
 // includesEvents reports whether a list has processed its events of a batch.
-func (v versionStatus) includesEvents(list *listing.List, batch *runner.Batch) bool {
+func (v versionStatus) includesEvents(list *listing.List, batch *pgmodel.Batch) bool {
 	stored := v.at(batch.Partition.Aggregate, batch.Partition.Number)
 	for i := range slices.Backward(batch.Events) {
 		if last := &batch.Events[i]; last.Aggregate == list.Type.Name {
@@ -183,7 +184,7 @@ func (v versionStatus) includesEvents(list *listing.List, batch *runner.Batch) b
 }
 
 // wouldBeOvertaken reports whether an index would be ahead of a list in any partition after a batch.
-func (v versionStatus) wouldBeOvertaken(list *listing.List, index versionStatus, batch *runner.Batch) bool {
+func (v versionStatus) wouldBeOvertaken(list *listing.List, index versionStatus, batch *pgmodel.Batch) bool {
 	isAhead := func(c checkpoint) bool {
 		return c.Log == list.Type.Log() && c.isAheadOf(v.at(c.Log, c.Partition))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -40,9 +41,9 @@ func TestIndexWaitsForEachOfItsLists(t *testing.T) {
 	orders := &listing.List{Type: &aggregates.Type{Name: "order", Plural: "orders"}}
 	buyers := &listing.List{Type: &aggregates.Type{Name: "buyer", Plural: "buyers"}}
 	index := Index{List: orders, Custom: &Custom{Joins: []Join{{List: buyers}}}}
-	batch := &runner.Batch{
-		Partition: runner.Partition{Aggregate: "order"},
-		To:        runner.Checkpoint{Next: 6, CommandOffset: 5},
+	batch := &pgmodel.Batch{
+		Partition: pgmodel.Partition{Aggregate: "order"},
+		To:        pgmodel.Checkpoint{Next: 6, CommandOffset: 5},
 		Events:    []event.Recorded{{Envelope: event.Envelope{Aggregate: "order", Offset: 5}}},
 	}
 	at := func(log string, offset int64) versionStatus {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
@@ -53,7 +54,7 @@ func TestLostIndex(t *testing.T) {
 		}
 
 		next := searchtest.Batch(s.Mirror, e)
-		var poison *runner.RejectionError
+		var poison *pgmodel.RejectionError
 		if err := s.Mirror.Apply(t.Context(), next); !errors.Is(err, event.ErrUnavailable) || errors.As(err, &poison) {
 			t.Errorf("without its index: %v", err)
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -29,7 +29,7 @@ const (
 // after each request.
 type writer struct {
 	rowReader
-	batch *runner.Batch
+	batch *pgmodel.Batch
 	// lastEvents contains the batch's last event of each stream.
 	lastEvents map[event.Address]*event.Recorded
 	// erased contains the addresses of the streams with a Forgotten event in the batch.
@@ -44,7 +44,7 @@ type writer struct {
 	referrerReason    error
 }
 
-func newWriter(reader rowReader, batch *runner.Batch) *writer {
+func newWriter(reader rowReader, batch *pgmodel.Batch) *writer {
 	w := &writer{
 		rowReader:  reader,
 		batch:      batch,
@@ -265,7 +265,7 @@ func (w *writer) rejections() error {
 	var all []error
 	for i := range w.batch.Events {
 		if reason := w.rejected[w.batch.Events[i].Address()]; reason != nil {
-			all = append(all, runner.Reject(&w.batch.Events[i], reason))
+			all = append(all, pgmodel.Reject(&w.batch.Events[i], reason))
 		}
 	}
 

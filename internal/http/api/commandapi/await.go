@@ -8,16 +8,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // parseAwait reads the Cqrs-Await header, which lists event types. The response is delayed until the command has caused
 // such an event, directly or through reactors. parseAwait returns nil if the header is absent. Events of streams that
 // the caller may not read are treated as if they did not exist.
-func (h *Handler) parseAwait(call *apicore.Call) (*publish.Until, error) {
+func (h *Handler) parseAwait(call *apicore.Call) (*transport.Until, error) {
 	events := apicore.SplitList(call.Request.Header.Values("Cqrs-Await"))
 	if len(events) == 0 && len(call.Request.Header.Values("Cqrs-Await")) > 0 {
 		return nil, apicore.Malformed("Cqrs-Await", "it names no event")
@@ -35,7 +35,7 @@ func (h *Handler) parseAwait(call *apicore.Call) (*publish.Until, error) {
 		}
 	}
 
-	until := &publish.Until{Events: events, Types: readable}
+	until := &transport.Until{Events: events, Types: readable}
 	until.Visible = func(ctx context.Context, o wire.Outcome) bool {
 		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, queryservice.Read)
 	}

@@ -12,11 +12,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // Config configures a Handler. The fields are documented in api.Config.
@@ -56,9 +56,9 @@ func New(cfg Config, service *queryservice.Service) *Handler {
 // Commands publishes commands and returns their outcomes; *publish.Publisher implements it.
 type Commands interface {
 	// Publish returns once the command is durable.
-	Publish(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (publish.Receipt, error)
+	Publish(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (transport.Receipt, error)
 	// Do publishes a command and waits for its outcome until the context's deadline. event.ErrUnavailable means that
-	// the command was not published. publish.ErrPending means that the command was published and has no outcome yet.
+	// the command was not published. transport.ErrPending means that the command was published and has no outcome yet.
 	// After any other event.ErrOutcomeUnknown, the command may have been published.
 	Do(ctx context.Context, c wire.Command, aggregate, contentType string, body []byte) (wire.Outcome, error)
 	// Await is like Do, but also waits for an event that follows from the command. See publish.Publisher.
@@ -67,7 +67,7 @@ type Commands interface {
 		c wire.Command,
 		aggregate, contentType string,
 		body []byte,
-		until publish.Until,
+		until transport.Until,
 	) (first, last wire.Outcome, err error)
 	// Enqueue returns before the command is durable. The commands of one stream keep their order. Unless Enqueue fails,
 	// it calls done once, from another goroutine, with the results that Do would have returned.
@@ -79,5 +79,5 @@ type Commands interface {
 		done func(wire.Outcome, error),
 	) error
 	// Sent returns the command that an outcome belongs to, or event.ErrNotFound.
-	Sent(ctx context.Context, o wire.Outcome) (*publish.Sent, error)
+	Sent(ctx context.Context, o wire.Outcome) (*transport.Sent, error)
 }

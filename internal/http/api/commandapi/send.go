@@ -20,11 +20,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
 
 // submission is a command that is ready to be published.
@@ -75,7 +75,7 @@ func (h *Handler) Send(call *apicore.Call) error {
 			*until)
 	}
 
-	if prefer.Async && errors.Is(err, publish.ErrPending) && call.Request.Context().Err() == nil {
+	if prefer.Async && errors.Is(err, transport.ErrPending) && call.Request.Context().Err() == nil {
 		return h.writePending(call, sub)
 	}
 
@@ -326,7 +326,7 @@ func (h *Handler) newCommand(
 	prefer apicore.Preferences,
 ) (wire.Command, error) {
 	if commandID == "" {
-		commandID = publish.NewCommandID()
+		commandID = transport.NewCommandID()
 	}
 
 	tenant, err := typ.Tenant(call.Request.Context())

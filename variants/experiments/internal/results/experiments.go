@@ -16,7 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
 )
@@ -76,12 +75,12 @@ func (Model) Views() map[string]string {
 }
 
 // Apply folds the experiments in the batch, and adds the units and values in its events.
-func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
-	byPartition := map[runner.Partition]*runner.Batch{}
+func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
+	byPartition := map[pgmodel.Partition]*pgmodel.Batch{}
 	for _, e := range b.Events {
-		partition := runner.Partition{Aggregate: e.Aggregate, Number: e.Partition}
+		partition := pgmodel.Partition{Aggregate: e.Aggregate, Number: e.Partition}
 		if byPartition[partition] == nil {
-			byPartition[partition] = &runner.Batch{Partition: partition, Gaps: b.Gaps}
+			byPartition[partition] = &pgmodel.Batch{Partition: partition, Gaps: b.Gaps}
 		}
 
 		byPartition[partition].Events = append(byPartition[partition].Events, e)
@@ -97,7 +96,7 @@ func (m Model) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
 }
 
 // applyPartition is Apply for the events of one partition.
-func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *runner.Batch) error {
+func (m Model) applyPartition(ctx context.Context, tx pgx.Tx, batch *pgmodel.Batch) error {
 	if batch.Partition.Aggregate == Aggregate {
 		if err := m.fold(ctx, tx, batch); err != nil {
 			return err

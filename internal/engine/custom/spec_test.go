@@ -1,4 +1,4 @@
-package pgmodel
+package custom
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -25,16 +25,16 @@ func TestFromSpecImplementsOptionalInterfaces(t *testing.T) {
 	} {
 		t.Run(spec.Name, func(t *testing.T) {
 			model := FromSpec(spec)
-			if got := IsParallel(model); got != spec.Parallel {
+			if got := pgmodel.IsParallel(model); got != spec.Parallel {
 				t.Errorf("Parallel: got %t, want %t", got, spec.Parallel)
 			}
 
-			if got := IsDurable(model); got != spec.Durable {
+			if got := pgmodel.IsDurable(model); got != spec.Durable {
 				t.Errorf("Durable: got %t, want %t", got, spec.Durable)
 			}
 
 			want := spec.Apply == nil && !spec.Durable
-			if _, got := model.(Queued); got != want {
+			if _, got := model.(pgmodel.Queued); got != want {
 				t.Errorf("Queued: got %t, want %t", got, want)
 			}
 		})
@@ -50,12 +50,12 @@ func TestApplyReceivesEventsOutcomesAndGaps(t *testing.T) {
 			return nil
 		},
 	})
-	if !slices.Equal(projection.Sources, []runner.Source{runner.Events, runner.Outcomes}) {
+	if !slices.Equal(projection.Sources, []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes}) {
 		t.Errorf("got the sources %v, want events and outcomes", projection.Sources)
 	}
 
 	afterGap := event.Recorded{Envelope: event.Envelope{Stream: "o-1", Version: 3}}
-	err := projection.Model.Apply(t.Context(), nil, &runner.Batch{
+	err := projection.Model.Apply(t.Context(), nil, &pgmodel.Batch{
 		Events:   []event.Recorded{afterGap},
 		Outcomes: make([]wire.Outcome, 2),
 		Gaps:     map[event.StreamKey]bool{afterGap.Key(): true},

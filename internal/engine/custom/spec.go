@@ -1,4 +1,5 @@
-package pgmodel
+// Package custom runs the custom projections of package projection as read models.
+package custom
 
 import (
 	"context"
@@ -9,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -29,18 +30,18 @@ func CheckSpec(spec projection.Spec) error {
 }
 
 // ProjectionOf returns the projection of a spec. If the spec has handlers, the caller must set Wants and Aggregates.
-func ProjectionOf(spec projection.Spec) Projection {
-	p := Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
+func ProjectionOf(spec projection.Spec) pgmodel.Projection {
+	p := pgmodel.Projection{Model: FromSpec(spec), Aggregates: spec.Aggregates, Filter: spec.Filter, Raw: spec.Raw}
 	if spec.Outcomes {
-		p.Sources = []runner.Source{runner.Events, runner.Outcomes}
-		p.WantsOutcome = func(o *wire.Outcome) bool { return runner.IsEventless(o) && !o.TenantUnverified }
+		p.Sources = []pgmodel.Source{pgmodel.Events, pgmodel.Outcomes}
+		p.WantsOutcome = func(o *wire.Outcome) bool { return pgmodel.IsEventless(o) && !o.TenantUnverified }
 	}
 
 	return p
 }
 
 // FromSpec returns the read model of a spec.
-func FromSpec(spec projection.Spec) ReadModel {
+func FromSpec(spec projection.Spec) pgmodel.ReadModel {
 	if spec.SQLViews == nil {
 		spec.SQLViews = map[string]string{spec.Name: spec.Name}
 	}
@@ -60,13 +61,13 @@ type specModel struct{ spec projection.Spec }
 type queuedSpec struct{ specModel }
 
 var (
-	_ Indexed  = specModel{}
-	_ Typed    = specModel{}
-	_ Declared = specModel{}
-	_ Retained = specModel{}
-	_ Durable  = specModel{}
-	_ Parallel = specModel{}
-	_ Queued   = queuedSpec{}
+	_ pgmodel.Indexed  = specModel{}
+	_ pgmodel.Typed    = specModel{}
+	_ pgmodel.Declared = specModel{}
+	_ pgmodel.Retained = specModel{}
+	_ pgmodel.Durable  = specModel{}
+	_ pgmodel.Parallel = specModel{}
+	_ pgmodel.Queued   = queuedSpec{}
 )
 
 func (m specModel) Name() string               { return m.spec.Name }
@@ -90,7 +91,7 @@ func (m specModel) Inherit(ctx context.Context, tx pgx.Tx, from string) error {
 	return m.spec.CopyRetained(ctx, tx, from)
 }
 
-func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error {
+func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *pgmodel.Batch) error {
 	if m.spec.Apply != nil {
 		batch := projection.Batch{Events: b.Events, Gaps: b.Gaps}
 		for i := range b.Outcomes {
@@ -109,7 +110,7 @@ func (m specModel) Apply(ctx context.Context, tx pgx.Tx, b *runner.Batch) error 
 	return tx.SendBatch(ctx, &statements).Close()
 }
 
-func (m queuedSpec) Queue(_ context.Context, q *pgx.Batch, b *runner.Batch, _ Tables) error {
+func (m queuedSpec) Queue(_ context.Context, q *pgx.Batch, b *pgmodel.Batch, _ pgmodel.Tables) error {
 	m.spec.Queue(q, b.Events)
 	return nil
 }
