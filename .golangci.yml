@@ -102,7 +102,7 @@ linters:
           files: ["**/internal/domain/**/*.go", "**/internal/domain/*.go", "**/experiments/internal/experiment/*.go", "!$test"]
           allow: [$gostd, github.com/cqrsflow/cqrsflow/event, github.com/cqrsflow/cqrsflow/decider$, github.com/cqrsflow/cqrsflow/internal/wire, github.com/cqrsflow/cqrsflow/internal/schemas, github.com/cqrsflow/cqrsflow/schemas, github.com/cqrsflow/cqrsflow/auth/accounts/internal/domain, google.golang.org/protobuf]
         3-examples:
-          files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/examples/depot/**/*.go", "**/examples/depot/*.go", "!$test"]
+          files: ["**/examples/shop/**/*.go", "**/examples/shop/*.go", "**/examples/school/**/*.go", "**/examples/school/*.go", "**/docs/examples/depot/**/*.go", "**/docs/examples/depot/*.go", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
         3-no-examples:

@@ -8,7 +8,7 @@ modules:
     lint: # one package, whose folder is the module
       use: [STANDARD, COMMENTS]
       except: [PACKAGE_DIRECTORY_MATCH]
-  - path: examples/depot
+  - path: docs/examples/depot
   - path: internal/testkit/freight
   - path: internal/testkit/hotel
   - path: integration/random/internal

@@ -11,9 +11,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound"
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
+	"github.com/cqrsflow/cqrsflow/docs/examples/depot"
+	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/examples/depot"
-	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 )
 
 // A topic has tombstones and several types of messages, of which the application needs one.

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
+	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/event"
-	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )

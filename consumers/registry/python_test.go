@@ -11,8 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
 	"github.com/cqrsflow/cqrsflow/consumers/registry/avro"
 	"github.com/cqrsflow/cqrsflow/consumers/registry/jsonschema"
+	depotv1 "github.com/cqrsflow/cqrsflow/docs/examples/depot/v1"
 	"github.com/cqrsflow/cqrsflow/event"
-	depotv1 "github.com/cqrsflow/cqrsflow/examples/depot/v1"
 )
 
 // The file python.json contains records of Confluent's Python client, and the responses of Apicurio Registry for their

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/cqrsflow/cqrsflow/examples/depot"
+	"github.com/cqrsflow/cqrsflow/docs/examples/depot"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 )
 
@@ -20,7 +20,7 @@ func TestPublicRoutesBehindTheGateway(t *testing.T) {
 	harness.RequirePrograms(t, "curl", "openssl")
 	t.Setenv("WEBHOOK_SECRET", "s3cret")
 	t.Setenv("LINK_SECRET", "links")
-	dev := harness.NewDev(t, "--gateway-routes", "../../examples/depot/routes.yaml")
+	dev := harness.NewDev(t, "--gateway-routes", "../../docs/examples/depot/routes.yaml")
 	target := dev.Start(t)
 	defer dev.Stop(t)
 	s := &system{dir: t.TempDir(), settings: target.Settings}

@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testmode.SetParallelism(3)
-	harness.Program = "github.com/cqrsflow/cqrsflow/examples/depot/cmd/depot"
+	harness.Program = "github.com/cqrsflow/cqrsflow/docs/examples/depot/cmd/depot"
 	m.Run() // m keeps the exit code
 	harness.Clean()
 }

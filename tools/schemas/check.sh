@@ -26,12 +26,11 @@ mkdir "$tmp/old"
 git archive --output "$tmp/old.tar" "$against" schemas internal/schemas examples/shop examples/school
 tar -xf "$tmp/old.tar" -C "$tmp/old"
 mkdir -p "$tmp/old/internal/testkit"
-cp -R examples/depot "$tmp/old/examples" # buf.yaml names it
 cp -R internal/testkit/freight internal/testkit/hotel "$tmp/old/internal/testkit" # buf.yaml names them
 mkdir "$tmp/old/integration"
 cp -R integration/random "$tmp/old/integration" # buf.yaml names it
 mkdir -p "$tmp/old/docs/examples"
-cp -R docs/examples/ticket "$tmp/old/docs/examples" # buf.yaml names it
+cp -R docs/examples/depot docs/examples/ticket "$tmp/old/docs/examples" # buf.yaml names them
 mkdir "$tmp/old/dist"
 cp -R dist/third_party "$tmp/old/dist"
 cp buf.yaml "$tmp/old"

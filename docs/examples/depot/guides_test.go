@@ -1,0 +1,56 @@
+//go:build integration || full
+
+package depot_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var codeBlock = regexp.MustCompile("(?ms)^ *```(?:go|proto|yaml)\n(.*?)^ *```")
+
+// Each paragraph of code in these guides is part of this package, so the compiler and the tests have checked it.
+func TestGuidesShowThisCode(t *testing.T) {
+	var sources strings.Builder
+	for _, pattern := range []string{"*.go", "customers/*.go", "prices/*.go", "*.yaml", "v1/*.proto"} {
+		paths, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+
+		for _, path := range paths {
+			sources.WriteString(read(t, path))
+		}
+	}
+
+	code := withoutLayout(sources.String())
+	for _, guide := range []string{
+		"correcting-events", "deleting-streams", "inbound", "long-streams", "migrating-from-a-table", "outbound",
+		"prepare", "public-endpoint", "routes", "schedules", "splitting-an-event", "webhooks",
+	} {
+		t.Run(guide, func(t *testing.T) {
+			blocks := codeBlock.FindAllStringSubmatch(read(t, "../../guides/"+guide+".md"), -1)
+			require.NotEmpty(t, blocks)
+
+			for _, block := range blocks {
+				for paragraph := range strings.SplitSeq(block[1], "\n\n") {
+					if !strings.Contains(code, withoutLayout(paragraph)) {
+						t.Errorf("docs/examples/depot does not contain this code:\n%s", paragraph)
+					}
+				}
+			}
+		})
+	}
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func withoutLayout(text string) string { return strings.Join(strings.Fields(text), " ") }
