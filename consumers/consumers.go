@@ -23,8 +23,9 @@
 package consumers
 
 import (
-	"errors"
 	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
 
 // InitialPosition is where a consumer begins if it has never run. It does not apply to a consumer that has lost its
@@ -39,7 +40,7 @@ const (
 
 // ErrSkip is returned by a handler whose event or record needs no work. The Apply function of a projection cannot
 // return it, because that function gets several events.
-var ErrSkip = errors.New("there is nothing to do")
+var ErrSkip = usercode.ErrSkip
 
 // Continue is returned by the handler of a subscriber with RetryFor that has done a part of long work, such as 100 of
 // 20,000 refunds. The handler is called again for the same event after about 100 ms. That is no failure, and RetryFor
@@ -53,12 +54,12 @@ var ErrSkip = errors.New("there is nothing to do")
 // after another handler of the subscriber has succeeded for the same event.
 //
 //nolint:revive,staticcheck // it is no failure, like fs.SkipDir
-var Continue = errors.New("consumers.Continue is valid only in a subscriber with RetryFor, and without another error")
+var Continue = usercode.ErrContinue
 
 // The errors that the results of Later and DeadLetter wrap. Use them with errors.Is to test a handler.
 var (
-	ErrLater      = errors.New("too early")
-	ErrDeadLetter = errors.New("it cannot be handled")
+	ErrLater      = usercode.ErrLater
+	ErrDeadLetter = usercode.ErrDeadLetter
 )
 
 // Later returns the error with which a handler asks to be called again after a pause. Operators see the cause, which

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 )
 
@@ -27,9 +26,10 @@ type Description struct {
 	Service  string
 	Commands []string
 
-	// Reads contains the event types that a consumer with [Effects] handles, by log. BeginAt is where it begins.
-	Reads   map[string][]string
-	BeginAt consumers.InitialPosition
+	// Reads contains the event types that a consumer with [Effects] handles, by log.
+	Reads map[string][]string
+	// BeginsAtStart is true if such a consumer also handles the events from before its first run.
+	BeginsAtStart bool
 	// IsTransactional is true if the consumer derives its effects from single events, and commits them with its offsets
 	// and its dead letters in a Kafka transaction. A backup reads the pending work of such a consumer after its cut.
 	//

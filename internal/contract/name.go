@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -26,9 +25,10 @@ func CheckName(name string) error {
 	return nil
 }
 
-// CheckBeginAt returns an error without a category if a consumer's BeginAt is missing or invalid.
-func CheckBeginAt(position consumers.InitialPosition) error {
-	if position != consumers.Start && position != consumers.End {
+// CheckBeginAt returns an error without a category if a consumer's BeginAt is missing or invalid. Position
+// is consumers.InitialPosition, which the packages below the stages must not import.
+func CheckBeginAt[Position ~string](position Position) error {
+	if position != "start" && position != "end" {
 		return errors.New("set BeginAt to consumers.Start, to handle all that exists already, too, or to " +
 			"consumers.End, to handle only what is new")
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
@@ -77,7 +76,7 @@ func NewProgress(consumer Description, pending Pending) *Progress {
 		return progress
 	}
 
-	if consumer.BeginAt == consumers.Start {
+	if consumer.BeginsAtStart {
 		progress.defaultNext = 0
 	}
 

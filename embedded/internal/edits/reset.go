@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -149,7 +148,7 @@ func (d *dev) positionAtStart(ctx context.Context, log string) error {
 // consumersToPosition returns the readers of a log that would otherwise wait for an operator, or skip its first events.
 func (d *dev) consumersToPosition(log string) (names []string) {
 	for _, consumer := range d.Program.Descriptions() {
-		if consumer.ReadsAny(log) && (consumer.IsTransactional || consumer.BeginAt == consumers.End) {
+		if consumer.ReadsAny(log) && (consumer.IsTransactional || !consumer.BeginsAtStart) {
 			names = append(names, consumer.Name)
 		}
 	}

@@ -3,9 +3,17 @@ package usercode
 import (
 	"errors"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+)
+
+// The errors with which a handler says what becomes of its input. Package consumers exports and describes them.
+var (
+	ErrSkip       = errors.New("there is nothing to do")
+	ErrLater      = errors.New("too early")
+	ErrDeadLetter = errors.New("it cannot be handled")
+	ErrContinue   = errors.New(
+		"consumers.Continue is valid only in a subscriber with RetryFor, and without another error")
 )
 
 // Result is the meaning of the error of a consumer's handler. Package consumers describes the meanings for users.
@@ -35,11 +43,11 @@ func ResultOf(err error) Result {
 	switch {
 	case err == nil:
 		return Done
-	case hangs, IsPanic(err), errors.Is(err, consumers.ErrDeadLetter), errors.Is(err, consumers.Continue):
+	case hangs, IsPanic(err), errors.Is(err, ErrDeadLetter), errors.Is(err, ErrContinue):
 		return DeadLetter
-	case errors.Is(err, consumers.ErrLater):
+	case errors.Is(err, ErrLater):
 		return Later
-	case errors.Is(err, consumers.ErrSkip):
+	case errors.Is(err, ErrSkip):
 		return Skipped
 	case errors.Is(err, event.ErrUnavailable), errors.Is(err, event.ErrOutcomeUnknown),
 		errors.Is(err, wire.ErrUnknownField):

@@ -3,6 +3,7 @@ package reactors
 import (
 	"context"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 )
@@ -22,7 +23,7 @@ func (e Effects) Describe() contract.Description {
 		Kind:            e.kind(),
 		IsNameRecorded:  true,
 		Reads:           e.Wants,
-		BeginAt:         e.BeginAt,
+		BeginsAtStart:   e.BeginAt == consumers.Start,
 		IsTransactional: true,
 	}
 	if e.Outbound != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
@@ -34,7 +35,7 @@ func (e Effects) Describe() contract.Description {
 		Kind:           contract.Subscriber,
 		IsNameRecorded: true,
 		Reads:          e.Reads,
-		BeginAt:        e.BeginAt,
+		BeginsAtStart:  e.BeginAt == consumers.Start,
 		PassesErasures: e.StoresPersonalData,
 		AfterLoss: "If the subscriber " + e.Name + " sends commands, those whose events were lost are not sent " +
 			"again.",

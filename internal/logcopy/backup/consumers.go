@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
@@ -115,7 +114,7 @@ func (t *incrementWriter) recordNewPartitions(ctx context.Context, consumer cont
 	description := consumer.Describe()
 	pending := t.BeforeCut[description.Name]
 	missing := t.partitionsWithoutOffset(description, pending)
-	if description.BeginAt == consumers.Start || len(missing) == 0 {
+	if description.BeginsAtStart || len(missing) == 0 {
 		return nil
 	}
 

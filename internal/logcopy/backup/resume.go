@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -57,7 +56,7 @@ func (r *Restorer) planConsumers(e contract.RestoredEvent) error {
 			r.Pending[consumer.Name]++
 		}
 
-		beginsAtStart := consumer.IsNew && consumer.BeginAt == consumers.Start
+		beginsAtStart := consumer.IsNew && consumer.BeginsAtStart
 		if beginsAtStart && consumer.Wants(e.Restored.Address().Log(), e.Restored.Type) {
 			r.FromStart[consumer.Name]++
 		}

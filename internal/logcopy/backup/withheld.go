@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -63,7 +62,7 @@ func (t *incrementWriter) countEventsWithoutKeys(
 	neverRead := t.partitionsWithoutOffset(consumer, pending)
 	var names record.Names
 	for _, c := range t.copiers {
-		startsAtEnd := consumer.BeginAt == consumers.End && slices.Contains(neverRead, c.saved)
+		startsAtEnd := !consumer.BeginsAtStart && slices.Contains(neverRead, c.saved)
 		if startsAtEnd || !consumer.ReadsAny(c.Log) || !t.hasPersonalData(c.Log) {
 			continue
 		}
