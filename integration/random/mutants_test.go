@@ -103,7 +103,7 @@ var mutants = []mutant{
 		name: "a command is not looked up in the window",
 		laws: []law{lawEffects, lawOutcomes},
 		edits: []edit{{
-			file: "internal/processor/decide.go",
+			file: "internal/processor/handler.go",
 			old:  "// 3. Check permission.",
 			new:  "if MUTANT { previous = nil } //",
 		}},

@@ -45,7 +45,7 @@ func BenchmarkTransaction(b *testing.B) {
 	}
 	p.round.beganAt = time.Now()
 	defer func() { _ = p.close() }()
-	w := step{enc: &encoder{}}
+	w := commandHandler{enc: &encoder{}}
 	offset := int64(0)
 	w.emit = func(r *kgo.Record) { r.Offset = offset; offset++ }
 	r := rand.New(rand.NewPCG(1, 2))
@@ -99,7 +99,7 @@ func BenchmarkTransaction(b *testing.B) {
 
 		err := p.store.WithRandomReads(func() error {
 			for _, rec := range records {
-				if o, err := w.processCommand(p, rec, now); err != nil || o.Kind != event.Accepted {
+				if o, err := w.handle(p, rec, now); err != nil || o.Kind != event.Accepted {
 					b.Fatal(o, err)
 				}
 			}

@@ -90,7 +90,7 @@ func (x *txLoader) close() {
 }
 
 // decideTransaction decides a command that can change several streams, and adds its events to s.scratch.decision.
-func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
+func (h *commandHandler) decideTransaction(part *partition, att *attempt) (err error) {
 	loader := &txLoader{part: part, tenant: att.cmd.Tenant}
 	defer func() {
 		loader.close()
@@ -107,7 +107,7 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 		err = tx.Run(body)
 	} else {
 		tx.Variants = map[string]string{att.cmd.Aggregate: att.trial}
-		_, err = s.trials.decide(att.cmd, att.trial, func() ([]any, error) { return nil, tx.Run(body) })
+		_, err = h.trials.decide(att.cmd, att.trial, func() ([]any, error) { return nil, tx.Run(body) })
 	}
 
 	loader.close()
@@ -115,7 +115,7 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 		return loader.err
 	}
 
-	result := &s.scratch.decision
+	result := &h.scratch.decision
 	if !errors.Is(err, errStuck) { // after a timeout, the trial's goroutine still uses tx
 		for i, stream := range tx.Streams {
 			isTarget := i == 0
@@ -126,7 +126,7 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 	}
 
 	if err != nil {
-		return s.toRejection(part, att, err)
+		return h.toRejection(part, att, err)
 	}
 
 	var changed []*aggregates.TxStream
@@ -141,7 +141,7 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 	}
 
 	for _, e := range tx.Events {
-		if err := s.addEvent(part, att, slices.Index(changed, e.Stream), e.Stream.ID, e.Body); err != nil {
+		if err := h.addEvent(part, att, slices.Index(changed, e.Stream), e.Stream.ID, e.Body); err != nil {
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (s *step) decideTransaction(part *partition, att *attempt) (err error) {
 
 // attachStreams adds the current states of a transaction's other streams to its outcome, if the command requests
 // these states.
-func (s *step) attachStreams(
+func (h *commandHandler) attachStreams(
 	part *partition,
 	cmd *wire.Command,
 	keys []event.StreamKey,

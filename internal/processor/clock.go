@@ -61,18 +61,18 @@ const skewWarningInterval = 10 * time.Minute
 
 // warnOfSkew logs a warning if the time of the transaction is far from the broker's timestamp of a command. The
 // processor has no third clock, so it cannot tell which of the two is wrong, or whether the command has only waited.
-func (s *step) warnOfSkew(command *kgo.Record, now time.Time) {
+func (h *commandHandler) warnOfSkew(command *kgo.Record, now time.Time) {
 	if command.Attrs.TimestampType() != logAppendTime {
 		return
 	}
 
-	skew := now.Sub(s.clock.At(command.Timestamp))
-	if skew.Abs() <= wire.MaxClockSkew || time.Since(s.warnedOfSkew) < skewWarningInterval {
+	skew := now.Sub(h.clock.At(command.Timestamp))
+	if skew.Abs() <= wire.MaxClockSkew || time.Since(h.warnedOfSkew) < skewWarningInterval {
 		return
 	}
 
-	s.warnedOfSkew = time.Now()
-	s.log.Warn("the recorded time of a command is far from the time at which the broker received it; unless commands "+
+	h.warnedOfSkew = time.Now()
+	h.log.Warn("the recorded time of a command is far from the time at which the broker received it; unless commands "+
 		"have waited that long, the clock of this machine or of the broker is wrong",
 		"difference", skew.Round(time.Second))
 }

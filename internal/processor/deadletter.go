@@ -39,12 +39,12 @@ func shouldDeadLetter(o *wire.Outcome) bool {
 //
 // A copy of a reactor's record has a valid signature, too, but must not add a dead letter. An error means that the
 // store has failed.
-func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, outcome *wire.Outcome) error {
+func (h *commandHandler) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, outcome *wire.Outcome) error {
 	if cmd.Cause.Reactor == "" {
 		return nil
 	}
 
-	signer := &s.scratch.sender
+	signer := &h.scratch.sender
 	outcome.Unverified = !signer.reactor
 	// No reactor signs with a service key, uses a signature twice, or writes to the wrong partition.
 	isCopy := signer.wasRepetition || errors.Is(signer.verifyErr, errCopiedRecord)
@@ -57,7 +57,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	if !isDone {
 		// If a command with this ID has been accepted, a retry could change nothing. This command differs from it, or
 		// has failed before it was recognized as a repetition, for example because its signature has expired.
-		accepted, err := part.findAccepted(commandKeyOf(cmd.Address().Key(), s.reactorPrincipal(), cmd.ID), cmd.ID)
+		accepted, err := part.findAccepted(commandKeyOf(cmd.Address().Key(), h.reactorPrincipal(), cmd.ID), cmd.ID)
 		if err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	}
 	if isDone {
 		if mayHaveDeadLetter(cmd) && !letter.Unverified {
-			s.emit(record.WithCommand(letter.Tombstone(part.topics.DeadLetters), cmd.ID, rec.Offset))
+			h.emit(record.WithCommand(letter.Tombstone(part.topics.DeadLetters), cmd.ID, rec.Offset))
 		}
 
 		return nil
@@ -94,7 +94,7 @@ func (s *step) deadLetter(part *partition, rec *kgo.Record, cmd *wire.Command, o
 	}
 
 	outcome.DeadLettered = true
-	s.emit(record.WithCommand(letter.Record(part.topics.DeadLetters), cmd.ID, rec.Offset))
+	h.emit(record.WithCommand(letter.Record(part.topics.DeadLetters), cmd.ID, rec.Offset))
 	return nil
 }
 
@@ -104,8 +104,8 @@ func mayHaveDeadLetter(cmd *wire.Command) bool {
 }
 
 // reactorPrincipal returns the sender of the commands of all reactors. Without keys, they are anonymous.
-func (s *step) reactorPrincipal() string {
-	if s.auth.keys == nil {
+func (h *commandHandler) reactorPrincipal() string {
+	if h.auth.keys == nil {
 		return ""
 	}
 

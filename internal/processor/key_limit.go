@@ -20,8 +20,8 @@ const (
 
 // checkKeyLimit returns a rejection if the decision would have too many keys with one more event. data is the encoded
 // form of body. The check creates no keys, so a rejected command costs little.
-func (s *step) checkKeyLimit(data []byte, body any) error {
-	remaining := maxCommandKeys - len(s.scratch.decision.keys)
+func (h *commandHandler) checkKeyLimit(data []byte, body any) error {
+	remaining := maxCommandKeys - len(h.scratch.decision.keys)
 	if len(data) <= remaining { // each subject takes at least one byte
 		return nil
 	}

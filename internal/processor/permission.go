@@ -140,27 +140,27 @@ func (p *partition) wasSignedBeforeRestore(cmd *wire.Command, received time.Time
 
 // verifySender verifies the signature of a command, and sets the command's principal. An error means that the store has
 // failed.
-func (s *step) verifySender(
+func (h *commandHandler) verifySender(
 	part *partition,
 	rec *kgo.Record,
 	cmd *wire.Command,
 	contentType string,
 	now time.Time,
 ) error {
-	signer := &s.scratch.sender
-	*signer = sender{reactor: s.auth.keys == nil}
+	signer := &h.scratch.sender
+	*signer = sender{reactor: h.auth.keys == nil}
 	topic := part.topics.Commands
 	received := receivedAt(rec, now)
 	switch {
 	case signature.HasServiceKey(cmd):
-		signer.principal, signer.verifyErr = s.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
+		signer.principal, signer.verifyErr = h.auth.services.Verify(topic, cmd, contentType, rec.Value, received)
 		signer.signed = signer.verifyErr == nil
 		signer.serviceKey = true
 		signer.service = signer.principal.OutsideTenant().ID
 		signer.reactor = false
-	case s.auth.keys != nil && cmd.Auth != "":
+	case h.auth.keys != nil && cmd.Auth != "":
 		message := signature.MessageOf(topic, cmd, contentType, rec.Value)
-		signer.principal, signer.verifyErr = s.auth.keys.Verify([]byte(cmd.Auth), &message, received)
+		signer.principal, signer.verifyErr = h.auth.keys.Verify([]byte(cmd.Auth), &message, received)
 		signer.signed = signer.verifyErr == nil
 	}
 
@@ -213,8 +213,8 @@ func (s *step) verifySender(
 // lacksPreparation reports whether a command has prepared fields, but no signature proves that the application has
 // filled in exactly these fields. It returns false if the signature is not valid, because isPermitted then denies the
 // command with a more precise reason.
-func (s *step) lacksPreparation(cmd *wire.Command, commandType *aggregates.Command) bool {
-	signer := &s.scratch.sender
+func (h *commandHandler) lacksPreparation(cmd *wire.Command, commandType *aggregates.Command) bool {
+	signer := &h.scratch.sender
 	if commandType.Prepared == "" || signer.verifyErr != nil {
 		return false
 	}
@@ -224,19 +224,19 @@ func (s *step) lacksPreparation(cmd *wire.Command, commandType *aggregates.Comma
 
 // isUnsigned reports whether a command lacks a signature although policies are enforced. Such a command must not get
 // more than a service key does, or the holder of a key could just omit its signature.
-func (s *step) isUnsigned() bool {
-	return !s.scratch.sender.signed && s.auth.keys != nil && s.auth.authorize != nil
+func (h *commandHandler) isUnsigned() bool {
+	return !h.scratch.sender.signed && h.auth.keys != nil && h.auth.authorize != nil
 }
 
 // describeSender adds what is proven about the sender to the outcome of a command that has been decided.
-func (s *step) describeSender(cmd *wire.Command, outcome *wire.Outcome) {
-	signer := &s.scratch.sender
+func (h *commandHandler) describeSender(cmd *wire.Command, outcome *wire.Outcome) {
+	signer := &h.scratch.sender
 	outcome.Service = signer.service
 	if outcome.Kind == event.Accepted {
 		return
 	}
 
-	outcome.TenantUnverified = cmd.Tenant != "" && (signer.verifyErr != nil || s.isUnsigned())
+	outcome.TenantUnverified = cmd.Tenant != "" && (signer.verifyErr != nil || h.isUnsigned())
 	if signer.reactor {
 		outcome.Reactor = truncateText(cmd.Cause.Reactor)
 	}
@@ -245,8 +245,8 @@ func (s *step) describeSender(cmd *wire.Command, outcome *wire.Outcome) {
 // rememberSignature adds the signature of a command to the deduplication window, unless the command has just been
 // accepted. Such a command is remembered by its ID instead. That does not suffice for a command that is read again,
 // which is decided anew unless it has appended events.
-func (s *step) rememberSignature(part *partition, cmd *wire.Command, outcome *wire.Outcome) {
-	signer := &s.scratch.sender
+func (h *commandHandler) rememberSignature(part *partition, cmd *wire.Command, outcome *wire.Outcome) {
+	signer := &h.scratch.sender
 	if signer.signed && (outcome.Kind != event.Accepted || outcome.Replayed || cmd.ReadAgain) {
 		outcome.Signature = signer.signature[:]
 		part.remember(signer.signature, signatureEntryOf(outcome))
@@ -256,9 +256,9 @@ func (s *step) rememberSignature(part *partition, cmd *wire.Command, outcome *wi
 // isOwnRepetition reports whether a command that a policy has denied repeats a command of the same sender that was
 // accepted. That command may have ended the permission itself, for example by creating or handing over the stream.
 // Anonymous senders cannot be distinguished, so none of them has commands of its own.
-func (s *step) isOwnRepetition(cmd *wire.Command, previous *store.Accepted) bool {
-	isDeniedByPolicy := s.scratch.denial.Code == wire.CodePermissionDenied && s.scratch.denial.Reason == ""
-	return isDeniedByPolicy && cmd.Principal != "" && s.isRetry(previous)
+func (h *commandHandler) isOwnRepetition(cmd *wire.Command, previous *store.Accepted) bool {
+	isDeniedByPolicy := h.scratch.denial.Code == wire.CodePermissionDenied && h.scratch.denial.Reason == ""
+	return isDeniedByPolicy && cmd.Principal != "" && h.isRetry(previous)
 }
 
 // setOwnRepetition sets the outcome of a retry without the state. It reveals only what the command did to its target.
@@ -278,7 +278,7 @@ func setOwnRepetition(outcome *wire.Outcome, previous *store.Accepted) {
 
 // isPermitted reports whether the command's sender is verified and allowed to send it. If not, it stores the denial in
 // s.scratch.denial.
-func (s *step) isPermitted(
+func (h *commandHandler) isPermitted(
 	part *partition,
 	rec *kgo.Record,
 	cmd *wire.Command,
@@ -286,10 +286,10 @@ func (s *step) isPermitted(
 	body any,
 	stream *loadedStream,
 ) bool {
-	caller := s.scratch.sender.principal
-	verifyErr := s.scratch.sender.verifyErr
+	caller := h.scratch.sender.principal
+	verifyErr := h.scratch.sender.verifyErr
 	deny := func(code, policy, reason string) bool {
-		s.scratch.denial = Denial{
+		h.scratch.denial = Denial{
 			Principal: caller.String(),
 			Tenant:    cmd.Tenant,
 			Aggregate: cmd.Aggregate,
@@ -309,17 +309,17 @@ func (s *step) isPermitted(
 		return deny(wire.CodePrincipalExpired, "", verifyErr.Error())
 	case verifyErr != nil:
 		return deny(wire.CodePrincipalInvalid, "", verifyErr.Error())
-	case cmd.Tenant != "" && s.isUnsigned():
+	case cmd.Tenant != "" && h.isUnsigned():
 		return deny(wire.CodePermissionDenied, "", "an unsigned command cannot name a tenant")
-	case !commandType.Public && (s.scratch.sender.serviceKey || s.isUnsigned()):
+	case !commandType.Public && (h.scratch.sender.serviceKey || h.isUnsigned()):
 		return deny(wire.CodePermissionDenied, "", "only the application can send an internal command")
 	}
 
-	if s.auth.authorize == nil {
+	if h.auth.authorize == nil {
 		return true
 	}
 
-	if decision := s.callAuthorizer(part, cmd, caller, body, stream); !decision.Allowed {
+	if decision := h.callAuthorizer(part, cmd, caller, body, stream); !decision.Allowed {
 		return deny(wire.CodePermissionDenied, decision.Policy, "")
 	}
 
@@ -327,7 +327,7 @@ func (s *step) isPermitted(
 }
 
 // callAuthorizer calls the Authorizer. If the Authorizer or the aggregate panics, the command is denied.
-func (s *step) callAuthorizer(
+func (h *commandHandler) callAuthorizer(
 	part *partition,
 	cmd *wire.Command,
 	caller principal.Principal,
@@ -335,7 +335,7 @@ func (s *step) callAuthorizer(
 	stream *loadedStream,
 ) (decision Decision) {
 	err := usercode.Catch(func() error {
-		decision = s.auth.authorize.Authorize(&AuthorizationRequest{
+		decision = h.auth.authorize.Authorize(&AuthorizationRequest{
 			Principal:  caller,
 			Command:    cmd.Type,
 			Tenant:     cmd.Tenant,
@@ -349,7 +349,7 @@ func (s *step) callAuthorizer(
 		})
 		return nil
 	})
-	s.reportIfPanic(part, cmd, "", err)
+	h.reportIfPanic(part, cmd, "", err)
 	return decision
 }
 

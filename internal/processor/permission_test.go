@@ -538,7 +538,7 @@ func TestExpiryIsJudgedByTheBrokersTime(t *testing.T) {
 	body := amount(5)
 	c := signed(t, k, ada, then, command("alice", "deposit"), body)
 	typ := accountType()
-	s := step{auth: authChecker{keys: k}}
+	s := commandHandler{auth: authChecker{keys: k}}
 	for name, tc := range map[string]struct {
 		stamped  int8
 		at, now  time.Time

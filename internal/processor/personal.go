@@ -26,15 +26,15 @@ const (
 
 // encrypt returns the body of an event as it is written to the log, and adds the event's keys to the decision. body is
 // the decoded form of the event.
-func (s *step) encrypt(envelope event.Envelope, body any) ([]byte, error) {
+func (h *commandHandler) encrypt(envelope event.Envelope, body any) ([]byte, error) {
 	message := body.(proto.Message)
 	marks := personal.MarksOf(message.ProtoReflect().Descriptor())
 	if marks == nil {
 		return envelope.Data, nil
 	}
 
-	encrypted, keys, err := s.cipher.Encrypt(&envelope, marks)
-	s.scratch.decision.keys = append(s.scratch.decision.keys, keys...)
+	encrypted, keys, err := h.cipher.Encrypt(&envelope, marks)
+	h.scratch.decision.keys = append(h.scratch.decision.keys, keys...)
 	return encrypted, err
 }
 

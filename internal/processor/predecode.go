@@ -7,9 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/processor/internal/store"
 )
@@ -44,9 +42,9 @@ type predecoder struct {
 }
 
 // startPredecoder returns a predecoder that must be stopped, or nil if the worker should decode all records.
-func (s *step) startPredecoder(log *aggregates.Type, records []*kgo.Record) *predecoder {
+func (h *commandHandler) startPredecoder(log *aggregates.Type, records []*kgo.Record) *predecoder {
 	// A command that an operator has rejected must not even be validated.
-	if len(records) < minPredecodedCommands || len(s.reject) > 0 || runtime.GOMAXPROCS(0) == 1 {
+	if len(records) < minPredecodedCommands || len(h.reject) > 0 || runtime.GOMAXPROCS(0) == 1 {
 		return nil
 	}
 
@@ -86,20 +84,6 @@ func validBodyOf(rec *kgo.Record, log *aggregates.Type, names *record.Names, buf
 
 	commandType, _ := typ.CommandOf(cmd.Type)
 	return &validBody{message: body, digest: buffers.digestOf(&cmd, senderInput(&commandType, body), rec.Value)}
-}
-
-// decodeAndValidate returns a body and the result of schemaViolation. A panic of the codec becomes an error.
-func decodeAndValidate(
-	typ *aggregates.Type, commandType, contentType string, data []byte,
-) (body any, violation *event.Rejection, err error) {
-	err = usercode.Catch(func() (err error) {
-		if body, err = typ.Codec.DecodeCommand(commandType, contentType, data); err == nil {
-			violation = schemaViolation(typ, body)
-		}
-
-		return err
-	})
-	return body, violation, err
 }
 
 // take returns the valid body of the record with an index, or nil if the worker must decode that record.

@@ -34,7 +34,7 @@ func TestPredecoderReturnsOnlyValidBodies(t *testing.T) {
 		records = append(records, depositRecord(i, amount(i)))
 	}
 
-	predecoded := new(step).startPredecoder(accountType(), records)
+	predecoded := new(commandHandler).startPredecoder(accountType(), records)
 	predecoded.running.Wait()
 	for i, rec := range records {
 		if i < firstValid {
@@ -47,7 +47,7 @@ func TestPredecoderReturnsOnlyValidBodies(t *testing.T) {
 		require.Equal(t, want, predecoded.take(i))
 	}
 
-	rejecting := step{reject: rejectList{"account/s7"}}
+	rejecting := commandHandler{reject: rejectList{"account/s7"}}
 	assert.Nil(t, rejecting.startPredecoder(accountType(), records), "a rejected command must not be validated")
 }
 

@@ -18,15 +18,15 @@ import (
 // rejection.
 //
 // An ordinary command is compared only with the lost erasures, because a person may provide data again.
-func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
-	result := &s.scratch.decision
+func (h *commandHandler) repeatErasures(part *partition, att *attempt) (err error) {
+	result := &h.scratch.decision
 	if len(result.keys) == 0 || sourceTimeOf(att.cmd).IsZero() {
 		return nil
 	}
 
 	var found personal.Erasures
 	if att.cmd.ReadAgain || isStoredRecord(att.cmd) {
-		if found, err = s.findErasures(result.keys); err != nil {
+		if found, err = h.findErasures(result.keys); err != nil {
 			return err
 		}
 	}
@@ -38,7 +38,7 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 	repeated := map[streamSubject]bool{}
 	for i := range result.keys {
 		key := &result.keys[i]
-		erasedAt := coveringErasure(att.cmd, s.lostErasures.LastOf(key), found.LastOf(key))
+		erasedAt := coveringErasure(att.cmd, h.lostErasures.LastOf(key), found.LastOf(key))
 		if erasedAt.IsZero() {
 			continue
 		}
@@ -54,14 +54,14 @@ func (s *step) repeatErasures(part *partition, att *attempt) (err error) {
 		}
 
 		repeated[erased] = true
-		if err := s.checkNoNewerData(part, key); err != nil {
+		if err := h.checkNoNewerData(part, key); err != nil {
 			return err
 		}
 
-		s.log.Warn("the personal data of a command is erased at once, because it counts as older than an erasure",
+		h.log.Warn("the personal data of a command is erased at once, because it counts as older than an erasure",
 			"stream", key.Address.String(), "commandId", att.cmd.ID, "subject", key.Subject, "erasedAt", erasedAt)
 		forgotten := personal.ForStream(&cqrsflowv1.Forgotten{Subject: key.Subject}, key.Address.Stream)
-		if err := s.addEvent(part, att, erased.changeIndex, key.Address.Stream, forgotten); err != nil {
+		if err := h.addEvent(part, att, erased.changeIndex, key.Address.Stream, forgotten); err != nil {
 			return err
 		}
 
@@ -112,8 +112,8 @@ func isNewerThan(cmd *wire.Command, t time.Time) bool {
 // checkNoNewerData returns a rejection if the stream of a key has data that the key's subject has provided since its
 // erasure. A Forgotten event covers all earlier events of its stream. Leaving that event out would not help, because
 // an event with empty fields can overwrite the newer data in the state.
-func (s *step) checkNoNewerData(part *partition, key *personal.Key) error {
-	hasStoredData, err := s.hasLiveKeys(key)
+func (h *commandHandler) checkNoNewerData(part *partition, key *personal.Key) error {
+	hasStoredData, err := h.hasLiveKeys(key)
 	if err != nil {
 		return err
 	}

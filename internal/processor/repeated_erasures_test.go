@@ -30,7 +30,7 @@ func TestOnlyAReplayedRecordIsOlderThanItsTime(t *testing.T) {
 
 func TestARepeatedErasureSparesUncommittedData(t *testing.T) {
 	t.Parallel()
-	s := &step{hasLiveKeys: func(*personal.Key) (bool, error) { return false, nil }}
+	s := &commandHandler{hasLiveKeys: func(*personal.Key) (bool, error) { return false, nil }}
 	key := personal.Key{Subject: "ada", Address: event.Address{Aggregate: "guest", Stream: "ada"}}
 	part := &partition{}
 	require.NoError(t, s.checkNoNewerData(part, &key))

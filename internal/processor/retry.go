@@ -13,21 +13,21 @@ import (
 
 // isRetry reports whether the current command counts as the same as an accepted command, which may be nil.
 // Without a digest, the ID has to suffice.
-func (s *step) isRetry(accepted *store.Accepted) bool {
-	return accepted != nil && (!accepted.HasDigest || accepted.Digest == s.scratch.digest)
+func (h *commandHandler) isRetry(accepted *store.Accepted) bool {
+	return accepted != nil && (!accepted.HasDigest || accepted.Digest == h.scratch.digest)
 }
 
 // mayAnswerWithoutState reports whether the sender of a retry may get its outcome without a check of the permission,
 // and without the state. Consumers may not, because their handlers rely on the state.
-func (s *step) mayAnswerWithoutState(cmd *wire.Command) bool {
+func (h *commandHandler) mayAnswerWithoutState(cmd *wire.Command) bool {
 	isFromClient := sourceTimeOf(cmd).IsZero()
-	isIdentified := cmd.Principal != "" || s.auth.authorize == nil
-	return isFromClient && isIdentified && s.scratch.sender.verifyErr == nil
+	isIdentified := cmd.Principal != "" || h.auth.authorize == nil
+	return isFromClient && isIdentified && h.scratch.sender.verifyErr == nil
 }
 
 // answerUnreadable sets the outcome of a command whose stream cannot be loaded. previous is the result of findAccepted.
-func (s *step) answerUnreadable(cmd *wire.Command, previous *store.Accepted, outcome *wire.Outcome) {
-	if s.isRetry(previous) && s.mayAnswerWithoutState(cmd) {
+func (h *commandHandler) answerUnreadable(cmd *wire.Command, previous *store.Accepted, outcome *wire.Outcome) {
+	if h.isRetry(previous) && h.mayAnswerWithoutState(cmd) {
 		setOwnRepetition(outcome, previous)
 		return
 	}
@@ -38,7 +38,7 @@ func (s *step) answerUnreadable(cmd *wire.Command, previous *store.Accepted, out
 }
 
 // answerListed sets the outcome of a command that Config.Reject lists. An error means that the store has failed.
-func (s *step) answerListed(
+func (h *commandHandler) answerListed(
 	part *partition, cmd *wire.Command, contentType string, data []byte, outcome *wire.Outcome,
 ) error {
 	accepted, err := part.findAccepted(windowKeyOf(cmd), cmd.ID)
@@ -46,9 +46,9 @@ func (s *step) answerListed(
 		return err
 	}
 
-	if accepted != nil && s.mayAnswerWithoutState(cmd) {
-		decodeErr := s.scratch.decodeForDigest(part.typ.Member(cmd.Aggregate), cmd, contentType, data)
-		if decodeErr == nil && s.isRetry(accepted) {
+	if accepted != nil && h.mayAnswerWithoutState(cmd) {
+		decodeErr := h.scratch.decodeForDigest(part.typ.Member(cmd.Aggregate), cmd, contentType, data)
+		if decodeErr == nil && h.isRetry(accepted) {
 			setOwnRepetition(outcome, accepted)
 			return nil
 		}

@@ -53,7 +53,7 @@ func TestARetryGetsItsOutcomeAlthoughANewCommandIsRefused(t *testing.T) {
 }
 
 func TestOnlyAVerifiedClientIsAnsweredWithoutTheState(t *testing.T) {
-	var s step
+	var s commandHandler
 	require.True(t, s.mayAnswerWithoutState(&wire.Command{}), "without permissions, nobody needs a name")
 
 	s.auth.authorize = struct{ Authorizer }{} // is never called

@@ -18,9 +18,9 @@ import (
 
 // roundEnv runs a partition's transactions without Kafka.
 type roundEnv struct {
-	t    *testing.T
-	p    *partition
-	step step
+	t       *testing.T
+	p       *partition
+	handler commandHandler
 	// events and commands are the next offsets.
 	events, commands int64
 	// saved has the versions of each stream's snapshots, markers the number of complete rounds.
@@ -32,7 +32,7 @@ func newRoundEnv(t *testing.T) *roundEnv {
 	l := &roundEnv{t: t, p: scratchPartition(t, 1000), saved: map[string][]event.Version{}}
 	l.p.limits.roundEvents = 4
 	l.p.limits.roundAge = time.Hour
-	l.step = step{enc: &encoder{}, emit: func(r *kgo.Record) {
+	l.handler = commandHandler{enc: &encoder{}, emit: func(r *kgo.Record) {
 		switch key := string(r.Key); {
 		case r.Topic == accountTopics.Events:
 			r.Offset, l.events = l.events, l.events+1
@@ -60,14 +60,14 @@ func (l *roundEnv) restore() {
 func (l *roundEnv) transaction(streams ...string) {
 	l.t.Helper()
 	l.p.begin()
-	err := l.p.advanceRound(time.Now(), 2, l.step.emit)
+	err := l.p.advanceRound(time.Now(), 2, l.handler.emit)
 	for _, id := range streams {
 		c := command(id, "deposit")
 		c.ID = fmt.Sprint("c", l.commands)
-		r := l.step.enc.Command(&c, accountTopics.Commands, 0, record.JSON, amount(1))
+		r := l.handler.enc.Command(&c, accountTopics.Commands, 0, record.JSON, amount(1))
 		r.Offset, l.commands = l.commands, l.commands+1
 		err = errors.Join(err, l.p.store.WithRandomReads(func() error {
-			_, err := l.step.processCommand(l.p, r, time.Now())
+			_, err := l.handler.handle(l.p, r, time.Now())
 			return err
 		}))
 	}

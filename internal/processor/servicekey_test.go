@@ -158,7 +158,7 @@ func TestASignatureIsOnlyForItsLog(t *testing.T) {
 				part.recovery = tc.recovery
 				cmd.Aggregate = tc.aggregate
 
-				s := step{auth: authChecker{keys: keys, services: services}}
+				s := commandHandler{auth: authChecker{keys: keys, services: services}}
 				require.NoError(t, s.verifySender(part, rec, &cmd, record.JSON, received))
 				require.ErrorIs(t, s.scratch.sender.verifyErr, tc.want)
 				require.Equal(t, tc.want == nil, cmd.Principal != "", "whether the command has a principal")

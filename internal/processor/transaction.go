@@ -60,7 +60,7 @@ func (w *worker) transaction(
 	began := time.Now()
 	w.beginBusy()
 	defer w.endBusy()
-	defer func() { w.step.traces.end(committed) }()
+	defer func() { w.handler.traces.end(committed) }()
 	// A transaction that is interrupted stays open and blocks readers, so it gets some more time after ctx ends.
 	ctx, cancel := txn.WithGracePeriod(ctx, endGrace)
 	defer cancel()
@@ -91,7 +91,7 @@ func (w *worker) transaction(
 	return false, t.abort(ctx, sessionCtx)
 }
 
-// begin begins a transaction, to which the worker's step then emits its records.
+// begin begins a transaction, to which the worker's command handler then emits its records.
 func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, error) {
 	kafka, err := sess.Begin(ctx)
 	if err != nil {
@@ -102,12 +102,12 @@ func (w *worker) begin(ctx context.Context, sess *txn.Session) (*transaction, er
 	w.output.commands = 0
 	w.output.bytes = 0
 	w.output.keys = 0
-	w.step.emit = func(r *kgo.Record) {
+	w.handler.emit = func(r *kgo.Record) {
 		w.output.bytes += len(r.Value)
 		kafka.Produce(t.input, r)
 	}
-	w.step.findErasures = func(keys []personal.Key) (personal.Erasures, error) { return w.findErasures(ctx, keys) }
-	w.step.hasLiveKeys = func(key *personal.Key) (bool, error) { return w.hasLiveKeys(ctx, key) }
+	w.handler.findErasures = func(keys []personal.Key) (personal.Erasures, error) { return w.findErasures(ctx, keys) }
+	w.handler.hasLiveKeys = func(key *personal.Key) (bool, error) { return w.hasLiveKeys(ctx, key) }
 	return t, nil
 }
 
@@ -155,7 +155,7 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 		// If the group's offset has expired, the consumer starts with commands that were decided long ago.
 		t.kafka.CommitAtLeast(fetched.Topic, fetched.Partition, owned.next)
 		bytesBefore := w.output.bytes
-		if err := owned.part.advanceRound(time.Now(), w.p.cfg.RoundStep, w.step.emit); err != nil {
+		if err := owned.part.advanceRound(time.Now(), w.p.cfg.RoundStep, w.handler.emit); err != nil {
 			return err
 		}
 
@@ -168,7 +168,7 @@ func (t *transaction) decide(fetched kgo.FetchTopicPartition) error {
 // decideRecords decides the records that have not been decided before.
 func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopicPartition) error {
 	w := t.w
-	predecoded := w.step.startPredecoder(owned.part.typ, fetched.Records)
+	predecoded := w.handler.startPredecoder(owned.part.typ, fetched.Records)
 	defer predecoded.stop()
 
 	for i, rec := range fetched.Records {
@@ -183,21 +183,21 @@ func (t *transaction) decideRecords(owned *ownedPartition, fetched kgo.FetchTopi
 		}
 
 		keysBefore := len(owned.part.overlay.keys)
-		w.step.scratch.validBody = predecoded.take(i)
+		w.handler.scratch.validBody = predecoded.take(i)
 		w.deciding.Store(rec)
 		w.crashMarker.set(rec)
-		outcome, err := w.step.processCommand(owned.part, rec, t.now)
+		outcome, err := w.handler.handle(owned.part, rec, t.now)
 		w.crashMarker.clear()
 		if err != nil {
 			return fmt.Errorf("decide %s/%d@%d: %w", fetched.Topic, fetched.Partition, rec.Offset, err)
 		}
 
 		t.outcomes = append(t.outcomes, outcomeSummary{owned.part.typ.Name, outcome.Kind, outcome.Replayed})
-		if rejection, ok := causedRejectionOf(&w.step.scratch.command, &w.step.scratch.sender, &outcome); ok {
+		if rejection, ok := causedRejectionOf(&w.handler.scratch.command, &w.handler.scratch.sender, &outcome); ok {
 			t.causedRejections = append(t.causedRejections, rejection)
 		}
 		if outcome.Kind == event.Denied {
-			t.denials = append(t.denials, w.step.scratch.denial)
+			t.denials = append(t.denials, w.handler.scratch.denial)
 		}
 
 		w.output.commands++

@@ -19,18 +19,18 @@ const (
 	variantFailed   = "failed"   // the variant panicked, timed out, or returned an error other than a rejection
 )
 
-// decideWithVariant calls step.run with the variant that the command's header names. The header is used only if the
+// decideWithVariant calls commandHandler.run with the variant that the command's header names. The header is used only if the
 // command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant decides, so
 // an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the header was
 // not used.
-func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
+func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err error) {
 	defaultVariant, _ := att.target.typ.Variant("")
 	att.variant = defaultVariant
 	if att.cmd.Variant == "" {
-		return s.run(part, att)
+		return h.run(part, att)
 	}
 
-	selected, result := s.selectVariant(att.target.typ, att.cmd)
+	selected, result := h.selectVariant(att.target.typ, att.cmd)
 	if result == variantUsed {
 		att.recordedVariant = att.cmd.Variant
 	}
@@ -38,7 +38,7 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 	if selected.Name != defaultVariant.Name {
 		att.variant = selected
 		att.trial = selected.Name
-		err = s.run(part, att)
+		err = h.run(part, att)
 		rejection, rejected := errors.AsType[*event.Rejection](err)
 		if rejected && slices.Contains(trialFailures, rejection.Code) {
 			att.variant = defaultVariant
@@ -49,10 +49,10 @@ func (s *step) decideWithVariant(part *partition, att *attempt) (err error) {
 	}
 
 	if att.trial == "" {
-		err = s.run(part, att)
+		err = h.run(part, att)
 	}
-	if s.reportVariant != nil {
-		s.reportVariant(part, result)
+	if h.reportVariant != nil {
+		h.reportVariant(part, result)
 	}
 
 	return err
@@ -63,9 +63,9 @@ var trialFailures = []string{wire.CodeInternal, wire.CodeOutsideBoundary, wire.C
 
 // selectVariant returns the variant that a command names. If its header is not signed, or the variant is unknown, it
 // returns the default.
-func (s *step) selectVariant(typ *aggregates.Type, cmd *wire.Command) (v aggregates.Variant, result string) {
+func (h *commandHandler) selectVariant(typ *aggregates.Type, cmd *wire.Command) (v aggregates.Variant, result string) {
 	defaultVariant, _ := typ.Variant("")
-	if s.isSigned == nil || !s.isSigned(cmd) {
+	if h.isSigned == nil || !h.isSigned(cmd) {
 		return defaultVariant, variantUnsigned
 	}
 

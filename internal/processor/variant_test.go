@@ -46,7 +46,7 @@ func TestTheAssignedVariantDecides(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.workers[0].step.isSigned = func(c *wire.Command) bool { return c.Principal == "" && c.CorrelationID != "forged" }
+	p.workers[0].handler.isSigned = func(c *wire.Command) bool { return c.Principal == "" && c.CorrelationID != "forged" }
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
 	go func() {
@@ -170,7 +170,7 @@ func TestTheDefaultDecidesForABrokenVariant(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.workers[0].step.trials.timeout = 50 * time.Millisecond
+	p.workers[0].handler.trials.timeout = 50 * time.Millisecond
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
 	go func() {

@@ -23,11 +23,11 @@ import (
 // because ending a transaction commits everything that was polled. With several workers, one can decide while another
 // waits for the brokers.
 type worker struct {
-	p    *Processor
-	id   string // the start of the transactional IDs
-	log  *slog.Logger
-	step step
-	enc  encoder
+	p       *Processor
+	id      string // the start of the transactional IDs
+	log     *slog.Logger
+	handler commandHandler
+	enc     encoder
 	// batchLimit is the maximum number of commands in the next transaction. It is reduced after a failed transaction,
 	// which may have been too large for the timeout or the broker, and grows again with each committed one.
 	batchLimit int
@@ -74,7 +74,7 @@ func newWorker(p *Processor, index int) *worker {
 	w.log = p.cfg.Logger.With("worker", index)
 	w.enc.Format = p.cfg.Format
 	w.enc.KeyedLogs = aggregates.KeyedLogs(slices.Collect(maps.Values(p.types)))
-	w.step.enc = &w.enc
+	w.handler.enc = &w.enc
 	logFailure := func(part *partition, cmd *wire.Command, variant, verb string, extraAttrs ...any) {
 		message := "the aggregate " + verb + "; the command is rejected"
 		if variant != "" {
@@ -90,14 +90,14 @@ func newWorker(p *Processor, index int) *worker {
 		}
 		w.log.Error(message, append(attrs, extraAttrs...)...)
 	}
-	w.step.reportPanic = func(part *partition, cmd *wire.Command, variant string, recovered error) {
+	w.handler.reportPanic = func(part *partition, cmd *wire.Command, variant string, recovered error) {
 		logFailure(part, cmd, variant, "panicked", "error", recovered, usercode.Stack(recovered))
 		if hook := p.cfg.Hooks.Panicked; hook != nil {
 			hook(part.typ.Name)
 		}
 	}
 	const trialsPerTransaction = 5 // a trial must leave time for the rest of its transaction
-	w.step.trials = trials{
+	w.handler.trials = trials{
 		timeout: p.cfg.TransactionTimeout / trialsPerTransaction,
 		stuck: func(aggregate, variant string, cmd *wire.Command) {
 			w.log.Error("a variant does not return: the default decides in its place until it does, or until this "+
@@ -106,20 +106,20 @@ func newWorker(p *Processor, index int) *worker {
 				"commandId", cmd.ID)
 		},
 	}
-	w.step.reportFailure = func(part *partition, cmd *wire.Command, variant string, err error) {
+	w.handler.reportFailure = func(part *partition, cmd *wire.Command, variant string, err error) {
 		logFailure(part, cmd, variant, "failed", "error", part.typ.Redact(err))
 	}
-	w.step.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
-	w.step.clock = p.cfg.Clock
-	w.step.log = w.log
-	w.step.reject = p.cfg.Reject
-	w.step.cipher = p.cfg.Cipher
-	w.step.lostErasures = p.cfg.LostErasures
-	w.step.auth = authChecker{keys: p.cfg.Principals, services: p.cfg.Services, authorize: p.cfg.Authorize}
+	w.handler.traces = traces{tracer: p.cfg.Tracer, group: p.cfg.group}
+	w.handler.clock = p.cfg.Clock
+	w.handler.log = w.log
+	w.handler.reject = p.cfg.Reject
+	w.handler.cipher = p.cfg.Cipher
+	w.handler.lostErasures = p.cfg.LostErasures
+	w.handler.auth = authChecker{keys: p.cfg.Principals, services: p.cfg.Services, authorize: p.cfg.Authorize}
 	// The signature of a command covers its variant. Without keys, everyone who may publish may also choose the
 	// variant.
-	w.step.isSigned = func(cmd *wire.Command) bool { return p.cfg.Principals == nil || cmd.Principal != "" }
-	w.step.reportVariant = func(part *partition, result string) {
+	w.handler.isSigned = func(cmd *wire.Command) bool { return p.cfg.Principals == nil || cmd.Principal != "" }
+	w.handler.reportVariant = func(part *partition, result string) {
 		if hook := p.cfg.Hooks.Variant; hook != nil {
 			hook(part.typ.Name, result)
 		}

@@ -1,0 +1,71 @@
+package processor
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/wire"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+)
+
+// decodeBody decodes and validates a body. If the codec panics, the body counts as malformed.
+func (h *commandHandler) decodeBody(
+	part *partition,
+	typ *aggregates.Type,
+	cmd *wire.Command,
+	contentType string,
+	data []byte,
+) (body any, violation *event.Rejection, err error) {
+	if h.scratch.validBody != nil {
+		return h.scratch.validBody.message, nil, nil
+	}
+
+	body, violation, err = decodeAndValidate(typ, cmd.Type, contentType, data)
+	if h.reportIfPanic(part, cmd, "", err) {
+		return nil, nil, fmt.Errorf("%w: the body could not be read", event.ErrMalformed)
+	}
+
+	return body, violation, err
+}
+
+// decodeAndValidate returns a body and the result of schemaViolation. A panic of the codec becomes an error.
+func decodeAndValidate(
+	typ *aggregates.Type, commandType, contentType string, data []byte,
+) (body any, violation *event.Rejection, err error) {
+	err = usercode.Catch(func() (err error) {
+		if body, err = typ.Codec.DecodeCommand(commandType, contentType, data); err == nil {
+			violation = schemaViolation(typ, body)
+		}
+
+		return err
+	})
+	return body, violation, err
+}
+
+// schemaViolation returns why a body does not match its schema, or nil if it does.
+func schemaViolation(typ *aggregates.Type, body any) *event.Rejection {
+	// The handler would ignore an unknown field, such as the amount that a later release adds to a refund.
+	if message, ok := body.(proto.Message); ok {
+		if field := codec.UnknownField(message); field != "" {
+			return &event.Rejection{
+				Code: wire.CodeUnknownField,
+				Message: "this release of the application does not know " + field +
+					"; repeat the command if an update is in progress",
+			}
+		}
+	}
+
+	if fields := typ.Codec.ValidateCommand(body); len(fields) > 0 {
+		return &event.Rejection{
+			Code:    wire.CodeInvalid,
+			Message: "the command breaks the rules of its schema",
+			Fields:  fields,
+		}
+	}
+
+	return nil
+}
