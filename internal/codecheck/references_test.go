@@ -24,6 +24,7 @@ var (
 	// docLink matches "[Reader]" in a Go comment.
 	docLink = regexp.MustCompile(`(?:^|\W)\[([A-Z]\w+)\](?:[^(:]|$)`)
 
+	testName = regexp.MustCompile(`func Test\w+`)
 	word = regexp.MustCompile(`\w+`)
 )
 
@@ -108,6 +109,8 @@ func newIndex(files []file) *index {
 		switch {
 		case f.syntax != nil && path.Dir(f.path) != "internal/codecheck":
 			x.addDeclarations(f.syntax)
+		case f.syntax != nil: // the other words of these tests include references that are broken on purpose
+			x.addWords(strings.Join(testName.FindAllString(f.text, -1), " "))
 		case f.syntax == nil && path.Ext(f.path) != ".md":
 			x.addWords(f.text)
 		}

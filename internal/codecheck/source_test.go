@@ -11,6 +11,9 @@ import (
 	"testing"
 )
 
+// root is the root of the repository, relative to the directory in which the tests begin.
+const root = "../.."
+
 // file is a file of the repository.
 type file struct {
 	path   string // relative to the root, with slashes
@@ -29,10 +32,10 @@ var positions = token.NewFileSet()
 var ignoredFolders = map[string]bool{".git": true, ".cqrsflow": true, "dist": true, "node_modules": true}
 
 var readRepository = sync.OnceValues(func() ([]file, error) {
-	root := os.DirFS("../..")
+	source := os.DirFS(root)
 
 	var files []file
-	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(source, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -43,7 +46,7 @@ var readRepository = sync.OnceValues(func() ([]file, error) {
 			return nil
 		}
 
-		text, err := fs.ReadFile(root, name)
+		text, err := fs.ReadFile(source, name)
 		if err != nil {
 			return err
 		}

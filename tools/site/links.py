@@ -27,7 +27,7 @@ def on_page_markdown(markdown, page, config, files):
         if is_on_site(index):
             return f"]({index}{anchor})"
 
-        # TestLinks in the root package checks that the path exists.
+        # TestLinks in internal/codecheck checks that the path exists.
         path = posixpath.normpath(posixpath.join("docs", folder, link))
         return f"]({config.repo_url}/blob/main/{path}{anchor})"
 

@@ -1,4 +1,4 @@
-package cqrsflow
+package codecheck
 
 import (
 	"io/fs"
@@ -16,6 +16,7 @@ const (
 )
 
 func TestFiguresHaveOneSource(t *testing.T) {
+	t.Chdir(root)
 	want, found := figuresOf(t, figuresSource)
 	if !found {
 		t.Fatalf("%s has no line %q", figuresSource, strings.TrimSpace(figuresBegin))

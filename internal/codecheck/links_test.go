@@ -1,4 +1,4 @@
-package cqrsflow
+package codecheck
 
 import (
 	"io/fs"
@@ -18,6 +18,7 @@ var (
 
 // Every link in the documentation leads to a file, and to a heading that the file has.
 func TestLinks(t *testing.T) {
+	t.Chdir(root)
 	checked := 0
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		switch {

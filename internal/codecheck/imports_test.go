@@ -1,4 +1,4 @@
-package cqrsflow
+package codecheck
 
 import (
 	"os"
@@ -35,6 +35,7 @@ func list(t *testing.T, args ...string) []string {
 
 // A program pays for a feature only if it imports it.
 func TestWhatAnImportLinks(t *testing.T) {
+	t.Chdir(root)
 	const features = `cqrsflow/cqrsflow/(auth|web|variants|otlp|personaldata|embedded|cli|examples|` +
 		`consumers/(elasticsearch|inbound|outbound|registry|replies))\b|` +
 		`kfake|embedded-postgres|/kong|google.golang.org/grpc|go-elasticsearch`
@@ -60,6 +61,7 @@ func TestWhatAnImportLinks(t *testing.T) {
 
 // The library of a format is linked only by the programs that import that format.
 func TestFormatsLinkOnlyTheirLibrary(t *testing.T) {
+	t.Chdir(root)
 	libraries := regexp.MustCompile(`^github.com/(twmb/avro|santhosh-tekuri/jsonschema/v6)$`)
 	for packages, want := range map[string][]string{
 		"./consumers/registry/avro":       {"github.com/twmb/avro"},
@@ -78,11 +80,12 @@ func TestFormatsLinkOnlyTheirLibrary(t *testing.T) {
 // An application links no further module, and no time zone data, because of a feature that it does not import. A change
 // to testdata/linked-modules.txt affects every application.
 func TestLinkedModules(t *testing.T) {
+	t.Chdir(root)
 	t.Setenv("GOOS", "linux")
 	t.Setenv("GOARCH", "amd64")
 	t.Setenv("GOWORK", "off")    // applications do not use this repository's workspace
 	t.Setenv("CGO_ENABLED", "1") // the default depends on the machine, and Pebble links another module with cgo
-	known, err := os.ReadFile("testdata/linked-modules.txt")
+	known, err := os.ReadFile("internal/codecheck/testdata/linked-modules.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,6 +101,7 @@ func TestLinkedModules(t *testing.T) {
 // The first hour compiles init, the generator, and the project with its tests. None of them may need the dependencies
 // that take longest to compile and that only optional features use.
 func TestFirstBuildStaysSmall(t *testing.T) {
+	t.Chdir(root)
 	const module = "github.com/cqrsflow/cqrsflow"
 	roots := []string{"./cmd/cqrsflow/init", "./cmd/protogo"}
 	imported := regexp.MustCompile(`"(` + regexp.QuoteMeta(module) + `[\w/]*)"`)
@@ -124,6 +128,7 @@ func TestFirstBuildStaysSmall(t *testing.T) {
 
 // Pebble imports zstd in C, which takes longer to compile than any other dependency. go.work replaces it.
 func TestZstdIsNotCompiledFromC(t *testing.T) {
+	t.Chdir(root)
 	t.Setenv("CGO_ENABLED", "1")
 	assert.Empty(t, list(t, "-f", `{{join .CFiles " "}}`, "github.com/DataDog/zstd"))
 }

@@ -1,4 +1,4 @@
-package cqrsflow
+package codecheck
 
 import (
 	"errors"
@@ -25,11 +25,11 @@ import (
 
 const modulePath = "github.com/cqrsflow/cqrsflow"
 
-// supportedDirs returns the directories of all packages that an application can import, except for generated packages
-// and examples.
+// supportedDirs returns the directories of all packages that an application can import, except for generated packages,
+// examples, and the packages that are importable only for the assembly and for tests.
 func supportedDirs(t *testing.T) (dirs []string) {
 	t.Helper()
-	excluded := regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/`)
+	excluded := regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/|/(server|enginetest)$`)
 	for _, pkg := range list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...") {
 		if !excluded.MatchString(pkg) {
 			dirs = append(dirs, path.Join(".", strings.TrimPrefix(pkg, modulePath)))
@@ -42,6 +42,7 @@ func supportedDirs(t *testing.T) (dirs []string) {
 
 // An application has a use for every exported name: a guide or an example shows it, or shows a name that needs it.
 func TestSupportedNames(t *testing.T) {
+	t.Chdir(root)
 	shown := guidesAndExamples(t)
 	packages, walker := newWalker(t)
 
@@ -100,6 +101,7 @@ const docsURL = "https://" + modulePath + "/blob/main/"
 
 // The documentation of a Go package shows a path as plain text, and an unresolved link with its brackets.
 func TestLinksInCommentsWork(t *testing.T) {
+	t.Chdir(root)
 	unresolved := regexp.MustCompile(`(?:^|\s)\[\*?(?:\w+\.)*[A-Z]\w*\]|\bdocs/[\w/-]+`)
 	supported := supportedDirs(t)
 	for _, dir := range supported {
@@ -179,6 +181,7 @@ func textsOf(blocks []comment.Block) (texts []comment.Text) {
 }
 
 func TestSupportedPackagesAreDocumented(t *testing.T) {
+	t.Chdir(root)
 	overview := regexp.MustCompile(`(?m)^// Package \w+ `)
 	example := regexp.MustCompile(`(?m)^func Example`)
 	for _, dir := range supportedDirs(t) {
@@ -208,6 +211,7 @@ func TestSupportedPackagesAreDocumented(t *testing.T) {
 
 // An internal or engine type in a supported API would become supported itself, and could no longer change.
 func TestSupportedPackagesExposeNoEngineTypes(t *testing.T) {
+	t.Chdir(root)
 	packages, walker := newWalker(t)
 	for _, importPath := range walker.supported {
 		pkg, err := packages.Import(importPath)
