@@ -106,7 +106,7 @@ linters:
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/internal, desc: "rule 3: the shop uses only what is promised"}
         3-no-examples:
-          files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/internal/cdnow/**", "!**/integration/**", "!**/testkit/**", "!$test"]
+          files: ["**/*.go", "!**/examples/**", "!**/cmd/**", "!**/internal/cdnow/**", "!**/integration/**", "!**/testkit/**", "!**/enginetest/**", "!$test"]
           deny:
             - {pkg: github.com/cqrsflow/cqrsflow/examples, desc: "rule 3: only tests and cmd know the sample shop"}
         4-producer:

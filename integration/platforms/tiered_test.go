@@ -20,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
@@ -28,7 +29,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 )
 
 const (
@@ -145,7 +145,7 @@ func projectInOrder(t *testing.T, s *harness.System) {
 	defer store.Close()
 
 	var fetches fetchCounter
-	ordered, err := readtest.Runner(store, pgmodel.Projection{Model: orderedHistory{}, Raw: true}, 1, runner.Config{
+	ordered, err := enginetest.NewRunner(store, pgmodel.Projection{Model: orderedHistory{}, Raw: true}, 1, runner.Config{
 		Prefix:     s.Prefix,
 		Client:     []kgo.Opt{kgo.SeedBrokers(s.Seeds()...), kgo.WithHooks(&fetches)},
 		Aggregates: logtest.Types(t, "order"),

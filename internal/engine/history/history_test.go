@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/history"
@@ -21,7 +22,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -32,7 +32,7 @@ func openMigratedStore(t *testing.T) *pgstore.Store {
 	t.Helper()
 	url := pgtest.URL(t)
 	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url},
-		readtest.Models(history.Projection())...); err != nil {
+		enginetest.Models(history.Projection())...); err != nil {
 		t.Fatal(err)
 	}
 
@@ -47,7 +47,7 @@ func openMigratedStore(t *testing.T) *pgstore.Store {
 // project runs the history projection until it has stored its checkpoints.
 func project(t *testing.T, log *logtest.Log, store *pgstore.Store) {
 	t.Helper()
-	r, err := readtest.Runner(store, history.Projection(), 1, runner.Config{
+	r, err := enginetest.NewRunner(store, history.Projection(), 1, runner.Config{
 		Client:     log.Client(),
 		Aggregates: logtest.Types(t, "order", "customer"),
 		Logger:     slog.New(slog.DiscardHandler),

@@ -9,20 +9,20 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 // BenchmarkOrders projects orders of the sample shop, each placed and then paid in the same batch.
 func BenchmarkOrders(b *testing.B) {
 	url := pgtest.URL(b)
-	p := lists.Projection(readtest.List(b, "order"))
+	p := lists.Projection(enginetest.List(b, "order"))
 	if err := pgstore.Migrate(b.Context(), pgstore.Config{URL: url}, p.Model); err != nil {
 		b.Fatal(err)
 	}

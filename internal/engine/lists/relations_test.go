@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -26,7 +27,6 @@ import (
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
@@ -79,7 +79,7 @@ func TestChangedRelationsNeedANewVersion(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	listWith := func(options ...decider.Option) *listing.List {
-		list, err := listing.New(readtest.Latest(t, "lab-test", &samplev1.Sample{}, sample.GetOwner, options...),
+		list, err := listing.New(enginetest.Latest(t, "lab-test", &samplev1.Sample{}, sample.GetOwner, options...),
 			listing.Options{})
 		must(t, err)
 		return list

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
@@ -23,7 +24,6 @@ import (
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 // sampleType returns an aggregate type whose state is its latest event, a message with fields of nearly every kind.
 func sampleType(t testing.TB) *aggregates.Type {
 	t.Helper()
-	return readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
+	return enginetest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 }
 
 func open(t testing.TB, fields ...string) *searchtest.Side {

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -24,7 +25,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 )
 
 const backlogTables = `-- +goose Up
@@ -84,7 +84,7 @@ func (b *backlog) handle(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderP
 // run runs the projection until stop is called.
 func (b *backlog) run(t *testing.T, log *logtest.Log) (stop func()) {
 	t.Helper()
-	r, err := readtest.Runner(b.store, pgmodel.Projection{Model: b.model}, 1, runner.Config{
+	r, err := enginetest.NewRunner(b.store, pgmodel.Projection{Model: b.model}, 1, runner.Config{
 		Client: log.Client(), Aggregates: logtest.Types(t, "order"),
 		DeadLetterPollInterval: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 	})

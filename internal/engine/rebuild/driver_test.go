@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -36,7 +37,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -71,9 +71,9 @@ type fixture struct {
 func projections(t testing.TB) []pgmodel.Projection {
 	t.Helper()
 	return []pgmodel.Projection{
-		lists.Projection(readtest.List(t, "order")),
-		lists.Projection(readtest.List(t, "customer")),
-		readtest.Sales,
+		lists.Projection(enginetest.List(t, "order")),
+		lists.Projection(enginetest.List(t, "customer")),
+		enginetest.Sales,
 		history.Projection(),
 	}
 }
@@ -84,7 +84,7 @@ var migrated pgtest.Template
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	url := migrated.URL(t, func(url string) error {
-		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, readtest.Models(projections(t)...)...)
+		return pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, enginetest.Models(projections(t)...)...)
 	})
 	f := &fixture{
 		t:            t,
@@ -327,7 +327,7 @@ func TestIndexesOfFilledVersions(t *testing.T) {
 	indexes := func(version int) int64 {
 		return f.queryInts(fmt.Sprintf(`SELECT count(*) FROM pg_indexes WHERE schemaname = 'cqrsflow_orders_v%d' AND tablename = 'states' AND indexname <> 'states_pkey'`, version), 1)[0]
 	}
-	want := int64(len(lists.Model{List: readtest.List(t, "order")}.Indexes()))
+	want := int64(len(lists.Model{List: enginetest.List(t, "order")}.Indexes()))
 	if n := indexes(1); n != 0 {
 		t.Fatalf("%d indexes on an empty table", n)
 	}

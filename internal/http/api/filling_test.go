@@ -8,9 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -20,8 +17,6 @@ func TestAListThatIsBeingFilledSaysSo(t *testing.T) {
 	var cfg *Config
 	l := newLive(t, func(c *Config) { cfg = c })
 	list := cfg.Lists[0]
-	model := lists.Model{List: list.List}
-	store := pgstore.ForReading(l.side.Pool())
 	readInGo := func() error {
 		request := queryservice.Request{Timeout: time.Second}
 		_, err := cfg.newQueryService().Rows(t.Context(), request, list, queryservice.ListQuery{Limit: 1})
@@ -34,14 +29,11 @@ func TestAListThatIsBeingFilledSaysSo(t *testing.T) {
 	assert.Equal(t, "filling", l.get("/v1/orders/o-1/events").header.Get("Cqrs-Stale"), "the history")
 	require.ErrorIs(t, readInGo(), query.ErrBehind)
 
-	versions, err := store.Versions(model)
-	require.NoError(t, err)
-	emptyLog := []runner.End{{}}
-	require.NoError(t, versions.MarkFilled(t.Context(), 1, emptyLog))
+	l.side.MarkFilled("orders")
 	poll.Until(t, "the list is filled", func() bool { return !isFilling() })
 	assert.Empty(t, l.get("/v1/orders").header.Get("Cqrs-Stale"))
 	require.NoError(t, readInGo())
 
-	require.NoError(t, store.Reset(t.Context(), model, 1))
+	l.side.Reset("orders")
 	poll.Until(t, "the list is being filled again", isFilling)
 }

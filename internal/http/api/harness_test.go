@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
@@ -29,7 +30,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -475,12 +475,12 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		DeadLetters:   f.deadLetters,
 		Progress:      progress,
 		Lists: []queryservice.List{
-			listOf(t, all[0], readtest.Orders, f.orders),
-			listOf(t, all[1], readtest.Customers, f.customers),
+			listOf(t, all[0], enginetest.Orders, f.orders),
+			listOf(t, all[1], enginetest.Customers, f.customers),
 		},
 		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
-	cfg.Comments = readtest.Comments()
+	cfg.Comments = enginetest.Comments()
 	cfg.Models = []readstore.Model{f.orders.model, f.customers.model, salesModel}
 	for _, change := range changes {
 		change(&cfg)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -19,14 +20,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // trial is an aggregate type of another program. The owner of a trial is in it.
 func trial(t testing.TB) *aggregates.Type {
 	t.Helper()
-	return readtest.Latest(t, "trial", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
+	return enginetest.Latest(t, "trial", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 }
 
 // listed is a fixture with policies, and with a list and queries of another program.

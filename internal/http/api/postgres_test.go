@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -25,7 +26,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
@@ -36,13 +36,13 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 // live is the API over HTTP, reading a real PostgreSQL.
 type live struct {
 	t    *testing.T
-	side *readtest.Side
+	side *enginetest.Side
 	url  string
 }
 
 func newLive(t *testing.T, change ...func(*Config)) *live {
 	t.Helper()
-	side := readtest.New(t)
+	side := enginetest.New(t)
 	pool := side.Pool()
 	w, err := readstore.NewWaiter(readstore.WaiterConfig{Pool: pool, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -60,7 +60,7 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 	})
 	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
 	for _, name := range []string{"order", "customer"} {
-		c := readtest.List(t, name)
+		c := enginetest.List(t, name)
 		cfg.Lists = append(cfg.Lists, queryservice.List{List: c, States: readstore.NewStates(pool, c)})
 		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
 	}

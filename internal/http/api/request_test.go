@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -796,7 +796,7 @@ func TestConfig(t *testing.T) {
 		"no progress":   {Aggregates: all, CustomQueries: []queryservice.CustomQuery{salesOf(pgschema.DB{})}},
 		"no dead letters": {
 			Aggregates: all,
-			Lists:      []queryservice.List{listOf(t, all[0], readtest.Orders, &rows{})},
+			Lists:      []queryservice.List{listOf(t, all[0], enginetest.Orders, &rows{})},
 			Progress:   map[string]readstore.Progress{"orders": &readModel{}},
 		},
 		"body":  {Aggregates: all, Commands: newProcessor(all), MaxBody: -1},

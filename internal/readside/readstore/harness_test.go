@@ -10,10 +10,10 @@ import (
 
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -37,9 +37,9 @@ func purchase(order string, units int32, money *typev1.Money, at time.Time) *cus
 	return &customerv1.RecordPurchase{Order: order, Total: money, Units: units, PurchasedAt: timestamppb.New(at)}
 }
 
-func side(t *testing.T) (*readtest.Side, pgschema.DB) {
+func side(t *testing.T) (*enginetest.Side, pgschema.DB) {
 	t.Helper()
-	s := readtest.New(t)
+	s := enginetest.New(t)
 	return s, s.Pool()
 }
 
@@ -48,7 +48,7 @@ var ordersModel = readstore.Model{Name: "orders", Aggregates: []string{"order"}}
 
 func ordersOf(t *testing.T, pool pgschema.DB) *readstore.States {
 	t.Helper()
-	return readstore.NewStates(pool, readtest.List(t, "order"))
+	return readstore.NewStates(pool, enginetest.List(t, "order"))
 }
 
 // pages reads all pages of a list and returns the IDs.

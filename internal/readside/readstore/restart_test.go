@@ -8,19 +8,19 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func TestGuard(t *testing.T) {
 	t.Parallel()
 	url := pgtest.OwnServer(t)
-	s := readtest.NewAt(t, url)
+	s := enginetest.NewAt(t, url)
 	pool := s.Pool()
 	written := []event.Position{s.Command("order", "o1", place("c1", "1.00"), day(0)).Position}
 	unreachable := pgschema.Database{URL: "postgres://localhost:1/none"}

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -16,7 +16,7 @@ import (
 // its callers are told to try again. In the current version, another attempt would not help.
 func TestMissingTableOrColumn(t *testing.T) {
 	_, pool := side(t)
-	current := readtest.List(t, "order").SchemaVersion()
+	current := enginetest.List(t, "order").SchemaVersion()
 	for missing, statement := range map[string]string{
 		"column": "SELECT tomorrow FROM orders",
 		"table":  "SELECT count(*) FROM states",

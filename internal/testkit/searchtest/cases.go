@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
@@ -27,7 +28,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -47,7 +47,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *ela
 	t.Run("relations", func(t *testing.T) { restrictToRelations(t, url(t), client(t)) })
 	t.Run("several values", func(t *testing.T) { filterBySeveral(t, url(t), client(t)) })
 	t.Run("fields", func(t *testing.T) {
-		typ := readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
+		typ := enginetest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
 		compareFields(t, New(t, url(t), client(t), typ, listing.Options{
 			List:   []string{"number", "owner", "value", "flag", "measuredAt"},
 			Search: []string{"note"},
@@ -58,7 +58,7 @@ func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *ela
 // Sales returns an aggregate type with texts in repeated fields. Its view hides cancelled orders and the reasons.
 func Sales(t testing.TB) *aggregates.Type {
 	t.Helper()
-	return readtest.Latest(t, "lab-test", &orderv1.OrderState{}, (*orderv1.OrderState).GetCustomer,
+	return enginetest.Latest(t, "lab-test", &orderv1.OrderState{}, (*orderv1.OrderState).GetCustomer,
 		decider.View(func(s *orderv1.OrderState) *orderv1.OrderState {
 			if s.GetStatus() == orderv1.OrderStatus_ORDER_STATUS_CANCELLED {
 				return nil

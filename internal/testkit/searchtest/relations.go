@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -15,14 +16,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 )
 
 // Trials returns an aggregate type with the relations "owner" and "testers". The testers are in the field "tags".
 func Trials(t testing.TB, more ...decider.Option) *aggregates.Type {
 	t.Helper()
 	testers := decider.Relation("testers", (*samplev1.Sample).GetTags)
-	return readtest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner,
+	return enginetest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner,
 		append([]decider.Option{testers}, more...)...)
 }
 

@@ -25,7 +25,7 @@ import (
 )
 
 // Side is a list in PostgreSQL and, if there is an Elasticsearch client, its search index. The aggregate type must use
-// its states as events, as readtest.Latest does.
+// its states as events, as enginetest.Latest does.
 type Side struct {
 	t     testing.TB
 	List  *listing.List

@@ -14,6 +14,7 @@ import (
 	"gonum.org/v1/gonum/stat"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
@@ -23,7 +24,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/internal/testkit/readtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	experimentv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/experiment/v1"
@@ -65,7 +65,7 @@ func newFixture(t *testing.T) *fixture {
 // follow runs the projection until it has read the whole log.
 func (f *fixture) follow() {
 	f.t.Helper()
-	r, err := readtest.Runner(f.store, projection(f.t), 1, runner.Config{
+	r, err := enginetest.NewRunner(f.store, projection(f.t), 1, runner.Config{
 		Client: f.log.Client(),
 		Aggregates: map[string]*aggregates.Type{
 			"experiment": aggregates.MustTypeOf(domain.Aggregate),

@@ -1,4 +1,4 @@
-package readtest
+package enginetest
 
 import (
 	"testing"

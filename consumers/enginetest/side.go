@@ -1,15 +1,15 @@
-// Package readtest provides read models for tests of the read side. The real sinks fill them with events from the real
-// deciders, without a broker in between. A package whose tests use it calls pgtest.Main from TestMain.
-package readtest
+package enginetest
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -29,7 +29,8 @@ import (
 // Partition is the partition of all streams.
 const Partition = 3
 
-// Side is the read side of one test: a database with the read models, and the streams that fill them.
+// Side is the read side of one test: a database with the read models, and the streams that fill them. A package
+// whose tests use it calls pgtest.Main from TestMain.
 type Side struct {
 	t        testing.TB
 	store    *pgstore.Store
@@ -330,6 +331,26 @@ func (s *Side) DeadLetter(projection, aggregate, stream string) {
 	s.apply(projection, b)
 }
 
+// MarkFilled records that a read model has caught up with the log for the first time.
+func (s *Side) MarkFilled(projection string) {
+	s.t.Helper()
+	versions, err := s.store.Versions(s.model(projection))
+	require.NoError(s.t, err)
+
+	emptyLog := []runner.End{{}}
+	require.NoError(s.t, versions.MarkFilled(s.t.Context(), 1, emptyLog))
+}
+
+// Reset empties a read model, so that it has to be filled again.
+func (s *Side) Reset(projection string) {
+	s.t.Helper()
+	require.NoError(s.t, s.store.Reset(s.t.Context(), s.model(projection), 1))
+}
+
+func (s *Side) model(projection string) pgmodel.ReadModel {
+	return projections(s.t)[slices.Index(Projections, projection)].Model
+}
+
 // reads reports whether a projection reads the events of an aggregate type.
 func reads(projection, aggregate string) bool {
 	switch projection {
@@ -371,33 +392,4 @@ func (s *Side) apply(projection string, b *pgmodel.Batch) {
 	if err := session.Apply(s.t.Context(), b); err != nil {
 		s.t.Fatal(err)
 	}
-}
-
-// Models returns the read models of projections, for pgstore.Migrate.
-func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
-	var out []pgmodel.ReadModel
-	for _, p := range projections {
-		out = append(out, p.Model)
-	}
-
-	return out
-}
-
-// Runner returns a runner for a version of a projection. The version's tables must exist: Migrate creates them for the
-// active version, and Versions.Prepare for later versions. base contains the settings that all projections share;
-// pgmodel.Projection.Config completes it.
-func Runner(store *pgstore.Store, p pgmodel.Projection, version int, base runner.Config) (*runner.Runner, error) {
-	sink, err := store.Sink(p.Model, version)
-	if err != nil {
-		return nil, err
-	}
-
-	cfg, err := runner.ConfigOf(p, base)
-	if err != nil {
-		return nil, err
-	}
-
-	cfg.Version = version
-	cfg.Sink = sink
-	return runner.New(cfg)
 }

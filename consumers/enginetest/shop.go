@@ -1,4 +1,4 @@
-package readtest
+package enginetest
 
 import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"

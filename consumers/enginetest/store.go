@@ -1,0 +1,76 @@
+// Package enginetest gives cqrsflow's own tests access to the engines of the consumers, which are otherwise hidden. It
+// is not part of the supported API, and may change in any release. Applications use package cqrsflowtest instead.
+//
+// [OpenStore] returns a migrated database, and [NewRunner] fills it from Kafka. A [Side] has the shop's read models,
+// which the real sinks fill with events from the real deciders, without a broker in between.
+package enginetest
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+)
+
+type (
+	// Store is the database of the read models.
+	Store = pgstore.Store
+	// Session applies the batches of one partition to a read model.
+	Session = runner.Session
+	// RunnerConfig contains the settings that all projections share.
+	RunnerConfig = runner.Config
+)
+
+// OpenStore creates the first version of the read models in the database at the URL, and returns a Store that is
+// closed with the test.
+func OpenStore(t testing.TB, url string, models ...pgmodel.ReadModel) *Store {
+	t.Helper()
+	cfg := pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)}
+	require.NoError(t, pgstore.Migrate(t.Context(), cfg, models...))
+
+	store, err := pgstore.Open(t.Context(), cfg)
+	require.NoError(t, err)
+	t.Cleanup(store.Close)
+	return store
+}
+
+// HistoryProjection returns the built-in projection that stores all events and outcomes.
+func HistoryProjection() pgmodel.Projection { return history.Projection() }
+
+// ListProjection returns the built-in projection that stores the rows of a list.
+func ListProjection(list *listing.List) pgmodel.Projection { return lists.Projection(list) }
+
+// Models returns the read models of projections, for pgstore.Migrate.
+func Models(projections ...pgmodel.Projection) []pgmodel.ReadModel {
+	var out []pgmodel.ReadModel
+	for _, p := range projections {
+		out = append(out, p.Model)
+	}
+
+	return out
+}
+
+// NewRunner returns a runner for a version of a projection. The version's tables must exist: OpenStore creates them for
+// the first version, and Versions.Prepare for later versions.
+func NewRunner(store *Store, p pgmodel.Projection, version int, base RunnerConfig) (*runner.Runner, error) {
+	sink, err := store.Sink(p.Model, version)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg, err := runner.ConfigOf(p, base)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg.Version = version
+	cfg.Sink = sink
+	return runner.New(cfg)
+}
