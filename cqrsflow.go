@@ -40,9 +40,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/part"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // Part is something that an application adds to cqrsflow, such as an aggregate type, a projection or a feature. The
@@ -152,7 +152,7 @@ func Deadline(field string, command proto.Message) AggregateOption {
 // Query adds an HTTP query on the read model of a custom projection. It has the same authentication, policies and
 // limits as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
-	o := readstore.OperationOf(s)
+	o := queryserver.OperationOf(s)
 	return app.PartOf(program.Part{Query: &o})
 }
 

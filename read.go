@@ -13,12 +13,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // Reader reads the streams of an aggregate type whose state has the type S. It is safe for concurrent use.
@@ -100,12 +101,30 @@ func (r Reader[S]) Count(ctx context.Context, options ...query.Option) (query.Co
 		return query.Counts{}, err
 	}
 
-	found, err := read.rows(ctx, queryservice.ListQuery{Limit: 1, Count: true, Facets: read.options.Facets})
+	found, err := read.rows(ctx, reads.ListQuery{Limit: 1, Count: true, Facets: read.options.Facets})
 	if err != nil {
 		return query.Counts{}, fmt.Errorf("count %s: %w", read.typ.Plural, wire.OneCategory(err))
 	}
 
-	return query.Counts{Total: found.Total, More: found.More, Facets: found.Facets, Bounded: found.Bounded}, nil
+	facets := facetsOf(found.Facets)
+	return query.Counts{Total: found.Total, More: found.More, Facets: facets, Bounded: found.Bounded}, nil
+}
+
+// facetsOf converts the facets of a page. It returns nil if no facets were requested.
+func facetsOf(found map[string][]readstore.Facet) map[string][]query.Facet {
+	if found == nil {
+		return nil
+	}
+
+	facets := map[string][]query.Facet{}
+	for name, values := range found {
+		facets[name] = make([]query.Facet, len(values))
+		for i, value := range values {
+			facets[name][i] = query.Facet(value)
+		}
+	}
+
+	return facets
 }
 
 // Tenants returns the tenants that have streams in the aggregate's [List], sorted. A job for all tenants passes each of
@@ -141,7 +160,7 @@ func ListViews[V, S proto.Message](
 	}
 
 	return paginate(read.typ.Name, "", func(cursor string) ([]query.Row[V], string, error) {
-		found, err := read.rows(ctx, queryservice.ListQuery{Limit: read.pageSize(), Cursor: cursor})
+		found, err := read.rows(ctx, reads.ListQuery{Limit: read.pageSize(), Cursor: cursor})
 		if err != nil {
 			return nil, "", err
 		}
@@ -188,7 +207,7 @@ var supportedOptions = map[string][]string{
 
 // preparedRead is a read whose options are valid and whose App has started.
 type preparedRead struct {
-	service *queryservice.Service
+	service *queryserver.Service
 	options readoptions.Options
 	// typ is nil for a custom query.
 	typ *aggregates.Type
@@ -237,13 +256,13 @@ func (r Reader[S]) prepare(
 }
 
 // request returns the arguments that all queries have in common. resource names the data for the audit log.
-func (r *preparedRead) request(ctx context.Context, resource string) queryservice.Request {
-	request := queryservice.Request{
-		Origin: queryservice.Origin{Method: "Go", Path: resource},
+func (r *preparedRead) request(ctx context.Context, resource string) reads.Request {
+	request := reads.Request{
+		Origin: reads.Origin{Method: "Go", Path: resource},
 		After:  r.options.After,
 	}
 	if _, hasDeadline := ctx.Deadline(); hasDeadline {
-		request.Timeout = queryservice.MaxWait // the context ends the wait earlier
+		request.Timeout = reads.MaxWait // the context ends the wait earlier
 	}
 
 	return request
@@ -280,7 +299,7 @@ func (r *preparedRead) eventPage(
 	}
 
 	request := r.request(ctx, r.typ.Name+"/"+string(id))
-	eventsQuery := queryservice.EventsQuery{Stream: stream, After: after, Limit: r.pageSize()}
+	eventsQuery := reads.EventsQuery{Stream: stream, After: after, Limit: r.pageSize()}
 	events, more, err := r.service.Events(ctx, request, eventsQuery)
 	if err != nil {
 		return nil, 0, err
@@ -302,15 +321,15 @@ func (r *preparedRead) eventPage(
 }
 
 // rows adds the read's filters, search and order to a query, and runs the query.
-func (r *preparedRead) rows(ctx context.Context, listQuery queryservice.ListQuery) (queryservice.ListPage, error) {
+func (r *preparedRead) rows(ctx context.Context, listQuery reads.ListQuery) (reads.ListPage, error) {
 	list, err := r.service.FindList(r.typ.Name)
 	if err != nil {
-		return queryservice.ListPage{}, err
+		return reads.ListPage{}, err
 	}
 
 	listQuery.Where, err = list.Conditions(r.options.Filters)
 	if err != nil {
-		return queryservice.ListPage{}, err
+		return reads.ListPage{}, err
 	}
 
 	listQuery.Search = r.options.Search

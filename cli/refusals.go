@@ -16,7 +16,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 type refusalsCmd struct {
@@ -73,8 +72,8 @@ func (c *refusalsCmd) params(env *subcommand.Env) (url.Values, error) {
 }
 
 // fetch joins the pages up to the limit.
-func (c *refusalsCmd) fetch(env *subcommand.Env) (queryapi.RefusalList, error) {
-	all := queryapi.RefusalList{Items: []queryapi.Refusal{}}
+func (c *refusalsCmd) fetch(env *subcommand.Env) (apicore.RefusalList, error) {
+	all := apicore.RefusalList{Items: []apicore.Refusal{}}
 	params, err := c.params(env)
 	if err != nil {
 		return all, err
@@ -92,7 +91,7 @@ func (c *refusalsCmd) fetch(env *subcommand.Env) (queryapi.RefusalList, error) {
 
 	for limit := cmp.Or(int(c.Limit), math.MaxInt); len(all.Items) < limit; {
 		params.Set("limit", strconv.Itoa(min(pageSize, limit-len(all.Items))))
-		var page queryapi.RefusalList
+		var page apicore.RefusalList
 		if err := subcommand.API(settings).Call(ctx, http.MethodGet, "/v1/refusals", params, nil, &page); err != nil {
 			return all, err
 		}
@@ -110,7 +109,7 @@ func (c *refusalsCmd) fetch(env *subcommand.Env) (queryapi.RefusalList, error) {
 	return all, nil
 }
 
-func printRefusals(w io.Writer, list queryapi.RefusalList) {
+func printRefusals(w io.Writer, list apicore.RefusalList) {
 	if len(list.Items) == 0 {
 		fmt.Fprintln(w, "No refused command matches.")
 		return

@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 type streamCmd struct {
@@ -171,7 +170,7 @@ func (c *streamStateCmd) Run(env *subcommand.Env) error {
 		query.Set("effectiveAt", c.EffectiveAt.Format(time.RFC3339Nano))
 	}
 
-	var response queryapi.StateAt
+	var response apicore.StateAt
 	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return c.explainMissing(env, err)
 	}
@@ -232,7 +231,7 @@ func fetchState(env *subcommand.Env, api subcommand.Client, path string, version
 		return nil, nil
 	}
 
-	var response queryapi.StateAt
+	var response apicore.StateAt
 	query := url.Values{"version": {strconv.FormatInt(version, 10)}}
 	if err := api.Call(env.Ctx, "GET", path+"/state", query, nil, &response); err != nil {
 		return nil, fmt.Errorf("version %d: %w", version, err)

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 )
@@ -147,8 +147,8 @@ func (s service) authorize(ctx context.Context, action string, target erasure.Ta
 		return err
 	}
 
-	queries.LogDenial(ctx, queryservice.Origin{}, action, "permission_denied", s.Policies.DeniedBy(caller, action))
-	return &queryservice.DeniedError{Detail: "You may not do this."}
+	queries.LogDenial(ctx, reads.Origin{}, action, "permission_denied", s.Policies.DeniedBy(caller, action))
+	return &reads.DeniedError{Detail: "You may not do this."}
 }
 
 // auditLog returns the logger for the audit trail of a call. Its lines contain IDs, and never personal fields.

@@ -1,10 +1,10 @@
 package query
 
 import (
-	"errors"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 )
 
 // Errors of typed reads. A read can also return [event.ErrNotFound], [event.ErrUnavailable], or [event.ErrInvalid] for
@@ -12,14 +12,14 @@ import (
 var (
 	// ErrDenied means that no policy permits the principal to run the query. A principal who may read only some
 	// streams, such as their own, gets event.ErrNotFound for the others.
-	ErrDenied = errors.New("permission denied")
+	ErrDenied = readoptions.ErrDenied
 	// ErrBehind means that the read model did not reach the positions of [After] in time. A read waits until the
 	// context's deadline, but for at most 60 seconds. Without a deadline, it waits for 10 seconds. Try again later.
 	// If the stream has dead letters in the history, the error lasts until an operator has handled them. A read also
 	// waits like this while its read model is first filled, as after a loss of PostgreSQL.
-	ErrBehind = errors.New("projection behind")
+	ErrBehind = readoptions.ErrBehind
 	// ErrNotYet means that the stream exists, but not at the requested version or time.
-	ErrNotYet = errors.New("the stream had not reached that version or time")
+	ErrNotYet = readoptions.ErrNotYet
 )
 
 // Row is a stream with its state, or with the view of its state.

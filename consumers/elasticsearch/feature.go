@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -52,17 +52,17 @@ func customIndexes(p *app.Program, client *elastic.Client) (indexes []mirror.Ind
 	return indexes
 }
 
-// searcher implements app.Searcher.
+// searcher implements reads.Searcher.
 type searcher struct {
 	process *app.Process
 	client  *elastic.Client
 }
 
-func (s searcher) Search(rows *readstore.States) queryservice.States {
+func (s searcher) Search(rows *readstore.States) reads.States {
 	return mirror.NewStates(rows, s.client)
 }
 
-func (s searcher) Index(model readstore.Model, waiter *readstore.Waiter) app.SearchIndex {
+func (s searcher) Index(model readstore.Model, waiter *readstore.Waiter) reads.SearchIndex {
 	indexes := customIndexes(s.process.Program, s.client)
 	i := slices.IndexFunc(indexes, func(index mirror.Index) bool { return index.Name() == model.Name })
 	return mirror.NewQueried(s.process.Store.Pool(), indexes[i], model, waiter)

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -93,8 +93,8 @@ func (s Spec) checkRules() error {
 }
 
 // describe returns the description of the topic for the AsyncAPI document.
-func (s Spec) describe() documents.OutboundTopic {
-	topic := documents.OutboundTopic{
+func (s Spec) describe() apidoc.OutboundTopic {
+	topic := apidoc.OutboundTopic{
 		Name:        s.Name,
 		Topic:       s.Topic,
 		Description: s.Description,

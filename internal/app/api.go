@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -16,8 +17,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -32,28 +33,28 @@ const (
 // startAPI starts the "api" role: the HTTP API for commands and queries. It also runs in a process without that role,
 // because the application can run queries from Go there. The query service is then created by the first query.
 func (p *Process) startAPI(context.Context) error {
-	p.reads = sync.OnceValues(func() (*queryservice.Service, error) {
+	p.reads = sync.OnceValues(func() (*queryserver.Service, error) {
 		if p.Store == nil {
 			return nil, fmt.Errorf("%w: queries need the role api or project in this process: see %s",
 				event.ErrConfig, p.Settings.Name("roles"))
 		}
 
-		cfg, err := p.queryConfig()
-		if err != nil {
-			return nil, err
-		}
-
-		return api.NewQueryService(cfg)
+		return queryserver.New(p.Group, p.queryConfig())
 	})
 	if !p.Has(config.RoleAPI) {
 		return nil
 	}
 
-	cfg, err := p.queryConfig()
-	if err != nil {
-		return err
+	cfg := api.Config{
+		Aggregates: p.Program.Open(),
+		Comments:   p.Program.Comments,
+		Composites: p.Program.Composites,
+		Extensions: p.API,
+		Now:        p.Now,
+		Tracer:     p.Tracer,
+		Logger:     p.Log,
 	}
-
+	var err error
 	if cfg.Authenticate, err = p.Authenticate(); err != nil {
 		return err
 	}
@@ -62,14 +63,20 @@ func (p *Process) startAPI(context.Context) error {
 		return err
 	}
 
+	queries := p.queryConfig()
+	queries.HasLogin = cfg.Authenticate != nil
+	queries.Partitions = p.publisher.Partitions
+	if cfg.Reads, err = queryserver.New(p.Group, queries); err != nil {
+		return err
+	}
+
 	cfg.Commands = p.publisher
-	cfg.Partitions = p.publisher.Partitions
 	cfg.Signer = p.signer("")
 	cfg.Preparer = p.preparer
 	cfg.ForeignLogin = p.Login != nil
 	cfg.Proxies = p.Proxies()
 	cfg.MaxBody = int64(p.Settings.Roles.MaxBody)
-	cfg.Live.Streams = p.Streams
+	cfg.Streams = p.Streams
 	cfg.MaxBatchBody = max(minBatchBodyLimit, cfg.MaxBody)
 	for _, aggregateType := range p.Program.Logs {
 		names := topology.TopicsOf(p.Settings.General.Prefix, aggregateType.Name)
@@ -90,9 +97,11 @@ func (p *Process) startAPI(context.Context) error {
 
 	p.warnOfDeniedPublicQueries()
 	p.Backends[config.RoleAPI] = handler
-	p.reads = func() (*queryservice.Service, error) { return handler.Queries(), nil }
+	p.reads = func() (*queryserver.Service, error) { return cfg.Reads, nil }
 	p.startDeadlines(p.Store.Pool())
-	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error { return p.monitor.Run(ctx, cfg.Progress) })
+	p.Group.Go(lifecycle.Last, "pipeline", func(ctx context.Context) error {
+		return p.monitor.Run(ctx, cfg.Reads.Progress())
+	})
 	return nil
 }
 
@@ -107,46 +116,21 @@ func (p *Process) warnOfDeniedPublicQueries() {
 	}
 }
 
-// queryConfig returns the configuration of an API that serves all queries.
-func (p *Process) queryConfig() (api.Config, error) {
-	pool := p.Store.Pool()
-	cfg := api.Config{
+// queryConfig returns the configuration of the query service, without the fields that only the "api" role knows.
+func (p *Process) queryConfig() queryserver.Config {
+	return queryserver.Config{
 		Aggregates: p.Program.Open(),
-		Models:     p.Program.Models(),
-		Comments:   p.Program.Comments,
-		Composites: p.Program.Composites,
-		Extensions: p.API,
-		Now:        p.Now,
-		Tracer:     p.Tracer,
+		Lists:      p.Program.Lists,
+		Models:     slices.Concat(p.API.MoreModels, p.Program.Models()),
+		Indexes:    p.Program.IndexModels(),
+		Queries:    p.Program.Queries,
+		Pool:       p.Store.Pool(),
+		Direct:     p.Settings.Postgres.Direct(),
+		Searcher:   p.Searcher,
+		Cipher:     p.Cipher,
+		Policies:   p.Policies,
 		Logger:     p.Log,
 	}
-	if p.Policies != nil {
-		cfg.Access = p.Policies
-	}
-
-	for _, list := range p.Program.Lists {
-		rows := readstore.NewStates(pool, list)
-		apiList := queryservice.List{List: list, States: rows}
-		if p.Searcher != nil && len(list.SearchFields) > 0 {
-			apiList.States = p.Searcher.Search(rows)
-		}
-
-		cfg.Lists = append(cfg.Lists, apiList)
-	}
-
-	waiter, err := readstore.NewWaiter(readstore.WaiterConfig{
-		Pool:   pool,
-		Direct: p.Settings.Postgres.Direct(),
-		Logger: p.Log,
-	})
-	if err != nil {
-		return cfg, err
-	}
-
-	p.Group.Go(lifecycle.Last, "checkpoint waiter", waiter.Run)
-	cfg.ReadPostgres(pool, waiter, p.Cipher)
-	p.addCustomQueries(&cfg, waiter)
-	return cfg, nil
 }
 
 // startDeadlines starts sending the commands of deadlines. This is part of the "api" role, because that role has

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -38,5 +38,5 @@ func (a *App) withCaller(ctx context.Context) (context.Context, error) {
 // asApplication returns a context that acts as "service:app".
 func asApplication(ctx context.Context) context.Context {
 	ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: wire.AppService})
-	return queryservice.WithoutQuota(ctx)
+	return reads.WithoutQuota(ctx)
 }

@@ -10,10 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // CommandLineConfig contains the arguments of AsCommandLine.
@@ -37,7 +36,7 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(Signing)
 	p.Group = lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
 	p.publisher = cfg.Publisher
 	p.commandKeys = cfg.Keys
-	p.reads = sync.OnceValues(func() (*queryservice.Service, error) { return p.connectQueries(ctx) })
+	p.reads = sync.OnceValues(func() (*queryserver.Service, error) { return p.connectQueries(ctx) })
 	close(a.started)
 
 	useErr := use(p.As(CommandLine))
@@ -50,7 +49,7 @@ func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(Signing)
 }
 
 // connectQueries returns a query service for a process without roles. It changes nothing in the database.
-func (p *Process) connectQueries(ctx context.Context) (*queryservice.Service, error) {
+func (p *Process) connectQueries(ctx context.Context) (*queryserver.Service, error) {
 	if err := p.Settings.RequireKeys("a query in cqrsflow.Prepare", "postgres.url"); err != nil {
 		return nil, err
 	}
@@ -67,10 +66,5 @@ func (p *Process) connectQueries(ctx context.Context) (*queryservice.Service, er
 	p.Cipher = cipher
 	p.Group.Defer("keys of personal data", release)
 
-	cfg, err := p.queryConfig()
-	if err != nil {
-		return nil, err
-	}
-
-	return api.NewQueryService(cfg)
+	return queryserver.New(p.Group, p.queryConfig())
 }

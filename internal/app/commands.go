@@ -10,12 +10,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 var _ transport.Transport = (*App)(nil)
@@ -187,11 +188,9 @@ func (a *App) latestState(ctx context.Context, aggregateType *aggregates.Type, o
 	}
 
 	// An outcome has no state if the state is large, or if the outcome comes from the history.
-	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
-	defer cancel()
 	history := readstore.NewHistory(a.process.Store.Pool(), a.process.Cipher, aggregateType)
-	stream := queryservice.Stream{Type: aggregateType, ID: outcome.Stream}
-	return queryservice.LatestState(ctx, history, history, stream, outcome.Version)
+	stream := reads.Stream{Type: aggregateType, ID: outcome.Stream}
+	return queryserver.LatestState(ctx, history, stream, outcome.Version)
 }
 
 // addressCommand sets the address of a command for the caller in ctx, and returns a publisher that signs as that
@@ -241,7 +240,7 @@ func (a *App) Partitions(aggregate string) int32 {
 
 // Reads returns the service that runs queries from Go, and the context for those queries. That context always has a
 // principal. Reads waits until the App has started.
-func (a *App) Reads(ctx context.Context) (*queryservice.Service, context.Context, error) {
+func (a *App) Reads(ctx context.Context) (*queryserver.Service, context.Context, error) {
 	ctx, err := a.withCaller(ctx)
 	if err != nil {
 		return nil, ctx, err

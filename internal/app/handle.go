@@ -6,7 +6,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // Of returns the App inside a *cqrsflow.App.
@@ -28,4 +28,4 @@ func (a *App) Enter(ctx context.Context) (*Process, context.Context, error) {
 }
 
 // Queries returns the query service of a process that has started.
-func (p *Process) Queries() (*queryservice.Service, error) { return p.reads() }
+func (p *Process) Queries() (*queryserver.Service, error) { return p.reads() }

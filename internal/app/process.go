@@ -38,11 +38,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // Process is a running program. Its exported fields are for features, which may use them only in their start steps.
@@ -81,7 +82,7 @@ type Process struct {
 	// Verifiers check access tokens.
 	Verifiers []auth.Verifier
 	// Searcher replaces PostgreSQL's full-text search, unless it is nil.
-	Searcher Searcher
+	Searcher reads.Searcher
 	// SchemaRegistry has the schemas of foreign topics. It is nil in a program without registry.Part.
 	SchemaRegistry *serde.Client
 
@@ -158,7 +159,7 @@ type Process struct {
 	// preparer runs the functions of cqrsflow.Prepare.
 	preparer *preparer.Preparer
 	// reads returns the service for queries from Go.
-	reads func() (*queryservice.Service, error)
+	reads func() (*queryserver.Service, error)
 	// customPool returns the pool for the application's code.
 	customPool func() (*pgxpool.Pool, error)
 }

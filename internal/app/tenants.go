@@ -7,15 +7,15 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Tenants returns the tenants that have rows in the list of an aggregate type. The principal in ctx must be a service
 // that may choose its tenant, and may read all rows.
 func (a *App) Tenants(ctx context.Context, aggregate string) ([]string, error) {
-	reads, ctx, err := a.Reads(ctx)
+	service, ctx, err := a.Reads(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -27,8 +27,8 @@ func (a *App) Tenants(ctx context.Context, aggregate string) ([]string, error) {
 	}
 
 	caller := principal.FromContext(ctx)
-	if !caller.MayChooseTenant() || !reads.Scope(caller, lists[i].Type.Plural+"."+actionRead).IsAll() {
-		return nil, &queryservice.DeniedError{Detail: "You may not see this."}
+	if !caller.MayChooseTenant() || !service.Scope(caller, lists[i].Type.Plural+"."+actionRead).IsAll() {
+		return nil, &reads.DeniedError{Detail: "You may not see this."}
 	}
 
 	return readstore.NewStates(a.process.Store.Pool(), lists[i]).Tenants(ctx)

@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
@@ -109,11 +109,11 @@ func serve(process *app.Process) error {
 	return nil
 }
 
-// assigner is the commandapi.Assigner of the running experiments.
+// assigner is the apicore.Assigner of the running experiments.
 type assigner struct{ *assignments.Follower }
 
 // Assign returns the assignment of a command in text form, or "" if no running experiment covers the command.
-func (a assigner) Assign(aggregate string, units commandapi.Units) string {
+func (a assigner) Assign(aggregate string, units apicore.Units) string {
 	return a.Follower.Assign(aggregate, func(kind string) string {
 		switch kind {
 		case experiment.Stream:

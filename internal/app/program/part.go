@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // Deadline is a time field of a state, and the command that is sent at that time.
@@ -40,7 +40,7 @@ type Part struct {
 	Reactor    *reactor.Spec
 	Outbound   *Outbound
 	Subscriber *subscriber.Spec
-	Query      *readstore.Operation
+	Query      *queryserver.Operation
 	Composite  *compose.Route
 	Prepare    *preparer.Func
 	Route      *routeapi.Route

@@ -20,6 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -43,7 +44,7 @@ type Set struct {
 	Reactors    []Reactor
 	Subscribers []Subscriber
 	Deadlines   []deadline.Deadline
-	Queries     []Query
+	Queries     []queryserver.Query
 	Composites  []compose.Route
 	Routes      []routeapi.Route
 	Workers     []Worker
@@ -74,15 +75,6 @@ type Reactor struct {
 type Subscriber struct {
 	subscriber.Spec
 	Projection pgmodel.Projection
-}
-
-// Query is a query with its read model.
-type Query struct {
-	readstore.Operation
-	// Reads is the read model that the query reads.
-	Reads readstore.Model
-	// Action is the action that policies must permit for the query, such as "orders.read".
-	Action string
 }
 
 // Models returns the read models in PostgreSQL, including those of lists, with the aggregate types that they read.

@@ -27,10 +27,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 var tables = fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
@@ -51,8 +51,8 @@ func shipping() reactor.Spec {
 	}}
 }
 
-func newQuery(path, model string) readstore.Operation {
-	return readstore.OperationOf(query.Spec[int]{
+func newQuery(path, model string) queryserver.Operation {
+	return queryserver.OperationOf(query.Spec[int]{
 		Path:   path,
 		Model:  model,
 		Handle: func(context.Context, *query.Request) (int, error) { return 1, nil },
@@ -172,7 +172,7 @@ func TestMistakes(t *testing.T) {
 	}
 	fine := model(func(*projection.Spec) {})
 	misspelled := *applyProjection("daily_sales", "tikcet")
-	empty := readstore.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
+	empty := queryserver.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
 	for want, parts := range map[string][]Part{
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
 			"colour")},

@@ -1,8 +1,9 @@
 package program
 
 import (
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // PublicQueries maps the path of each public list, list item and custom query to its action in policies.
@@ -32,7 +33,7 @@ func checkPublicList(list *listing.List) error {
 	}
 
 	for _, field := range list.Fields {
-		if field.Name == queryservice.TenantParam {
+		if field.Name == reads.TenantParam {
 			return configErrorf("the public list of %s cannot be filtered by the field %q, because that parameter "+
 				"selects the tenant: remove the field from cqrsflow.List", list.Type.Plural, field.Name)
 		}
@@ -42,14 +43,14 @@ func checkPublicList(list *listing.List) error {
 }
 
 // checkPublicQuery returns an error if a query declares the parameter that selects the tenant.
-func checkPublicQuery(custom Query) error {
+func checkPublicQuery(custom queryserver.Query) error {
 	if !custom.Public || !custom.Reads.Tenanted {
 		return nil
 	}
 
-	if _, isDeclared := custom.Params[queryservice.TenantParam]; isDeclared {
+	if _, isDeclared := custom.Params[reads.TenantParam]; isDeclared {
 		return configErrorf("the public query %s declares the parameter %q, which cqrsflow adds: remove it from "+
-			"Params, and use Request.Tenant", custom.Path, queryservice.TenantParam)
+			"Params, and use Request.Tenant", custom.Path, reads.TenantParam)
 	}
 
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 var (
@@ -22,7 +23,7 @@ func (r *resolver) addQuery(part Part) error {
 		return nil
 	}
 
-	resolved := Query{Operation: *part.Query}
+	resolved := queryserver.Query{Operation: *part.Query}
 	segments, err := splitPath(resolved.Path, "query")
 	if err != nil {
 		return err

@@ -19,12 +19,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
-	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 )
 
 // outages are the errors that always mean that a server, or the connection to it, has failed.
 var outages = []error{
-	event.ErrUnavailable, query.ErrBehind,
+	event.ErrUnavailable, readoptions.ErrBehind,
 	net.ErrClosed, os.ErrDeadlineExceeded, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE,
 	pgconn.ErrConnClosed, puddle.ErrClosedPool, driver.ErrBadConn, sql.ErrConnDone,
 }

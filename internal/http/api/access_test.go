@@ -69,7 +69,7 @@ func policies(t *testing.T, more ...string) *policy.Set {
 func guarded(t *testing.T, more ...string) *fixture {
 	t.Helper()
 	set := policies(t, more...)
-	return newFixture(t, func(c *Config) { c.Authenticate, c.Access = byName, set })
+	return newFixture(t, func(c *setup) { c.Authenticate, c.Access = byName, set })
 }
 
 func (f *fixture) as(who, method, path, body string) reply {

@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -42,7 +42,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 	}
 
 	for name, access := range map[string]struct {
-		queryservice.Access
+		reads.Access
 		policy string
 	}{
 		"policies are off": {},
@@ -52,7 +52,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 		"pay":              {policies(t, pay), pay},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, func(c *Config) {
+			f := newFixture(t, func(c *setup) {
 				c.Authenticate = rejectAll
 				c.Access = access.Access
 			})
@@ -78,7 +78,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 	}
 
 	t.Run("rejected commands of other anonymous callers", func(t *testing.T) {
-		f := newFixture(t, func(c *Config) {
+		f := newFixture(t, func(c *setup) {
 			c.Authenticate = rejectAll
 			c.Access = policies(t, read)
 		})
@@ -92,7 +92,7 @@ func TestAnonymousCallersFollowThePolicies(t *testing.T) {
 // A program's own login reports a visitor by the zero principal, not by an error.
 func TestAnonymousCallersOfAForeignLoginAreAskedToLogIn(t *testing.T) {
 	const read = `@id("read") permit (principal is Anonymous, action == Action::"orders.read", resource);`
-	f := newFixture(t, func(c *Config) {
+	f := newFixture(t, func(c *setup) {
 		c.Access = policies(t, read)
 		c.ForeignLogin = true
 		c.Authenticate = func(r *http.Request) (context.Context, error) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // trials is an Assigner for the aggregate type order, with one kind of unit.
@@ -15,7 +15,7 @@ type trials struct{ kind string }
 
 func (x *trials) Tries(aggregate string) bool { return aggregate == "order" }
 
-func (x *trials) Assign(_ string, of commandapi.Units) string {
+func (x *trials) Assign(_ string, of apicore.Units) string {
 	if u := map[string]string{"customer": of.Customer(), "stream": of.Stream, "user": of.User}[x.kind]; u != "" {
 		return "ship=v2@" + u
 	}
@@ -23,10 +23,10 @@ func (x *trials) Assign(_ string, of commandapi.Units) string {
 	return ""
 }
 
-func withTrials(t *testing.T, changes ...func(*Config)) (*fixture, *trials) {
+func withTrials(t *testing.T, changes ...func(*setup)) (*fixture, *trials) {
 	t.Helper()
 	x := &trials{kind: "customer"}
-	return newFixture(t, append(changes, func(c *Config) { c.Assigner = x })...), x
+	return newFixture(t, append(changes, func(c *setup) { c.Assigner = x })...), x
 }
 
 // A command gets the variant of its unit before it is published. If the unit is not known, it is published without one.
@@ -91,7 +91,7 @@ func TestCommandsAreAssigned(t *testing.T) {
 func TestCustomersDoNotChooseTheirVariant(t *testing.T) {
 	access := policies(t, `@id("pay") permit (principal in Role::"payer", action == Action::"order.v1.PayOrder", resource);
 		@id("blind") forbid (principal in Role::"payer", action in Action::"queries", resource);`)
-	f, _ := withTrials(t, func(c *Config) { c.Authenticate, c.Access = byName, access })
+	f, _ := withTrials(t, func(c *setup) { c.Authenticate, c.Access = byName, access })
 	for _, tc := range []struct{ who, unit, want string }{
 		{"ada/customer", "bea", "ada"},
 		{"ada/customer", "", "ada"},

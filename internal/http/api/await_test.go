@@ -169,7 +169,7 @@ func (timelyHistory) Wait(ctx context.Context, _ []event.Position) ([]event.Posi
 // A read model that stays behind uses up the request's whole wait. The history must still be read afterwards.
 func TestALateReadModelLeavesTheResponseComplete(t *testing.T) {
 	newStalled := func(t *testing.T) *fixture {
-		f := newFixture(t, func(c *Config) {
+		f := newFixture(t, func(c *setup) {
 			c.Progress["orders_search"] = stalled{}
 			c.Progress["history"] = timelyHistory{}
 		})

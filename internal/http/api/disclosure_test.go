@@ -12,8 +12,6 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
@@ -48,7 +46,7 @@ func (f *fixture) logAnnotation(stream event.StreamID) {
 func TestCommandsWithoutEventsAreForTheirSenders(t *testing.T) {
 	f := ownedByAda(t)
 	f.logAnnotation("o1")
-	for _, kind := range commandapi.OutcomeKinds {
+	for _, kind := range apicore.OutcomeKinds {
 		t.Run(kind.String(), func(t *testing.T) {
 			f.history.outcome = wire.Outcome{
 				Aggregate: "order", Stream: "o1", CommandID: "key-of-bea", Kind: kind, Principal: "user:bea",
@@ -138,7 +136,7 @@ func TestTransactionsHideUnreadableStreams(t *testing.T) {
 			return decode[apicore.Accepted](t, f.as(who, http.MethodGet, "/v1/orders/o1/commands/k", "").body).Events
 		},
 		"list of commands": func(who string) []apicore.EventRef {
-			return decode[commandapi.CommandList](t,
+			return decode[apicore.CommandList](t,
 				f.as(who, http.MethodGet, "/v1/orders/o1/commands", "").body).Items[0].Events
 		},
 	} {
@@ -183,7 +181,7 @@ func TestTransactionsOfOthers(t *testing.T) {
 		e.Transaction.Stream = "bea"
 		f.history.events = []readstore.Event{{Recorded: event.Recorded{Envelope: e}}}
 		for who, want := range map[string]string{"ada/customer": "", "ann/auditor": "bea"} {
-			list := decode[queryapi.EventList](t, f.as(who, http.MethodGet, "/v1/orders/o1/events", "").body)
+			list := decode[apicore.EventList](t, f.as(who, http.MethodGet, "/v1/orders/o1/events", "").body)
 			if got := list.Items[0].Transaction.Stream; got != want {
 				t.Errorf("%s sees the subject %q, want %q", who, got, want)
 			}

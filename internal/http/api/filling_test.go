@@ -8,18 +8,17 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func TestAListThatIsBeingFilledSaysSo(t *testing.T) {
-	var cfg *Config
-	l := newLive(t, func(c *Config) { cfg = c })
-	list := cfg.Lists[0]
+	l := newLive(t)
+	list := l.service.Lists()[0]
 	readInGo := func() error {
-		request := queryservice.Request{Timeout: time.Second}
-		_, err := cfg.newQueryService().Rows(t.Context(), request, list, queryservice.ListQuery{Limit: 1})
+		request := reads.Request{Timeout: time.Second}
+		_, err := l.service.Rows(t.Context(), request, list, reads.ListQuery{Limit: 1})
 		return err
 	}
 	isFilling := func() bool { return strings.Contains(l.get("/v1/orders").want(200).body, `"filling":true`) }

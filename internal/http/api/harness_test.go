@@ -24,15 +24,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 var start = time.Date(2026, 1, 31, 12, 0, 0, 123456000, time.UTC)
@@ -305,7 +304,7 @@ func (*rows) StaleRows(context.Context, readstore.StateFilter) ([]readstore.Stal
 }
 
 // listOf returns the list of a type.
-func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) queryservice.List {
+func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) queryserver.List {
 	t.Helper()
 	c, err := listing.New(typ, o)
 	if err != nil {
@@ -314,22 +313,17 @@ func listOf(t testing.TB, typ *aggregates.Type, o listing.Options, r *rows) quer
 
 	r.model = readstore.Model{Name: c.Name(), Aggregates: []string{typ.Name}}
 	r.one = map[event.StreamID]readstore.State{}
-	return queryservice.List{List: c, States: r}
+	return queryserver.List{List: c, States: r}
 }
 
-// salesOf returns the query of the shop's sales. Without a pool, there are none.
-func salesOf(pool pgschema.DB) queryservice.CustomQuery {
-	q := readstore.OperationOf(sales.ByDay)
-	return queryservice.CustomQuery{
-		Operation: q,
+// noSales returns the query of the shop's sales, which finds none.
+func noSales() queryserver.CustomQuery {
+	return queryserver.CustomQuery{
+		Operation: queryserver.OperationOf(sales.ByDay),
 		Reads:     salesModel,
 		Action:    "daily_sales.read",
-		Handle: func(ctx context.Context, r *query.Request) (any, error) {
-			if pool.Pool == nil {
-				return sales.Days{Items: []sales.Day{}}, nil
-			}
-
-			return q.Run(ctx, pool, r)
+		Handle: func(context.Context, *query.Request) (any, error) {
+			return sales.Days{Items: []sales.Day{}}, nil
 		},
 	}
 }
@@ -434,6 +428,43 @@ func (h *history) State(_ context.Context, _ string, _ event.StreamID, at readst
 	return h.snapshot, h.err
 }
 
+// setup is the configuration of an API together with the sources of its query service.
+type setup struct {
+	Config
+	queryserver.Sources
+	// Aggregates and Logger are for both.
+	Aggregates []*aggregates.Type
+	Logger     *slog.Logger
+	// Models are the read models of Cqrs-Wait-For: sql, unless WaitFor is set.
+	Models []readstore.Model
+}
+
+// config creates the query service, and returns the configuration of the API.
+func (s setup) config() (Config, error) {
+	s.Sources.Aggregates = s.Aggregates
+	s.Sources.Logger = s.Logger
+	s.HasLogin = s.Authenticate != nil
+	if s.WaitFor == nil {
+		s.WaitFor = queryserver.WaitFor(s.Models, s.Lists)
+	}
+
+	service, err := queryserver.FromSources(s.Sources)
+	s.Config.Aggregates = s.Aggregates
+	s.Config.Logger = s.Logger
+	s.Reads = service
+	return s.Config, err
+}
+
+// newAPI returns the API with its documents.
+func (s setup) newAPI() (*API, error) {
+	cfg, err := s.config()
+	if err != nil {
+		return nil, err
+	}
+
+	return New(cfg)
+}
+
 // fixture is an API with fakes behind it.
 type fixture struct {
 	t           testing.TB
@@ -447,7 +478,7 @@ type fixture struct {
 	models      map[string]*readModel
 }
 
-func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
+func newFixture(t testing.TB, changes ...func(*setup)) *fixture {
 	t.Helper()
 	all := types(t)
 	f := &fixture{
@@ -466,24 +497,31 @@ func newFixture(t testing.TB, changes ...func(*Config)) *fixture {
 		progress[name] = f.models[name]
 	}
 
-	cfg := Config{
-		Aggregates:    all,
-		Commands:      f.processor,
+	sources := queryserver.Sources{
 		Partitions:    func(string) int32 { return 12 },
-		CustomQueries: []queryservice.CustomQuery{salesOf(pgschema.DB{})},
+		CustomQueries: []queryserver.CustomQuery{noSales()},
 		History:       f.history,
 		DeadLetters:   f.deadLetters,
 		Progress:      progress,
-		Lists: []queryservice.List{
+		Lists: []queryserver.List{
 			listOf(t, all[0], enginetest.Orders, f.orders),
 			listOf(t, all[1], enginetest.Customers, f.customers),
 		},
-		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
-	cfg.Comments = enginetest.Comments()
-	cfg.Models = []readstore.Model{f.orders.model, f.customers.model, salesModel}
+	s := setup{
+		Config:     Config{Commands: f.processor, Comments: enginetest.Comments()},
+		Sources:    sources,
+		Aggregates: all,
+		Logger:     slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Models:     []readstore.Model{f.orders.model, f.customers.model, salesModel},
+	}
 	for _, change := range changes {
-		change(&cfg)
+		change(&s)
+	}
+
+	cfg, err := s.config()
+	if err != nil {
+		t.Fatal(err)
 	}
 
 	a, err := newWithoutDocuments(cfg)

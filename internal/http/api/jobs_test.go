@@ -110,7 +110,7 @@ func newJobsFixture(t *testing.T, pipeline *fakeJobs) *fixture {
 		"acme operator": user("acme", "admin", "operator"),
 		"no history":    user("acme", "operator"),
 	}
-	return newFixture(t, func(c *Config) {
+	return newFixture(t, func(c *setup) {
 		c.Aggregates = slices.Clone(c.Aggregates)
 		c.Aggregates[0] = new(*c.Aggregates[0])
 		c.Aggregates[0].Tenanted = true

@@ -15,12 +15,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // trial is an aggregate type of another program. The owner of a trial is in it.
@@ -80,14 +81,14 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 		t.Fatal(err)
 	}
 
-	call := func(path string, owned bool) queryservice.CustomQuery {
-		o := readstore.OperationOf(query.Spec[[]string]{
+	call := func(path string, owned bool) queryserver.CustomQuery {
+		o := queryserver.OperationOf(query.Spec[[]string]{
 			Path:   path,
 			Model:  "busy",
 			Owned:  owned,
 			Params: map[string]string{"why": "Why."},
 		})
-		return queryservice.CustomQuery{
+		return queryserver.CustomQuery{
 			Operation: o,
 			Action:    "busy.read",
 			Reads:     readstore.Model{Name: "busy"},
@@ -105,11 +106,11 @@ permit (principal in Role::"customer", action in [Action::"trials.read", Action:
 			},
 		}
 	}
-	f := newFixture(t, func(c *Config) {
+	f := newFixture(t, func(c *setup) {
 		c.Authenticate, c.Access = byName, set
 		c.Aggregates = append(c.Aggregates, typ)
-		c.Lists = []queryservice.List{l}
-		c.CustomQueries = []queryservice.CustomQuery{call("/v1/busy/{who}", true), call("/v1/busy", false)}
+		c.Lists = []queryserver.List{l}
+		c.CustomQueries = []queryserver.CustomQuery{call("/v1/busy/{who}", true), call("/v1/busy", false)}
 		c.Progress["trials"], c.Progress["busy"] = &readModel{}, &readModel{}
 		c.Models = []readstore.Model{trials.model, {Name: "busy"}}
 	})
@@ -156,7 +157,7 @@ func TestLists(t *testing.T) {
 		"status=asleep", "number=1.5", "number=--1", "measuredFrom=soon", "colour=red",
 		"note=", "status=", "sort=", "facets=", "limit=", "note=%00", "limit=0", "q=%ff", "facets=measuredAt",
 		"status=running&status=", "status=running&status=asleep", "status=running,running", "minNumber=1&minNumber=2",
-		"note=x" + strings.Repeat("&note=x", queryservice.MaxValues), "q=" + strings.Repeat("w+", 33),
+		"note=x" + strings.Repeat("&note=x", reads.MaxValues), "q=" + strings.Repeat("w+", 33),
 	} {
 		if p := f.as("root/admin", http.MethodGet, "/v1/trials?"+bad, "").want(400).problem(); len(p.Errors) != 1 ||
 			p.Errors[0].Field != strings.Split(bad, "=")[0] {
@@ -174,7 +175,7 @@ func TestFiltersWithSeveralValues(t *testing.T) {
 		t.Error(got)
 	}
 
-	for _, n := range []int{queryservice.MaxValues + 1, 10_000, 10_001} {
+	for _, n := range []int{reads.MaxValues + 1, 10_000, 10_001} {
 		if p := f.as("root/admin", http.MethodGet, "/v1/trials?note=x"+strings.Repeat("&note=x", n-1), "").want(400).
 			problem(); !strings.Contains(p.Detail, fmt.Sprint("has ", n)) || !strings.Contains(p.Detail, "100") {
 			t.Errorf("%d values: %s", n, p.Detail)
@@ -266,16 +267,16 @@ func TestOwnPartsAreDocumented(t *testing.T) {
 		}
 	}
 
-	if got := f.api.cfg.WaitFor["sql"]; !strings.Contains(strings.Join(got, " "), "trials busy") {
+	if got := f.api.cfg.Reads.WaitFor()["sql"]; !strings.Contains(strings.Join(got, " "), "trials busy") {
 		t.Errorf("sql is %v", got)
 	}
 }
 
 func TestNotAndAllOfParameters(t *testing.T) {
 	typ, trials := trial(t), &rows{}
-	f := newFixture(t, func(c *Config) {
+	f := newFixture(t, func(c *setup) {
 		c.Aggregates = append(c.Aggregates, typ)
-		c.Lists = []queryservice.List{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
+		c.Lists = []queryserver.List{listOf(t, typ, listing.Options{List: []string{"number", "tags"}}, trials)}
 		c.Progress["trials"] = &readModel{}
 	})
 

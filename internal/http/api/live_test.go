@@ -16,16 +16,16 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // counter is a read model with one number, and a query of it. It permits everything until it is forbidden.
 type counter struct {
-	queryservice.Access
+	reads.Access
 	api       *API
 	forbidden atomic.Bool
 	// takes is how long a query reads. runs counts them, and busiest is the most that were reading at once.
@@ -36,16 +36,17 @@ type counter struct {
 	moved                         chan struct{}
 }
 
-func newCounter(t *testing.T, takes time.Duration, changes ...func(*Config)) *counter {
+func newCounter(t *testing.T, takes time.Duration, changes ...func(*setup)) *counter {
 	m := &counter{takes: takes, moved: make(chan struct{})}
-	o := readstore.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
-	m.api = newFixture(t, func(c *Config) {
+	o := queryserver.OperationOf(query.Spec[int]{Path: "/v1/counter", Model: "counter"})
+	m.api = newFixture(t, func(c *setup) {
 		c.Logger = slog.New(slog.DiscardHandler)
 		c.Authenticate = byName
 		c.Access = m
 		c.Progress["counter"] = m
-		c.Live = queryapi.Live{Runs: 2, Watch: m.watch}
-		c.CustomQueries = []queryservice.CustomQuery{
+		c.LiveRuns = 2
+		c.Watch = m.watch
+		c.CustomQueries = []queryserver.CustomQuery{
 			{Operation: o, Action: "counter.read", Reads: readstore.Model{Name: "counter"}, Handle: m.read},
 		}
 		for _, change := range changes {
@@ -153,7 +154,7 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 			t.Fatalf("a change during the first run is lost: %v", w.Header())
 		}
 
-		if runs := m.set(1, queryapi.LiveRefresh-time.Second); runs != 1 || w.text() != strings.Repeat(":\n\n", 5) {
+		if runs := m.set(1, reads.LiveRefresh-time.Second); runs != 1 || w.text() != strings.Repeat(":\n\n", 5) {
 			t.Errorf("the same result, and then nothing: %d runs, or more than heartbeats", runs)
 		}
 
@@ -168,7 +169,7 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 		}
 
 		m.change(func() { m.value = 7 }) // as by a rebuild
-		<-time.After(queryapi.LiveRefresh)
+		<-time.After(reads.LiveRefresh)
 		if messages(w) != "7;" {
 			t.Error("a change without a move is lost")
 		}
@@ -177,7 +178,7 @@ func TestALiveQuerySendsWhatHasChanged(t *testing.T) {
 		m.set(8, time.Second)
 		if got := messages(w); !strings.HasPrefix(got, "event: problem\n") ||
 			!strings.Contains(got, apicore.CodeDenied) ||
-			m.api.cfg.Live.Streams.Len() != 0 {
+			m.api.cfg.Streams.Len() != 0 {
 			t.Errorf("once it is forbidden: %s", got)
 		}
 
@@ -236,14 +237,14 @@ func TestACallerCannotTakeAllTurns(t *testing.T) {
 		}
 
 		m.set(2, 3*time.Minute)
-		if m.api.cfg.Live.Streams.Len() != 33 {
-			t.Errorf("only %d are open", m.api.cfg.Live.Streams.Len())
+		if m.api.cfg.Streams.Len() != 33 {
+			t.Errorf("only %d are open", m.api.cfg.Streams.Len())
 		}
 	})
 }
 
 func TestWhatCannotBeLive(t *testing.T) {
-	f := newFixture(t, func(c *Config) { c.Live.Watch = new(counter).watch })
+	f := newFixture(t, func(c *setup) { c.Watch = new(counter).watch })
 	for path, status := range map[string]int{
 		"/v1/principal":          406,
 		"/v1/orders/o-1/preview": 406,
@@ -271,15 +272,15 @@ func TestACallerGetsAQuarterOfTheConnections(t *testing.T) {
 	})
 }
 
-func withSixteenConnections(c *Config) { c.Connections = 16 }
+func withSixteenConnections(c *setup) { c.Connections = 16 }
 
 // query runs the counter's query without HTTP.
 func (m *counter) query(ctx context.Context, after ...event.Position) error {
-	custom, err := m.api.Queries().FindCustomQuery("/v1/counter")
+	custom, err := m.api.cfg.Reads.FindCustomQuery("/v1/counter")
 	if err != nil {
 		return err
 	}
 
-	_, err = m.api.Queries().RunCustomQuery(ctx, queryservice.Request{After: after}, custom, queryservice.Arguments{})
+	_, err = m.api.cfg.Reads.RunCustomQuery(ctx, reads.Request{After: after}, custom, reads.Arguments{})
 	return err
 }

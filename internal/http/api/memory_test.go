@@ -11,18 +11,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // A caller has room for a few large bodies at a time, however slowly they arrive. The caller's further large bodies
 // wait; small bodies are not affected.
 func TestLargeBodiesWaitForRoom(t *testing.T) {
 	const large = 1 << 20
-	f := newFixture(t, func(c *Config) { c.MaxBody, c.MaxBatchBody = large, large })
+	f := newFixture(t, func(c *setup) { c.MaxBody, c.MaxBatchBody = large, large })
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	var bodies []*io.PipeWriter
-	for range commandapi.LargeBodies / 2 { // the share of one caller
+	for range apicore.LargeBodies / 2 { // the share of one caller
 		out, in := io.Pipe()
 		bodies = append(bodies, in)
 		r := httptest.NewRequest(http.MethodPost, "/v1/commands", out)

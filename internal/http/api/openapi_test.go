@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 )
 
@@ -92,9 +91,9 @@ var (
 			ID:       "login",
 			Tag:      "auth",
 			Summary:  "Log in",
-			Body:     queryapi.Principal{ID: "ada"},
+			Body:     apicore.Principal{ID: "ada"},
 			Status:   200,
-			Response: queryapi.Principal{ID: "ada"},
+			Response: apicore.Principal{ID: "ada"},
 			Problems: []string{"login_failed"},
 		},
 		{

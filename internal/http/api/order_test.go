@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/livetest"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
@@ -16,7 +16,7 @@ func (l *live) sequences(t *testing.T, path string) string {
 	t.Helper()
 	var pages [][]int64
 	for next := path; ; {
-		list := decode[queryapi.EventList](t, l.get(next).want(http.StatusOK).body)
+		list := decode[apicore.EventList](t, l.get(next).want(http.StatusOK).body)
 		pages = append(pages, sequencesOf(list))
 		if list.Cursor == "" {
 			return fmt.Sprint(pages)
@@ -26,7 +26,7 @@ func (l *live) sequences(t *testing.T, path string) string {
 	}
 }
 
-func sequencesOf(list queryapi.EventList) (sequences []int64) {
+func sequencesOf(list apicore.EventList) (sequences []int64) {
 	for _, e := range list.Items {
 		sequences = append(sequences, e.Sequence)
 	}
@@ -64,13 +64,13 @@ func TestOrderOfEvents(t *testing.T) {
 
 	t.Run("a cursor of the other order", func(t *testing.T) {
 		const path = "/v1/events?correlation=notes&limit=1"
-		cursor := decode[queryapi.EventList](t, l.get(path).body).Cursor
+		cursor := decode[apicore.EventList](t, l.get(path).body).Cursor
 		l.get(path + "&order=newest&cursor=" + cursor).want(http.StatusBadRequest)
 	})
 
 	t.Run("live, past the first page", func(t *testing.T) {
 		stream := livetest.Open(t, http.StatusOK, l.url+"/v1/orders/a/events?limit=2")
-		first := decode[queryapi.EventList](t, stream.Until(t, `"items"`))
+		first := decode[apicore.EventList](t, stream.Until(t, `"items"`))
 		if got := fmt.Sprint(sequencesOf(first)); got != "[4 5]" {
 			t.Fatalf("the first message has %s, want [4 5]", got)
 		}

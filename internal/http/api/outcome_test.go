@@ -319,7 +319,7 @@ func TestWaitingForReadModels(t *testing.T) {
 		}
 	})
 	t.Run("a read model that this server cannot see counts as behind", func(t *testing.T) {
-		f := newFixture(t, func(c *Config) { c.WaitFor = map[string][]string{"search": {"elsewhere"}} })
+		f := newFixture(t, func(c *setup) { c.WaitFor = map[string][]string{"search": {"elsewhere"}} })
 		r := f.do(http.MethodPost, "/v1/orders/o1/place", placeBody, "Cqrs-Wait-For", "search").want(200)
 		if !strings.Contains(r.body, `"behind":["search"]`) {
 			t.Error(r.body)

@@ -19,7 +19,7 @@ import (
 // The response is 202 only once Kafka has the command. One that is still waiting to be sent may be dropped.
 func TestAcceptedOnceKafkaHasIt(t *testing.T) {
 	var leaderless atomic.Bool
-	f := newFixture(t, func(c *Config) { c.Commands = publisher(t, &leaderless) })
+	f := newFixture(t, func(c *setup) { c.Commands = publisher(t, &leaderless) })
 	place := func(id string) reply {
 		return f.do(http.MethodPost, "/v1/orders/"+id+"/place", placeBody, "Prefer", "respond-async, wait=1")
 	}

@@ -48,7 +48,7 @@ func (f *fakePipeline) Rebuild(_ context.Context, consumer string) (int, error) 
 func TestPipeline(t *testing.T) {
 	p := &fakePipeline{}
 	set := policies(t)
-	f := newFixture(t, func(c *Config) {
+	f := newFixture(t, func(c *setup) {
 		c.Authenticate = byName
 		c.Access = set
 		c.Pipeline = p
@@ -102,7 +102,7 @@ func (f *fakePipeline) Consumers(
 // A stream that is named in the wrong way must not seem to wait nowhere.
 func TestConsumersOfATenantsStreamInABoundary(t *testing.T) {
 	p := &fakePipeline{}
-	f := newFixture(t, func(c *Config) {
+	f := newFixture(t, func(c *setup) {
 		bookings := *c.Aggregates[0]
 		bookings.Name = "booking"
 		bookings.Plural = "bookings"

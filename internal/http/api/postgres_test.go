@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -20,14 +21,13 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
@@ -35,12 +35,13 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // live is the API over HTTP, reading a real PostgreSQL.
 type live struct {
-	t    *testing.T
-	side *enginetest.Side
-	url  string
+	t       *testing.T
+	side    *enginetest.Side
+	service *queryserver.Service
+	url     string
 }
 
-func newLive(t *testing.T, change ...func(*Config)) *live {
+func newLive(t *testing.T, change ...func(*setup)) *live {
 	t.Helper()
 	side := enginetest.New(t)
 	pool := side.Pool()
@@ -58,28 +59,33 @@ func newLive(t *testing.T, change ...func(*Config)) *live {
 			t.Error(err)
 		}
 	})
-	cfg := Config{Aggregates: shoptest.Types(), Logger: slog.New(slog.DiscardHandler)}
+	cfg := queryserver.Config{
+		Aggregates: shoptest.Types(),
+		Models:     []readstore.Model{salesModel},
+		Queries: []queryserver.Query{
+			{Operation: queryserver.OperationOf(sales.ByDay), Reads: salesModel, Action: "daily_sales.read"},
+		},
+		Pool: pool,
+	}
 	for _, name := range []string{"order", "customer"} {
-		c := enginetest.List(t, name)
-		cfg.Lists = append(cfg.Lists, queryservice.List{List: c, States: readstore.NewStates(pool, c)})
-		cfg.Models = append(cfg.Models, readstore.Model{Name: c.Name(), Aggregates: []string{name}})
+		list := enginetest.List(t, name)
+		cfg.Lists = append(cfg.Lists, list)
+		cfg.Models = append(cfg.Models, readstore.Model{Name: list.Name(), Aggregates: []string{name}})
 	}
 
-	cfg.Models = append(cfg.Models, salesModel)
-	cfg.ReadPostgres(pool, w, nil)
-	cfg.CustomQueries = []queryservice.CustomQuery{salesOf(pool)}
+	s := setup{Sources: cfg.Sources(w), Aggregates: cfg.Aggregates, Logger: slog.New(slog.DiscardHandler)}
 	for _, f := range change {
-		f(&cfg)
+		f(&s)
 	}
 
-	a, err := New(cfg)
+	a, err := s.newAPI()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	s := httptest.NewServer(a)
-	t.Cleanup(s.Close)
-	return &live{t: t, side: side, url: s.URL}
+	server := httptest.NewServer(a)
+	t.Cleanup(server.Close)
+	return &live{t: t, side: side, service: a.cfg.Reads, url: server.URL}
 }
 
 func (l *live) get(path string, headers ...string) reply {
@@ -110,7 +116,10 @@ func (l *live) get(path string, headers ...string) reply {
 func (l *live) sameShape(path string, o wire.Outcome) {
 	l.t.Helper()
 	typ, _ := shoptest.Lookup(o.Aggregate)
-	text := commandapi.New(commandapi.Config{}, queryservice.New(queryservice.Config{})).StateOf(l.t.Context(), typ, o)
+	decided, err := l.service.StateOfOutcome(l.t.Context(), typ, o)
+	require.NoError(l.t, err)
+	text, err := apicore.StateJSON(typ, o.Stream, o.Version, decided)
+	require.NoError(l.t, err)
 	state := decode[map[string]any](l.t, string(text))
 	r := l.get(path, "Cqrs-After", o.Position.String()).want(200)
 	row := decode[map[string]any](l.t, r.body)
@@ -214,21 +223,21 @@ type orderList struct {
 
 // No query with positions may report what it has read if PostgreSQL has restarted since the wait, not even "not found".
 func TestRestartFailsQueriesWithPositions(t *testing.T) {
-	l := newLive(t, func(c *Config) {
+	l := newLive(t, func(c *setup) {
 		if c.Guard == nil {
-			t.Fatal("ReadPostgres has not set Guard")
+			t.Fatal("the sources in PostgreSQL have no Guard")
 		}
 
 		c.Guard = func() func(context.Context) error {
 			return func(context.Context) error { return event.ErrUnavailable }
 		}
-		c.Endpoints = []queryapi.Endpoint{{
+		c.Endpoints = []apicore.Endpoint{{
 			Path:     "/v1/custom",
 			Reads:    readstore.Model{Name: "orders"},
 			Of:       c.Aggregates[0],
 			Response: struct{}{},
-			Handle: func(context.Context, queryapi.Request) (queryapi.Response, error) {
-				return queryapi.Response{Body: struct{}{}}, nil
+			Handle: func(context.Context, apicore.EndpointRequest) (apicore.EndpointResponse, error) {
+				return apicore.EndpointResponse{Body: struct{}{}}, nil
 			},
 		}}
 	})
@@ -302,13 +311,13 @@ func TestReading(t *testing.T) {
 		t.Errorf("sales: %s", sales.body)
 	}
 
-	events := decode[queryapi.EventList](t,
+	events := decode[apicore.EventList](t,
 		l.get("/v1/orders/o1/events?limit=1", "Cqrs-After", last.Position.String()).want(200).body)
 	if len(events.Items) != 1 || events.Cursor != "1" || events.Items[0].Type != "order.v1.OrderPlaced" {
 		t.Errorf("events: %+v", events)
 	}
 
-	events = decode[queryapi.EventList](t, l.get("/v1/orders/o1/events?limit=1&cursor="+events.Cursor).want(200).body)
+	events = decode[apicore.EventList](t, l.get("/v1/orders/o1/events?limit=1&cursor="+events.Cursor).want(200).body)
 	if len(events.Items) != 1 || events.Cursor != "" || events.Items[0].Sequence != 2 {
 		t.Errorf("more events: %+v", events)
 	}
@@ -365,7 +374,7 @@ func (r reported) Wait(ctx context.Context, after []event.Position) ([]event.Pos
 // Queries that wait hold nothing that others need, such as a connection to PostgreSQL, of which there are four.
 func TestWaitingHoldsUpNobody(t *testing.T) {
 	waits := make(chan struct{})
-	l := newLive(t, func(c *Config) {
+	l := newLive(t, func(c *setup) {
 		c.Progress["orders"] = reported{c.Progress["orders"], waits}
 	})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -10,7 +10,6 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
@@ -22,8 +21,8 @@ func TestPreview(t *testing.T) {
 		State:   &orderv1.OrderState{Status: orderv1.OrderStatus_ORDER_STATUS_SHIPPED, Customer: "ada"},
 		Version: 4,
 	}
-	got := map[string]queryapi.Preview{}
-	for _, p := range decode[queryapi.PreviewList](t,
+	got := map[string]apicore.Preview{}
+	for _, p := range decode[apicore.PreviewList](t,
 		f.do(http.MethodGet, "/v1/orders/o1/preview", "").want(200).body).Items {
 		got[p.Command] = p
 	}

@@ -14,7 +14,6 @@ import (
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -285,7 +284,7 @@ func TestCommandsOfAStream(t *testing.T) {
 		Principal:     "user:u1",
 		Variant:       "shipping=v2",
 	}
-	list := decode[commandapi.CommandList](t,
+	list := decode[apicore.CommandList](t,
 		f.do(http.MethodGet, "/v1/orders/o1/commands?outcome=rejected&limit=1", "").want(200).body)
 	if len(list.Items) != 1 || list.Cursor != "41" {
 		t.Fatalf("%+v", list)
@@ -304,7 +303,7 @@ func TestCommandsOfAStream(t *testing.T) {
 		"?cursor=41":        0,
 		"?cursor=42":        1,
 	} {
-		if list := decode[commandapi.CommandList](t,
+		if list := decode[apicore.CommandList](t,
 			f.do(http.MethodGet, "/v1/orders/o1/commands"+query, "").want(200).body); len(list.Items) != n {
 			t.Errorf("%s: %+v", query, list)
 		}

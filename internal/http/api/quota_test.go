@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
@@ -32,14 +32,14 @@ func TestSharesOfTheConnections(t *testing.T) {
 			return user(ctx, n, "")
 		}},
 		"the program itself": {want: 20, caller: func(ctx context.Context, _ int) context.Context {
-			return queryservice.WithoutQuota(user(ctx, 0, ""))
+			return reads.WithoutQuota(user(ctx, 0, ""))
 		}},
 		"anonymous": {want: 4, caller: func(ctx context.Context, _ int) context.Context { return ctx }},
 		"no login":  {want: 20, noLogin: true, caller: func(ctx context.Context, _ int) context.Context { return ctx }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newCounter(t, time.Second, withSixteenConnections, func(c *Config) {
+				m := newCounter(t, time.Second, withSixteenConnections, func(c *setup) {
 					if tc.noLogin {
 						c.Authenticate = nil
 					}
@@ -88,7 +88,7 @@ func TestBusyTenantsLeaveConnectionsToOthers(t *testing.T) {
 			})
 		}
 
-		<-time.After(queryservice.ReadTimeout - time.Second)
+		<-time.After(reads.ReadTimeout - time.Second)
 		m.change(func() {
 			if m.runs != 64 {
 				t.Errorf("%d queries have run, want all 64", m.runs)
@@ -107,8 +107,8 @@ func TestSlowLiveQueriesDoNotDelayOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newCounter(t, 10*time.Second, func(c *Config) {
-					c.Live.Runs = 4
+				m := newCounter(t, 10*time.Second, func(c *setup) {
+					c.LiveRuns = 4
 					c.CustomQueries[0].Reads.Tenanted = true
 					c.Authenticate = func(r *http.Request) (context.Context, error) {
 						id, tenant, _ := strings.Cut(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), "@")
@@ -146,7 +146,7 @@ func (stalled) Wait(ctx context.Context, after []event.Position) ([]event.Positi
 func TestWaitsOfATenantAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newCounter(t, 0)
-		m.api.cfg.Progress["counter"] = stalled{}
+		m.api.cfg.Reads.Progress()["counter"] = stalled{}
 		wait := func(tenant string) time.Duration {
 			began := time.Now()
 			after := []event.Position{{Aggregate: "order", Offset: 99}}
@@ -163,16 +163,16 @@ func TestWaitsOfATenantAreLimited(t *testing.T) {
 
 		synctest.Wait()
 
-		if got := wait("greedy"); got != queryservice.MinWait {
-			t.Errorf("above its limit, the tenant waits for %v, want %v", got, queryservice.MinWait)
+		if got := wait("greedy"); got != reads.MinWait {
+			t.Errorf("above its limit, the tenant waits for %v, want %v", got, reads.MinWait)
 		}
 
-		if got := wait("acme"); got != queryservice.DefaultWait {
-			t.Errorf("another tenant waits for %v, want %v", got, queryservice.DefaultWait)
+		if got := wait("acme"); got != reads.DefaultWait {
+			t.Errorf("another tenant waits for %v, want %v", got, reads.DefaultWait)
 		}
 
-		if got := wait("greedy"); got != queryservice.DefaultWait {
-			t.Errorf("after its waits have ended, the tenant waits for %v, want %v", got, queryservice.DefaultWait)
+		if got := wait("greedy"); got != reads.DefaultWait {
+			t.Errorf("after its waits have ended, the tenant waits for %v, want %v", got, reads.DefaultWait)
 		}
 	})
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // Related events name their streams, and the event that a reactor sent their command for.
 func TestRelated(t *testing.T) {
-	f := newFixture(t, func(c *Config) {
+	f := newFixture(t, func(c *setup) {
 		c.Reactions = func(e *event.Envelope) []string { return []string{"to " + e.ID()} }
 	})
 	purchase := recorded(7, "customer.v1.PurchaseRecorded", &customerv1.PurchaseRecorded{})
@@ -25,7 +25,7 @@ func TestRelated(t *testing.T) {
 	purchase.CausationID = "to o1/2"
 	// listed after its effect, because of a clock that is slow
 	f.history.events = []readstore.Event{purchase, recorded(2, "order.v1.OrderPaid", &orderv1.OrderPaid{})}
-	list := decode[queryapi.RelatedList](t,
+	list := decode[apicore.RelatedList](t,
 		f.do(http.MethodGet, "/v1/events?correlation=a%2Fb&cursor=x", "").want(200).body)
 	if len(list.Items) != 2 || list.Cursor != "next" {
 		t.Fatalf("%+v", list)
@@ -47,7 +47,7 @@ func TestRelated(t *testing.T) {
 		Kind:      event.Rejected,
 		Code:      "no",
 	}
-	if got := decode[queryapi.RelatedList](t,
+	if got := decode[apicore.RelatedList](t,
 		f.do(http.MethodGet, "/v1/events?correlation=c", "").want(200).body).Unsuccessful; len(got) != 1 ||
 		got[0].Aggregate != "order" || got[0].Stream != "o1" || got[0].Code != "no" {
 		t.Errorf("rejected: %+v", got)

@@ -10,11 +10,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // TestBadRequests has every kind of malformed request. Each response is a complete problem, and nothing is published.
@@ -790,24 +789,31 @@ func TestRepeatedHeaders(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	all := types(t)
-	for name, cfg := range map[string]Config{
+	commands := newProcessor(all)
+	for name, s := range map[string]setup{
 		"no aggregates": {},
 		"nothing":       {Aggregates: all},
-		"no progress":   {Aggregates: all, CustomQueries: []queryservice.CustomQuery{salesOf(pgschema.DB{})}},
+		"no progress": {
+			Aggregates: all,
+			Sources:    queryserver.Sources{CustomQueries: []queryserver.CustomQuery{noSales()}},
+		},
 		"no dead letters": {
 			Aggregates: all,
-			Lists:      []queryservice.List{listOf(t, all[0], enginetest.Orders, &rows{})},
-			Progress:   map[string]readstore.Progress{"orders": &readModel{}},
+			Sources: queryserver.Sources{
+				Lists:    []queryserver.List{listOf(t, all[0], enginetest.Orders, &rows{})},
+				Progress: map[string]readstore.Progress{"orders": &readModel{}},
+			},
 		},
-		"body":  {Aggregates: all, Commands: newProcessor(all), MaxBody: -1},
-		"batch": {Aggregates: all, Commands: newProcessor(all), MaxBody: 10, MaxBatchBody: 5},
+		"body":  {Aggregates: all, Config: Config{Commands: commands, MaxBody: -1}},
+		"batch": {Aggregates: all, Config: Config{Commands: commands, MaxBody: 10, MaxBatchBody: 5}},
 	} {
-		if _, err := New(cfg); !errors.Is(err, event.ErrConfig) {
+		if _, err := s.newAPI(); !errors.Is(err, event.ErrConfig) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
-	if _, err := New(Config{Aggregates: all, Commands: newProcessor(all)}); err != nil {
+	commandsOnly := setup{Aggregates: all, Config: Config{Commands: commands}}
+	if _, err := commandsOnly.newAPI(); err != nil {
 		t.Errorf("commands only: %v", err)
 	}
 }

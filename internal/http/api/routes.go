@@ -5,19 +5,19 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // addRoutes adds the operations of everything that is configured. The order matters: if two routes match a request, the
 // first one is used. /docs lists the operations in the same order.
-func (a *API) addRoutes(commands *commandapi.Handler, queries *queryapi.Handler) {
+func (a *API) addRoutes() {
 	a.addCustomRoutes()
 	if a.cfg.Pipeline != nil {
-		handler := pipelineapi.New(a.cfg.Aggregates, a.cfg.Pipeline, a.service)
+		handler := pipelineapi.New(a.cfg.Aggregates, a.cfg.Pipeline, a.cfg.Reads)
 		for _, operation := range handler.Routes(a.cfg.Operations) {
 			a.add(operation.Describe, operation.Route)
 		}
@@ -27,33 +27,36 @@ func (a *API) addRoutes(commands *commandapi.Handler, queries *queryapi.Handler)
 		}
 	}
 
-	if a.cfg.Commands != nil {
-		a.add(documents.DescribeCommands, apicore.Route{
-			Method: http.MethodPost,
-			Path:   "/v1/{aggregates}/{id}/{command}",
-			Handle: commands.Send,
-		})
-	}
-
-	a.addConfiguredQueries(queries)
-	if a.cfg.History != nil {
-		a.addHistoryRoutes(commands, queries)
-	}
-
-	if a.cfg.Commands != nil {
-		a.add(documents.DescribeBatch, apicore.Route{
-			Method:    http.MethodPost,
-			Path:      "/v1/commands",
-			Anonymous: commands.AnonymousMaySend,
-			Handle:    commands.SendBatch,
-		})
+	singleCommand, otherCommands := producerserver.HTTPRoutes(producerserver.HTTPConfig{
+		Aggregates:   a.cfg.Aggregates,
+		Commands:     a.cfg.Commands,
+		Check:        a.cfg.Check,
+		Assigner:     a.cfg.Assigner,
+		Signer:       a.cfg.Signer,
+		Preparer:     a.cfg.Preparer,
+		MaxBody:      a.cfg.MaxBody,
+		MaxBatchBody: a.cfg.MaxBatchBody,
+		Logger:       a.cfg.Logger,
+	}, a.cfg.Reads)
+	queries, serveLive := queryserver.HTTPRoutes(queryserver.HTTPConfig{
+		Server:       a.server,
+		Authenticate: a.cfg.Authenticate,
+		Streams:      a.cfg.Streams,
+		Endpoints:    a.cfg.Endpoints,
+		Composites:   a.cfg.Composites,
+		Reactions:    a.cfg.Reactions,
+		Now:          a.cfg.Now,
+	}, a.cfg.Reads)
+	a.server.HandleLive(serveLive)
+	for _, operation := range slices.Concat(singleCommand, queries, otherCommands) {
+		a.add(operation.Describe, operation.Route)
 	}
 
 	a.add(documents.DescribePrincipal, apicore.Route{
 		Method:    http.MethodGet,
 		Path:      "/v1/principal",
 		Anonymous: noAnonymous,
-		Handle:    queries.GetPrincipal,
+		Handle:    apicore.GetPrincipal,
 	})
 	a.addDocumentRoutes()
 }
@@ -82,116 +85,6 @@ func (a *API) addCustomRoutes() {
 			Handle:    routeapi.New(route, a.cfg.Routes, a.cfg.Logger).Serve,
 		})
 	}
-}
-
-// addConfiguredQueries adds the endpoints of features, the lists, the custom queries and the composite routes.
-func (a *API) addConfiguredQueries(queries *queryapi.Handler) {
-	for _, endpoint := range a.cfg.Endpoints {
-		a.add(documents.DescribeEndpoint(endpoint), apicore.Route{
-			Method: http.MethodGet,
-			Path:   endpoint.Path,
-			Query:  endpoint.QueryParams(),
-			Handle: func(call *apicore.Call) error { return queries.ServeEndpoint(call, endpoint) },
-		})
-	}
-
-	for _, list := range a.cfg.Lists {
-		path := "/v1/" + list.Type.Plural
-		rows := apicore.Route{
-			Method: http.MethodGet,
-			Path:   path,
-			Query:  queryapi.ListParams(list),
-			Live:   true,
-			Handle: func(call *apicore.Call) error { return queries.ListRows(call, list) },
-		}
-		item := apicore.Route{
-			Method: http.MethodGet,
-			Path:   path + "/{id}",
-			Live:   true,
-			Handle: func(call *apicore.Call) error { return queries.GetRow(call, list) },
-		}
-		if list.Public {
-			rows = rows.AsPublic(list.Type.Tenanted)
-			item = item.AsPublic(list.Type.Tenanted)
-		}
-
-		a.add(documents.DescribeList(list), rows)
-		a.add(documents.DescribeListItem(list), item)
-	}
-
-	for _, custom := range a.cfg.CustomQueries {
-		route := apicore.Route{
-			Method: http.MethodGet,
-			Path:   custom.Path,
-			Query:  apicore.TextParams(custom.Params),
-			Live:   true,
-			Handle: func(call *apicore.Call) error { return queries.RunCustomQuery(call, custom) },
-		}
-		if custom.Public {
-			route = route.AsPublic(custom.Reads.Tenanted)
-		}
-
-		a.add(documents.DescribeCustomQuery(custom), route)
-	}
-
-	// A gateway in front of the API composes these responses itself, so that parts can come from its other backends.
-	for _, composite := range a.cfg.Composites {
-		a.add(documents.DescribeComposite(composite), apicore.Route{
-			Method: http.MethodGet,
-			Path:   composite.Path,
-			Handle: func(call *apicore.Call) error { return queries.ServeComposite(call, composite) },
-		})
-	}
-}
-
-// addHistoryRoutes adds the operations that read the history: the events, past states and outcomes of streams.
-func (a *API) addHistoryRoutes(commands *commandapi.Handler, queries *queryapi.Handler) {
-	a.add(documents.DescribeRelated, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/events",
-		Query:  queryapi.RelatedParams,
-		Handle: queries.ListRelated,
-	})
-	a.add(documents.DescribeRefusals, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/refusals",
-		Query:  queryapi.RefusalParams,
-		Handle: queries.ListRefusals,
-	})
-	a.add(documents.DescribeEvents, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/{aggregates}/{id}/events",
-		Query:  queryapi.EventParams,
-		Live:   true,
-		Handle: queries.ListEvents,
-	})
-	a.add(documents.DescribeState, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/{aggregates}/{id}/state",
-		Query:  queryapi.StateParams,
-		Live:   true,
-		Handle: queries.GetState,
-	})
-	a.add(documents.DescribePreview, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/{aggregates}/{id}/preview",
-		Handle: queries.Preview,
-	})
-	a.add(documents.DescribeOutcomes, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/{aggregates}/{id}/commands",
-		Query:  commandapi.OutcomeParams,
-		Live:   true,
-		Handle: commands.ListOutcomes,
-	})
-
-	content := apicore.ChoiceParam("content", "With `true`, the response also contains the command itself.", "true")
-	a.add(documents.DescribeOutcome, apicore.Route{
-		Method: http.MethodGet,
-		Path:   "/v1/{aggregates}/{id}/commands/{commandId}",
-		Query:  []apicore.QueryParam{content},
-		Handle: commands.GetOutcome,
-	})
 }
 
 func (a *API) addDocumentRoutes() {

@@ -22,7 +22,7 @@ func TestCommandsAreSigned(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	f := newFixture(t, func(c *Config) { c.Signer = &signature.Signer{Keys: keys} })
+	f := newFixture(t, func(c *setup) { c.Signer = &signature.Signer{Keys: keys} })
 	var signed []string
 	f.processor.override = func(c wire.Command, _, contentType string, body []byte) (wire.Outcome, error) {
 		m := signature.MessageOf("cqrsflow.order.commands", &c, contentType, body)

@@ -2,6 +2,10 @@
 // whole API is built from these descriptions, so that services need not import each other.
 package apidoc
 
+import (
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
 // Operation is one method of one path.
 type Operation struct {
 	// Method is the HTTP method. Path is the URL path, with variables in braces.
@@ -33,4 +37,15 @@ type Problem struct {
 	Status int
 	// Title and Text are the human-readable name and description.
 	Title, Text string
+}
+
+// OutboundTopic describes an outbound topic for the AsyncAPI document.
+type OutboundTopic struct {
+	// Name is the application's name for the topic, and Topic its name in Kafka. Description may be empty.
+	Name, Topic, Description string
+	// Messages are the types of the data of its CloudEvents, and ContentType is their encoding.
+	Messages    []protoreflect.MessageDescriptor
+	ContentType string
+	// Tombstones and Raw report whether the topic also has records without a value, or in a custom format.
+	Tombstones, Raw bool
 }

@@ -257,3 +257,16 @@ func (f Field) Params() []Param {
 
 	return []Param{{f.Name, "="}}
 }
+
+// EnumWords returns the names of an enum's values as they appear in JSON, except for Unspecified.
+func EnumWords(enum protoreflect.EnumDescriptor) []string {
+	var words []string
+	for i := range enum.Values().Len() {
+		word := codec.WordOf(enum, enum.Values().Get(i).Number())
+		if word != Unspecified {
+			words = append(words, word)
+		}
+	}
+
+	return words
+}

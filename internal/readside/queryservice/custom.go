@@ -12,6 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -19,21 +20,13 @@ import (
 
 // CustomQuery is a query that the application defines. Its path may contain variables in braces.
 type CustomQuery struct {
-	readstore.Operation
+	Operation
 	// Reads is the read model that the query reads.
 	Reads readstore.Model
 	// Action is the name of the query in policies, such as "open_tickets.read".
 	Action string
 	// Handle sets the request's Tx and runs the Operation.
 	Handle func(ctx context.Context, r *query.Request) (any, error)
-}
-
-// Arguments are the arguments of a custom query, by name.
-type Arguments struct {
-	// Path contains the variables of the path.
-	Path map[string]string
-	// Params contains the query parameters.
-	Params map[string]string
 }
 
 // FindCustomQuery returns the custom query with a path, or event.ErrConfig if there is none.
@@ -52,12 +45,12 @@ func (s *Service) FindCustomQuery(path string) (CustomQuery, error) {
 var pathVariable = regexp.MustCompile(`\{(\w+)\}`)
 
 // SplitArguments divides named values into the variables of the query's path and its parameters.
-func (q CustomQuery) SplitArguments(values map[string]string) (Arguments, error) {
-	args := Arguments{Path: map[string]string{}, Params: maps.Clone(values)}
+func (q CustomQuery) SplitArguments(values map[string]string) (reads.Arguments, error) {
+	args := reads.Arguments{Path: map[string]string{}, Params: maps.Clone(values)}
 	for _, match := range pathVariable.FindAllStringSubmatch(q.Path, -1) {
 		name := match[1]
 		if values[name] == "" {
-			return Arguments{}, fmt.Errorf("%w: %s needs the parameter %s", event.ErrInvalid, q.Path, name)
+			return reads.Arguments{}, fmt.Errorf("%w: %s needs the parameter %s", event.ErrInvalid, q.Path, name)
 		}
 
 		args.Path[name] = values[name]
@@ -69,7 +62,7 @@ func (q CustomQuery) SplitArguments(values map[string]string) (Arguments, error)
 
 // RunCustomQuery runs a custom query. Permissions, positions and quotas apply as for every other query.
 func (s *Service) RunCustomQuery(
-	ctx context.Context, req Request, custom CustomQuery, args Arguments,
+	ctx context.Context, req reads.Request, custom CustomQuery, args reads.Arguments,
 ) (_ any, err error) {
 	input := &query.Request{
 		Path:      args.Path,
@@ -78,7 +71,7 @@ func (s *Service) RunCustomQuery(
 		Tenant:    principal.Tenant(ctx),
 	}
 	for _, name := range slices.Sorted(maps.Keys(args.Path)) {
-		if err := CheckText(args.Path[name]); err != nil {
+		if err := reads.CheckText(args.Path[name]); err != nil {
 			return nil, invalidArgument(name, "%v", err)
 		}
 	}
@@ -116,21 +109,17 @@ func (q CustomQuery) checkParam(name, value string) error {
 		return fmt.Errorf("there is no such parameter; the query declares [%s]", strings.Join(declared, ", "))
 	}
 
-	if value == "" && !MayBeEmpty(name) {
+	if value == "" && !reads.MayBeEmpty(name) {
 		return errEmpty
 	}
 
-	return CheckText(value)
+	return reads.CheckText(value)
 }
-
-// MayBeEmpty reports whether a parameter may have an empty value. Most may not, because a filter that is empty by
-// mistake would select everything. A search form may send an empty "q", and the first page has an empty "cursor".
-func MayBeEmpty(param string) bool { return param == "q" || param == "cursor" }
 
 // authorizeCustomQuery checks the caller's tenant and permission. It restricts the input to the rows that the caller
 // may see, and returns the scope of these rows.
 func (s *Service) authorizeCustomQuery(
-	ctx context.Context, origin Origin, custom CustomQuery, input *query.Request,
+	ctx context.Context, origin reads.Origin, custom CustomQuery, input *query.Request,
 ) (policy.Scope, error) {
 	if custom.Reads.Tenanted {
 		if _, err := aggregates.TenantOf(ctx, "the rows of "+custom.Reads.Name); err != nil {

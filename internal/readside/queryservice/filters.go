@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/reflect/protoreflect"
-
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
+
+// maxTotalValues is the maximum number of values in all filters of a query.
+const maxTotalValues = 1000
 
 // Conditions validates filters and converts them to conditions. Its errors are of the type *ArgumentError.
 func (l List) Conditions(filters []readoptions.Filter) ([]readstore.Condition, error) {
@@ -51,8 +52,8 @@ func NewCondition(field listing.Field, filter readoptions.Filter) (readstore.Con
 	switch {
 	case count == 0:
 		return readstore.Condition{}, errors.New("it has no values")
-	case count > MaxValues:
-		return readstore.Condition{}, fmt.Errorf("it has %d values; at most %d are allowed", count, MaxValues)
+	case count > reads.MaxValues:
+		return readstore.Condition{}, fmt.Errorf("it has %d values; at most %d are allowed", count, reads.MaxValues)
 	case count > 1 && compare != "=":
 		return readstore.Condition{}, errors.New("a bound takes only one value")
 	}
@@ -131,7 +132,7 @@ func parseOperand(field listing.Field, operator readoptions.Operator, text strin
 
 	switch field.Kind {
 	case listing.Enum:
-		return text, checkOneOf(text, EnumWords(field.Schema.Enum()))
+		return text, checkOneOf(text, listing.EnumWords(field.Schema.Enum()))
 	case listing.Bool:
 		return text == "true", checkOneOf(text, []string{"true", "false"})
 	case listing.Integer:
@@ -149,18 +150,5 @@ func parseOperand(field listing.Field, operator readoptions.Operator, text strin
 		return start, err
 	}
 
-	return text, CheckText(text)
-}
-
-// EnumWords returns the names of an enum's values as they appear in JSON, except for listing.Unspecified.
-func EnumWords(enum protoreflect.EnumDescriptor) []string {
-	var words []string
-	for i := range enum.Values().Len() {
-		word := codec.WordOf(enum, enum.Values().Get(i).Number())
-		if word != listing.Unspecified {
-			words = append(words, word)
-		}
-	}
-
-	return words
+	return text, reads.CheckText(text)
 }

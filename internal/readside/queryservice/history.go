@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -66,31 +67,27 @@ type History interface {
 	State(ctx context.Context, aggregate string, stream event.StreamID, at readstore.At) (aggregates.Snapshot, error)
 }
 
-// Stream identifies a stream within the caller's tenant.
-type Stream struct {
-	Type *aggregates.Type
-	ID   event.StreamID
-}
-
 // FindStream returns the Stream with an ID. It returns event.ErrConfig if the aggregate type cannot be queried, and
 // event.ErrInvalid if the ID is invalid.
-func (s *Service) FindStream(aggregate string, id event.StreamID) (Stream, error) {
+func (s *Service) FindStream(aggregate string, id event.StreamID) (reads.Stream, error) {
 	typ := s.Aggregate(aggregate)
 	if typ == nil {
-		return Stream{}, fmt.Errorf("%w: the application has no aggregate %s; add it with cqrsflow.Aggregate",
+		return reads.Stream{}, fmt.Errorf("%w: the application has no aggregate %s; add it with cqrsflow.Aggregate",
 			event.ErrConfig, aggregate)
 	}
 
 	if err := event.CheckStreamID(id); err != nil {
-		return Stream{}, err
+		return reads.Stream{}, err
 	}
 
-	return Stream{Type: typ, ID: id}, nil
+	return reads.Stream{Type: typ, ID: id}, nil
 }
 
 // CurrentState returns the current state of a stream. It needs the permission Read.
-func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) (_ aggregates.Snapshot, err error) {
-	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
+func (s *Service) CurrentState(
+	ctx context.Context, req reads.Request, stream reads.Stream,
+) (_ aggregates.Snapshot, err error) {
+	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(stream.Type))
 	if err != nil {
 		return aggregates.Snapshot{}, err
 	}
@@ -124,7 +121,7 @@ func (s *Service) CurrentState(ctx context.Context, req Request, stream Stream) 
 // StateAt returns the state of a stream at a version or time. At most one field of the readstore.At may be set, and the
 // zero value selects the current state. StateAt always needs the permission ReadHistory.
 func (s *Service) StateAt(
-	ctx context.Context, req Request, stream Stream, at readstore.At,
+	ctx context.Context, req reads.Request, stream reads.Stream, at readstore.At,
 ) (_ aggregates.Snapshot, err error) {
 	if err := checkPointInTime(at); err != nil {
 		return aggregates.Snapshot{}, err
@@ -170,23 +167,10 @@ func checkPointInTime(at readstore.At) error {
 	return nil
 }
 
-// EventsQuery selects a page of a stream's events.
-type EventsQuery struct {
-	Stream Stream
-	// After selects the events with a greater version.
-	After event.Version
-	// Limit is the maximum number of events, from 1 to MaxLimit.
-	Limit int
-	// LastPage selects the last page instead of the first.
-	LastPage bool
-	// NewestFirst reverses the order of the events, and implies LastPage.
-	NewestFirst bool
-	// Before selects the events with a smaller version, unless it is zero. It applies only with NewestFirst.
-	Before event.Version
-}
-
 // Events returns a page of a stream's events, and whether more follow. It needs the permission ReadHistory.
-func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) (_ []readstore.Event, _ bool, err error) {
+func (s *Service) Events(
+	ctx context.Context, req reads.Request, q reads.EventsQuery,
+) (_ []readstore.Event, _ bool, err error) {
 	if err := checkLimit(q.Limit); err != nil {
 		return nil, false, err
 	}
@@ -213,7 +197,9 @@ func (s *Service) Events(ctx context.Context, req Request, q EventsQuery) (_ []r
 }
 
 // readEvents reads the page for Events. It checks no permissions.
-func (s *Service) readEvents(ctx context.Context, q EventsQuery) (events []readstore.Event, more bool, err error) {
+func (s *Service) readEvents(
+	ctx context.Context, q reads.EventsQuery,
+) (events []readstore.Event, more bool, err error) {
 	after := q.After
 	if q.LastPage || q.NewestFirst {
 		beforeLastPage, err := s.cfg.History.LastPage(ctx, q.Stream.Type.Name, q.Stream.ID, q.Before, q.Limit)
@@ -257,7 +243,7 @@ type RelatedPage struct {
 
 // RelatedEvents returns a page of the events with a correlation ID. It covers only the aggregate types whose whole
 // history the caller may see.
-func (s *Service) RelatedEvents(ctx context.Context, req Request, q RelatedQuery) (_ RelatedPage, err error) {
+func (s *Service) RelatedEvents(ctx context.Context, req reads.Request, q RelatedQuery) (_ RelatedPage, err error) {
 	visible, err := s.visibleHistories(ctx, req.Origin)
 	if err != nil {
 		return RelatedPage{}, err
@@ -303,9 +289,9 @@ func (s *Service) historyModel(aggregateNames ...string) readstore.Model {
 // beginHistoryRead is BeginRead for the history of a stream. It also returns the scope of the permission ReadHistory.
 // The caller must pass the scope to checkInScope after it has read.
 func (s *Service) beginHistoryRead(
-	ctx context.Context, req Request, stream Stream,
+	ctx context.Context, req reads.Request, stream reads.Stream,
 ) (context.Context, *ActiveRead, policy.Scope, error) {
-	scope, err := s.requireScope(ctx, req.Origin, ReadHistory.action(stream.Type))
+	scope, err := s.requireScope(ctx, req.Origin, reads.ReadHistory.Action(stream.Type))
 	if err != nil {
 		return nil, nil, scope, err
 	}
@@ -316,7 +302,7 @@ func (s *Service) beginHistoryRead(
 
 // reportStale notifies the request's Observer if a projection has dead-lettered the stream. A request that has
 // positions but no Observer gets query.ErrBehind, because its caller would otherwise take the result for current.
-func (s *Service) reportStale(ctx context.Context, req Request, projection string, stream Stream) error {
+func (s *Service) reportStale(ctx context.Context, req reads.Request, projection string, stream reads.Stream) error {
 	if req.Observer == nil && len(req.After) == 0 {
 		return nil
 	}
@@ -338,7 +324,7 @@ func (s *Service) reportStale(ctx context.Context, req Request, projection strin
 // ReportMissing returns readErr, the error of a read. If the stream was not found because the projection has
 // dead-lettered it, ReportMissing also reports that, as reportStale does.
 func (s *Service) ReportMissing(
-	ctx context.Context, req Request, projection string, stream Stream, readErr error,
+	ctx context.Context, req reads.Request, projection string, stream reads.Stream, readErr error,
 ) error {
 	if !isNotFound(readErr) {
 		return readErr

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -14,19 +14,19 @@ import (
 func TestAReadAfterAPositionFailsForADeadLetteredStream(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, `@id("all") permit (principal, action in Action::"queries", resource);`)
-	after := queryservice.Request{After: []event.Position{{Aggregate: "lab-test"}}}
+	after := reads.Request{After: []event.Position{{Aggregate: "lab-test"}}}
 	f.history.deadLettered = "a"
 
 	_, err := f.CurrentState(f.ada, after, f.stream("a"))
 	require.ErrorIs(t, err, query.ErrBehind, "the state")
 
-	_, _, err = f.Events(f.ada, after, queryservice.EventsQuery{Stream: f.stream("a"), Limit: 1})
+	_, _, err = f.Events(f.ada, after, reads.EventsQuery{Stream: f.stream("a"), Limit: 1})
 	require.ErrorIs(t, err, query.ErrBehind, "the events")
 
 	_, err = f.CurrentState(f.ada, after, f.stream("b"))
 	require.NoError(t, err, "another stream")
 
-	_, err = f.CurrentState(f.ada, queryservice.Request{}, f.stream("a"))
+	_, err = f.CurrentState(f.ada, reads.Request{}, f.stream("a"))
 	require.NoError(t, err, "without a position")
 
 	_, err = f.StateAt(f.ada, after, f.stream("a"), readstore.At{Version: 1})

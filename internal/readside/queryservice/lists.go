@@ -13,36 +13,18 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
-// States reads the read model of a list. *readstore.States implements it.
-type States interface {
-	// Model returns the read model that a query must wait for.
-	Model() readstore.Model
-	// SearchModel returns the read model that a full-text search must wait for.
-	SearchModel() readstore.Model
-	// SearchProgress returns the progress of SearchModel.
-	SearchProgress(w *readstore.Waiter) readstore.Progress
-	// Get returns the row of a stream. It finds only the rows in the scope.
-	Get(ctx context.Context, id event.StreamID, scope policy.Scope) (readstore.State, error)
-	// List returns a page of rows.
-	List(ctx context.Context, f readstore.StateFilter) (readstore.Found, error)
-	// StaleRows returns the rows that match a filter, and whose relations may be out of date.
-	StaleRows(ctx context.Context, f readstore.StateFilter) ([]readstore.StaleRow, error)
-	// Sorts returns the names by which List can sort.
-	Sorts() []string
-}
-
 // List is the definition of an aggregate type's list, together with its read model.
 type List struct {
 	*listing.List
-	States States
+	States reads.States
 }
 
 // FindList returns the list of an aggregate type, or event.ErrConfig if the type has none.
@@ -57,8 +39,10 @@ func (s *Service) FindList(aggregate string) (List, error) {
 }
 
 // Row returns the row of one stream in a list. It needs the permission Read.
-func (s *Service) Row(ctx context.Context, req Request, list List, id event.StreamID) (_ readstore.State, err error) {
-	scope, err := s.requireScope(ctx, req.Origin, Read.action(list.Type))
+func (s *Service) Row(
+	ctx context.Context, req reads.Request, list List, id event.StreamID,
+) (_ readstore.State, err error) {
+	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(list.Type))
 	if err != nil {
 		return readstore.State{}, err
 	}
@@ -76,7 +60,7 @@ func (s *Service) Row(ctx context.Context, req Request, list List, id event.Stre
 	}
 
 	if err != nil {
-		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), Stream{Type: list.Type, ID: id}, err)
+		return readstore.State{}, s.ReportMissing(ctx, req, list.Name(), reads.Stream{Type: list.Type, ID: id}, err)
 	}
 
 	if scope.IsPartial() && (row.DeadLettered || row.OtherSchema) {
@@ -98,51 +82,27 @@ func (s *Service) Row(ctx context.Context, req Request, list List, id event.Stre
 	}
 
 	if row.OtherSchema {
-		req.markFilling()
+		markFilling(req)
 	}
 	if row.DeadLettered {
-		req.markStale()
+		markStale(req)
 	}
 
 	return row, nil
 }
 
-// ListQuery selects a page of a list.
-type ListQuery struct {
-	// Where contains conditions that must all hold. Create them with NewCondition or List.Conditions.
-	Where []readstore.Condition
-	// Search contains the words of a full-text search, as the caller wrote them.
-	Search string
-	// Sort is the name of a field, with a leading "-" for descending order. By default, the best matches of Search
-	// come first or, without Search, the newest streams.
-	Sort string
-	// Count requests the total number of matches with the first page.
-	Count bool
-	// Facets are the names of the fields whose values are counted for the first page.
-	Facets []string
-	// Limit is the maximum number of rows, from 1 to MaxLimit.
-	Limit int
-	// Cursor comes from the previous page. It is empty for the first page.
-	Cursor string
-}
-
-// ListPage is the result of a ListQuery.
-type ListPage struct {
-	readstore.Found
-	// Filling reports whether the list is still being filled, so that rows may be missing or old.
-	Filling bool
-}
-
 // Rows returns a page of a list. It needs the permission Read, and returns only the rows that the caller may see.
-func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery) (_ ListPage, err error) {
+func (s *Service) Rows(
+	ctx context.Context, req reads.Request, list List, q reads.ListQuery,
+) (_ reads.ListPage, err error) {
 	filter, err := list.stateFilter(q)
 	if err != nil {
-		return ListPage{}, err
+		return reads.ListPage{}, err
 	}
 
-	scope, err := s.requireScope(ctx, req.Origin, Read.action(list.Type))
+	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(list.Type))
 	if err != nil {
-		return ListPage{}, err
+		return reads.ListPage{}, err
 	}
 
 	filter.Scope = &scope
@@ -154,49 +114,35 @@ func (s *Service) Rows(ctx context.Context, req Request, list List, q ListQuery)
 
 	ctx, read, err := s.BeginRead(ctx, req, model)
 	if err != nil {
-		return ListPage{}, err
+		return reads.ListPage{}, err
 	}
 	defer read.End(&err)
 
 	found, err := s.listCurrent(ctx, req, list, filter)
 	if err != nil {
-		return ListPage{}, err
+		return reads.ListPage{}, err
 	}
 
 	hasOtherSchema := slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.OtherSchema })
 	isFilling := found.OtherRelease || read.isFilling || hasOtherSchema
 	if isFilling {
-		req.markFilling()
+		markFilling(req)
 	}
 
 	found.Items, err = s.refoldAll(ctx, list, found.Items)
 	if err != nil {
-		return ListPage{}, err
+		return reads.ListPage{}, err
 	}
 
 	if slices.ContainsFunc(found.Items, func(row readstore.State) bool { return row.DeadLettered }) {
-		req.markStale()
+		markStale(req)
 	}
 
-	return ListPage{Found: found, Filling: isFilling}, nil
+	return reads.ListPage{Found: found, Filling: isFilling}, nil
 }
-
-// SearchError means that the words of a full-text search cannot be parsed. It wraps event.ErrInvalid.
-type SearchError struct {
-	// Message is written for the caller.
-	Message string
-}
-
-// Error returns the category and the message.
-func (e *SearchError) Error() string {
-	return fmt.Sprintf("%v: search: %s", event.ErrInvalid, e.Message)
-}
-
-// Unwrap returns event.ErrInvalid.
-func (e *SearchError) Unwrap() error { return event.ErrInvalid }
 
 // stateFilter validates a query and converts it for package readstore.
-func (l List) stateFilter(listQuery ListQuery) (readstore.StateFilter, error) {
+func (l List) stateFilter(listQuery reads.ListQuery) (readstore.StateFilter, error) {
 	filter := readstore.StateFilter{
 		Where:  listQuery.Where,
 		Sort:   listQuery.Sort,
@@ -208,20 +154,22 @@ func (l List) stateFilter(listQuery ListQuery) (readstore.StateFilter, error) {
 		return filter, err
 	}
 
-	if err := CheckText(listQuery.Sort); err != nil {
+	if err := reads.CheckText(listQuery.Sort); err != nil {
 		return filter, invalidArgument("sort", "%v", err)
 	}
 
-	if err := CheckText(listQuery.Search); err != nil {
-		return filter, &SearchError{Message: err.Error()}
+	if err := reads.CheckText(listQuery.Search); err != nil {
+		return filter, &reads.SearchError{Message: err.Error()}
 	}
 	if listQuery.Search != "" && len(l.SearchFields) == 0 {
-		return filter, &SearchError{Message: "the list has no texts to search; add cqrsflow.Search to the aggregate"}
+		return filter, &reads.SearchError{
+			Message: "the list has no texts to search; add cqrsflow.Search to the aggregate",
+		}
 	}
 
 	words, err := fulltext.Parse(listQuery.Search)
 	if err != nil {
-		return filter, &SearchError{Message: strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()+": ")}
+		return filter, &reads.SearchError{Message: strings.TrimPrefix(err.Error(), event.ErrMalformed.Error()+": ")}
 	}
 
 	filter.Words = words
@@ -279,7 +227,7 @@ const historyRetryInterval = 50 * time.Millisecond
 // isVisible is false if the aggregate's view now hides the stream, or if the stream has been deleted.
 func (s *Service) refold(ctx context.Context, list List, row *readstore.State) (isVisible bool, err error) {
 	if row.DeadLettered { // the deletion of the stream may wait behind the dead letter
-		isDeleted, err := s.isDeleted(ctx, Stream{Type: list.Type, ID: event.StreamID(row.ID)})
+		isDeleted, err := s.isDeleted(ctx, reads.Stream{Type: list.Type, ID: event.StreamID(row.ID)})
 		if err != nil || isDeleted {
 			return false, err
 		}

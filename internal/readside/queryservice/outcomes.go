@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -19,31 +19,13 @@ import (
 // This file decides which outcomes a caller sees. The permission to read a stream is not enough, because any caller can
 // send a command to any stream, and because the outcome of a transaction also describes other streams.
 
-// LookupTimeout limits how long a response waits for data that must be looked up, because the data did not arrive with
-// the outcome.
-const LookupTimeout = time.Second
-
-// ErrNoOutcome means that a command has no outcome yet, an expired one, or none that the caller may see.
-var ErrNoOutcome = fmt.Errorf("%w: the command has no outcome", event.ErrNotFound)
-
-// OutcomesQuery selects a page of the outcomes of a stream's commands, latest first.
-type OutcomesQuery struct {
-	Stream Stream
-	// Kinds selects outcomes by their kind. Nil selects all outcomes.
-	Kinds []event.Kind
-	// Before selects the commands with a smaller offset.
-	Before int64
-	// Limit is the maximum number of outcomes.
-	Limit int
-}
-
 // ReadOutcomes passes a page of the outcomes that the caller may see to the callback, and reports to it whether more
 // pages follow. The callback's context holds the query's quota, so the callback can read further data. ReadOutcomes
 // needs the permission ReadHistory.
 func (s *Service) ReadOutcomes(
 	ctx context.Context,
-	req Request,
-	q OutcomesQuery,
+	req reads.Request,
+	q reads.OutcomesQuery,
 	callback func(ctx context.Context, outcomes []wire.Outcome, more bool) error,
 ) (err error) {
 	ctx, read, scope, err := s.beginHistoryRead(ctx, req, q.Stream)
@@ -88,12 +70,12 @@ func latestVersion(outcomes []wire.Outcome) (version event.Version) {
 // the query's quota, so the callback can read further data. ReadOutcome needs the permission Read.
 func (s *Service) ReadOutcome(
 	ctx context.Context,
-	req Request,
-	stream Stream,
+	req reads.Request,
+	stream reads.Stream,
 	commandID string,
 	callback func(ctx context.Context, outcome wire.Outcome) error,
 ) (err error) {
-	scope, err := s.requireScope(ctx, req.Origin, Read.action(stream.Type))
+	scope, err := s.requireScope(ctx, req.Origin, reads.Read.Action(stream.Type))
 	if err != nil {
 		return err
 	}
@@ -107,7 +89,7 @@ func (s *Service) ReadOutcome(
 	caller := stream.Type.Caller(principal.FromContext(ctx))
 	outcome, err := s.cfg.History.Outcome(ctx, stream.Type.Name, stream.ID, commandID, caller.String())
 	if isNotFound(err) {
-		return ErrNoOutcome
+		return reads.ErrNoOutcome
 	}
 	if err != nil {
 		return err
@@ -118,7 +100,7 @@ func (s *Service) ReadOutcome(
 		return err
 	}
 	if !isVisible {
-		return ErrNoOutcome
+		return reads.ErrNoOutcome
 	}
 
 	if err := read.Confirm(); err != nil { // the callback may send a response
@@ -136,7 +118,7 @@ func (s *Service) ReadOutcome(
 // caller matches no command.
 func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string {
 	caller := typ.Caller(principal.FromContext(ctx))
-	if s.Scope(caller, ReadHistory.action(typ)).IsAll() {
+	if s.Scope(caller, reads.ReadHistory.Action(typ)).IsAll() {
 		return ""
 	}
 
@@ -146,7 +128,7 @@ func (s *Service) senderFilter(ctx context.Context, typ *aggregates.Type) string
 // canSeeOutcome reports whether the caller may know of a command to a stream. The scope is that of the permission
 // Read.
 func (s *Service) canSeeOutcome(
-	ctx context.Context, stream Stream, outcome wire.Outcome, scope policy.Scope,
+	ctx context.Context, stream reads.Stream, outcome wire.Outcome, scope policy.Scope,
 ) (bool, error) {
 	isDeleted, err := s.isDeleted(ctx, stream)
 	if err != nil {
@@ -184,8 +166,8 @@ func hasTransactionEvents(outcome wire.Outcome) bool {
 // CanSeeStreamOf reports whether the caller has a permission for the stream of an outcome. The state that has just
 // arrived with the outcome decides. Without such a state, the current state in the history decides. An error counts as
 // a denial.
-func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission Permission) bool {
-	stream := Stream{Type: s.Aggregate(outcome.Aggregate), ID: outcome.Stream}
+func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission reads.Permission) bool {
+	stream := reads.Stream{Type: s.Aggregate(outcome.Aggregate), ID: outcome.Stream}
 	if stream.Type == nil {
 		return false
 	}
@@ -200,7 +182,7 @@ func (s *Service) CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, perm
 
 	isVisible, _ := usercode.CatchResult(func() (bool, error) {
 		if outcome.State == nil {
-			ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+			ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 			defer cancel()
 			return s.isInScope(ctx, stream, scope, outcome.Version)
 		}
@@ -222,7 +204,7 @@ func (s *Service) CanReadInEveryState(ctx context.Context, stream event.Address)
 	}
 
 	typ := s.Aggregate(stream.Aggregate)
-	return typ != nil && s.scopeOf(ctx, typ, Read).ContainsInEveryState(typ, stream.Stream)
+	return typ != nil && s.scopeOf(ctx, typ, reads.Read).ContainsInEveryState(typ, stream.Stream)
 }
 
 // hasState reports whether a command was decided on the state of an existing stream, or has created the stream.
@@ -240,7 +222,7 @@ func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outc
 		return nil, err
 	}
 
-	isVisible, err := s.scopeOf(ctx, typ, Read).ContainsStream(typ, outcome.Stream, state)
+	isVisible, err := s.scopeOf(ctx, typ, reads.Read).ContainsStream(typ, outcome.Stream, state)
 	if !isVisible {
 		return nil, err
 	}
@@ -284,7 +266,7 @@ func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome w
 func (s *Service) lookUpState(
 	ctx context.Context, typ *aggregates.Type, outcome wire.Outcome,
 ) (aggregates.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 	defer cancel()
 	if err := s.waitForHistory(ctx, outcome.Position); err != nil {
 		return aggregates.Snapshot{}, err
@@ -293,10 +275,52 @@ func (s *Service) lookUpState(
 	return s.cfg.History.State(ctx, typ.Name, outcome.Stream, readstore.At{Version: outcome.Version})
 }
 
+// EventOfOutcome returns outcome.Events[index] with its body. An event can contain data that the view of its aggregate
+// hides, so the caller needs the permission ReadHistory. The outcome lacks the body if the body is large or the command
+// was repeated. The event is then read from the history. The result is nil without the permission, or if the history
+// does not contain the event within reads.LookupTimeout.
+func (s *Service) EventOfOutcome(ctx context.Context, outcome wire.Outcome, index int) *readstore.Event {
+	if !s.CanSeeStreamOf(ctx, outcome, reads.ReadHistory) {
+		return nil
+	}
+
+	typ := s.Aggregate(outcome.Aggregate)
+	if outcome.Bodies != nil {
+		stored := readstore.Event{Recorded: event.Recorded{Envelope: *outcome.Envelope(index)}}
+		stored.Body, stored.Err = typ.Codec.DecodeEvent(&stored.Envelope)
+		return &stored
+	}
+
+	if s.cfg.History == nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
+	defer cancel()
+	if err := s.waitForHistory(ctx, outcome.Position); err != nil {
+		return nil
+	}
+
+	// Read one event, starting after the previous version.
+	found, _, err := s.cfg.History.Events(ctx, typ.Name, outcome.Stream, outcome.Events[index].Version-1, 1)
+	if err != nil || len(found) == 0 {
+		return nil
+	}
+
+	return &found[0]
+}
+
+// Followed is readstore.History.Followed. It checks no permissions, so pass each outcome to CanSeeStreamOf.
+func (s *Service) Followed(ctx context.Context, cause wire.Outcome, eventTypes []string) ([]wire.Outcome, error) {
+	return s.cfg.History.Followed(ctx, cause, eventTypes)
+}
+
 // RecordedState returns the state after a recorded command, or the state in which the command was not accepted. That is
 // an earlier state of the stream, so callers other than the sender need the permission ReadHistory. The result is nil
 // without that permission, if the caller may not read the stream now, and if the state is unknown.
-func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream, outcome wire.Outcome) (any, error) {
+func (s *Service) RecordedState(
+	ctx context.Context, req reads.Request, stream reads.Stream, outcome wire.Outcome,
+) (any, error) {
 	if outcome.Principal != s.senderFilter(ctx, stream.Type) {
 		isPermitted, err := s.CanSeeHistory(ctx, stream)
 		if err != nil || !isPermitted {
@@ -316,12 +340,12 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 	}
 
 	if isDeadLettered {
-		req.markStale()
+		markStale(req)
 		return nil, nil
 	}
 
 	// Outcomes and events are projected separately, so the events may not be in the history yet.
-	waitCtx, cancel := context.WithTimeout(ctx, cmp.Or(req.Timeout, DefaultWait))
+	waitCtx, cancel := context.WithTimeout(ctx, cmp.Or(req.Timeout, reads.DefaultWait))
 	defer cancel()
 	if err := s.waitForHistory(waitCtx, outcome.Position); err != nil {
 		return nil, err
@@ -337,7 +361,7 @@ func (s *Service) RecordedState(ctx context.Context, req Request, stream Stream,
 	}
 
 	// The current relations decide, so a sender who has left them since does not get the state again.
-	scope := s.scopeOf(ctx, stream.Type, Read)
+	scope := s.scopeOf(ctx, stream.Type, reads.Read)
 	isVisible, err := s.isInScope(ctx, stream, scope, 0)
 	if !isVisible {
 		return nil, err

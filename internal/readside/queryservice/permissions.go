@@ -10,37 +10,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
-
-// Access evaluates the policies. *policy.Engine implements it.
-type Access interface {
-	// Possible reports whether a principal may send a command in at least one state. If not, the command need not be
-	// published.
-	Possible(p principal.Principal, command string) policy.Decision
-	// Command decides whether a principal may send a command to a stream in a given state.
-	Command(r *policy.Request) policy.Decision
-	// Scope returns which rows of a read model a principal may see. An example of a query is "orders.read", or
-	// "orders.history" for events and earlier states.
-	Scope(p principal.Principal, query string) policy.Scope
-	// DeniedBy returns, for the audit log, the ID of the policy that denies rows of the query.
-	DeniedBy(p principal.Principal, query string) string
-	// PermitsAnonymous reports whether the anonymous principal may do anything at all.
-	PermitsAnonymous() bool
-}
-
-// Permission is a kind of access to the streams of an aggregate type.
-type Permission string
-
-const (
-	// Read permits reading the current state.
-	Read Permission = "read"
-	// ReadHistory permits reading events, outcomes and earlier states.
-	ReadHistory Permission = "history"
-)
-
-// action returns the name that policies use for the permission, such as "orders.read".
-func (p Permission) action(typ *aggregates.Type) string { return typ.Plural + "." + string(p) }
 
 // codeDenied is the code of a denial in the audit log.
 const codeDenied = "permission_denied"
@@ -54,8 +26,8 @@ func findTenantActions(cfg Config) map[string]bool {
 			continue
 		}
 
-		actions[Read.action(typ)] = true
-		actions[ReadHistory.action(typ)] = true
+		actions[reads.Read.Action(typ)] = true
+		actions[reads.ReadHistory.Action(typ)] = true
 		for _, command := range typ.Commands {
 			actions[command.Type] = true
 		}
@@ -97,7 +69,7 @@ func (s *Service) CanSend(caller principal.Principal, command string) bool {
 // CanSendTo reports whether a principal may send a command to an existing stream in the given state. If the command
 // assigns relations, the decision depends on its body, so CanSendTo is then the same as CanSend.
 func (s *Service) CanSendTo(
-	caller principal.Principal, command aggregates.Command, tenant string, stream Stream, state any,
+	caller principal.Principal, command aggregates.Command, tenant string, stream reads.Stream, state any,
 ) bool {
 	if !s.HasPolicies() || command.Assigns {
 		return s.CanSend(caller, command.Type)
@@ -132,14 +104,14 @@ func (s *Service) callerFor(ctx context.Context, action string) principal.Princi
 // EnterTenant checks the tenant of a request. If isRequested is true, the request explicitly selects requestedTenant.
 // Only a service may select a tenant other than its own. The returned context then contains that tenant.
 func (s *Service) EnterTenant(
-	ctx context.Context, origin Origin, requestedTenant string, isRequested bool,
+	ctx context.Context, origin reads.Origin, requestedTenant string, isRequested bool,
 ) (context.Context, error) {
 	caller := principal.FromContext(ctx)
 	if !s.HasTenants() && (isRequested || caller.Tenant != "") {
 		// Otherwise, all tenants would share all data.
 		s.LogDenial(ctx, origin, "", codeDenied,
 			"the caller has a tenant, but the program lacks the part cqrsflow.Tenants")
-		return nil, &DeniedError{Detail: "This system has no tenants."}
+		return nil, &reads.DeniedError{Detail: "This system has no tenants."}
 	}
 
 	if !isRequested || requestedTenant == caller.Tenant {
@@ -148,7 +120,7 @@ func (s *Service) EnterTenant(
 
 	if !caller.MayChooseTenant() {
 		s.LogDenial(ctx, origin, "", codeDenied, "only a service without a tenant may name one")
-		return nil, &DeniedError{
+		return nil, &reads.DeniedError{
 			Detail: "Your tenant is that of your login; leave the header " + argumentTenant + " out.",
 		}
 	}
@@ -161,26 +133,25 @@ func (s *Service) EnterTenant(
 	return principal.WithTenant(ctx, requestedTenant), nil
 }
 
-// TenantParam is the parameter of a public query that selects the tenant. It is not a header, because a browser's
-// EventSource cannot send headers.
-const TenantParam = "tenant"
-
 // EnterPublicTenant returns a context in the tenant that a request for a public query selects with TenantParam.
 // requested is empty if the parameter is absent. Users cannot select another tenant, because their IDs and roles would
 // then count in that tenant.
-func (s *Service) EnterPublicTenant(ctx context.Context, origin Origin, requested string) (context.Context, error) {
+func (s *Service) EnterPublicTenant(
+	ctx context.Context, origin reads.Origin, requested string,
+) (context.Context, error) {
 	caller := principal.FromContext(ctx)
 	current := principal.Tenant(ctx)
 	mustSelect := caller.Kind == principal.Anonymous && current == ""
 	if requested == "" && mustSelect {
-		return nil, invalidArgument(TenantParam, "it is required without a login; add ?%s=NAME", TenantParam)
+		return nil, invalidArgument(reads.TenantParam, "it is required without a login; add ?%s=NAME", reads.TenantParam)
 	}
 	if requested == "" || requested == current {
 		return ctx, nil
 	}
 
 	if err := event.CheckTenant(requested); err != nil {
-		return nil, invalidArgument(TenantParam, "%s", strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
+		return nil, invalidArgument(reads.TenantParam, "%s",
+			strings.TrimPrefix(err.Error(), event.ErrInvalid.Error()+": "))
 	}
 
 	if mustSelect {
@@ -191,12 +162,12 @@ func (s *Service) EnterPublicTenant(ctx context.Context, origin Origin, requeste
 	}
 
 	s.LogDenial(ctx, origin, "", codeDenied, "the caller of a public query does not belong to the selected tenant")
-	return nil, &DeniedError{Detail: "You do not belong to this tenant; send the request without credentials."}
+	return nil, &reads.DeniedError{Detail: "You do not belong to this tenant; send the request without credentials."}
 }
 
 // CheckCommand denies a command that the caller may not send in any state. This is only an early check: the processor
 // later checks the permission against the stream's current state.
-func (s *Service) CheckCommand(ctx context.Context, origin Origin, command string) error {
+func (s *Service) CheckCommand(ctx context.Context, origin reads.Origin, command string) error {
 	if !s.HasPolicies() {
 		return nil
 	}
@@ -204,14 +175,14 @@ func (s *Service) CheckCommand(ctx context.Context, origin Origin, command strin
 	decision := s.cfg.Access.Possible(s.callerFor(ctx, command), command)
 	if !decision.Allowed {
 		s.LogDenial(ctx, origin, command, codeDenied, decision.Policy)
-		return &DeniedError{Detail: "You may not do this."}
+		return &reads.DeniedError{Detail: "You may not do this."}
 	}
 
 	return nil
 }
 
 // requireScope returns the rows that the caller may see with an action. It returns a *DeniedError if there are none.
-func (s *Service) requireScope(ctx context.Context, origin Origin, action string) (policy.Scope, error) {
+func (s *Service) requireScope(ctx context.Context, origin reads.Origin, action string) (policy.Scope, error) {
 	scope := s.Scope(s.callerFor(ctx, action), action)
 	if scope.IsNone() {
 		return scope, s.denyByPolicy(ctx, origin, action)
@@ -221,12 +192,12 @@ func (s *Service) requireScope(ctx context.Context, origin Origin, action string
 }
 
 // scopeOf returns the streams of an aggregate type for which the caller has a permission.
-func (s *Service) scopeOf(ctx context.Context, typ *aggregates.Type, permission Permission) policy.Scope {
-	return s.Scope(typ.Caller(principal.FromContext(ctx)), permission.action(typ))
+func (s *Service) scopeOf(ctx context.Context, typ *aggregates.Type, permission reads.Permission) policy.Scope {
+	return s.Scope(typ.Caller(principal.FromContext(ctx)), permission.Action(typ))
 }
 
 // CheckAllRows denies an action unless the caller may see all rows. It is for read models without relations.
-func (s *Service) CheckAllRows(ctx context.Context, origin Origin, action string) error {
+func (s *Service) CheckAllRows(ctx context.Context, origin reads.Origin, action string) error {
 	if !s.Scope(s.callerFor(ctx, action), action).IsAll() {
 		return s.denyByPolicy(ctx, origin, action)
 	}
@@ -236,7 +207,7 @@ func (s *Service) CheckAllRows(ctx context.Context, origin Origin, action string
 
 // CheckOperator denies an action unless the caller may perform it on the whole system. A caller who belongs to a tenant
 // is always denied, regardless of the policies.
-func (s *Service) CheckOperator(ctx context.Context, origin Origin, action string) error {
+func (s *Service) CheckOperator(ctx context.Context, origin reads.Origin, action string) error {
 	if principal.FromContext(ctx).Tenant != "" {
 		return s.denyRead(ctx, origin, action, "the caller belongs to a tenant")
 	}
@@ -245,16 +216,16 @@ func (s *Service) CheckOperator(ctx context.Context, origin Origin, action strin
 }
 
 // CanSeeHistory reports whether the caller may see the events and earlier states of a stream.
-func (s *Service) CanSeeHistory(ctx context.Context, stream Stream) (bool, error) {
+func (s *Service) CanSeeHistory(ctx context.Context, stream reads.Stream) (bool, error) {
 	if isDeleted, err := s.isDeleted(ctx, stream); err != nil || isDeleted {
 		return false, err
 	}
 
-	return s.isInScope(ctx, stream, s.scopeOf(ctx, stream.Type, ReadHistory), 0)
+	return s.isInScope(ctx, stream, s.scopeOf(ctx, stream.Type, reads.ReadHistory), 0)
 }
 
 // isDeleted reports whether a stream has been deleted. It needs no query for an aggregate type that is not deletable.
-func (s *Service) isDeleted(ctx context.Context, stream Stream) (bool, error) {
+func (s *Service) isDeleted(ctx context.Context, stream reads.Stream) (bool, error) {
 	if !stream.Type.Deletable || s.cfg.History == nil {
 		return false, nil
 	}
@@ -279,22 +250,22 @@ func (s *Service) CanSeeTarget(ctx context.Context, envelope *event.Envelope) bo
 	}
 
 	isSender := envelope.Principal == typ.Caller(principal.FromContext(ctx)).String()
-	return isSender || s.scopeOf(ctx, typ, Read).ContainsInEveryState(typ, target.Stream)
+	return isSender || s.scopeOf(ctx, typ, reads.Read).ContainsInEveryState(typ, target.Stream)
 }
 
 // ReadableAggregates returns the aggregate types of which the caller may read at least some streams.
 func (s *Service) ReadableAggregates(ctx context.Context) []*aggregates.Type {
 	return slices.DeleteFunc(slices.Clone(s.cfg.Aggregates), func(typ *aggregates.Type) bool {
-		return s.scopeOf(ctx, typ, Read).IsNone()
+		return s.scopeOf(ctx, typ, reads.Read).IsNone()
 	})
 }
 
 // visibleHistories returns the names of the aggregate types whose whole history the caller may see. It returns a
 // *DeniedError if there is none, even if the caller may see the history of some streams.
-func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string, error) {
+func (s *Service) visibleHistories(ctx context.Context, origin reads.Origin) ([]string, error) {
 	var names []string
 	for _, typ := range s.cfg.Aggregates {
-		if !s.scopeOf(ctx, typ, ReadHistory).IsAll() {
+		if !s.scopeOf(ctx, typ, reads.ReadHistory).IsAll() {
 			continue
 		}
 
@@ -306,26 +277,26 @@ func (s *Service) visibleHistories(ctx context.Context, origin Origin) ([]string
 	}
 
 	if len(names) == 0 {
-		return nil, s.denyByPolicy(ctx, origin, ReadHistory.action(s.cfg.Aggregates[0]))
+		return nil, s.denyByPolicy(ctx, origin, reads.ReadHistory.Action(s.cfg.Aggregates[0]))
 	}
 
 	return names, nil
 }
 
 // denyByPolicy logs and returns the denial of an action that needs rows which the policies do not permit.
-func (s *Service) denyByPolicy(ctx context.Context, origin Origin, action string) error {
+func (s *Service) denyByPolicy(ctx context.Context, origin reads.Origin, action string) error {
 	policyID := s.cfg.Access.DeniedBy(s.callerFor(ctx, action), action)
 	return s.denyRead(ctx, origin, action, policyID)
 }
 
 // denyRead logs and returns the denial of a query.
-func (s *Service) denyRead(ctx context.Context, origin Origin, action, reason string) error {
+func (s *Service) denyRead(ctx context.Context, origin reads.Origin, action, reason string) error {
 	s.LogDenial(ctx, origin, action, codeDenied, reason)
-	return &DeniedError{Detail: "You may not see this."}
+	return &reads.DeniedError{Detail: "You may not see this."}
 }
 
 // LogDenial writes a denial to the audit log. Only the log contains the reason, such as the ID of a policy.
-func (s *Service) LogDenial(ctx context.Context, origin Origin, action, code, reason string) {
+func (s *Service) LogDenial(ctx context.Context, origin reads.Origin, action, code, reason string) {
 	s.cfg.Logger.LogAttrs(ctx, slog.LevelWarn, "denied",
 		slog.String("principal", principal.FromContext(ctx).OutsideTenant().String()),
 		slog.String("action", action),

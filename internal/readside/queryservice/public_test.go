@@ -9,6 +9,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -49,17 +50,17 @@ func TestAPublicListDoesNotShowThePersonalDataOfOldRows(t *testing.T) {
 		Progress: map[string]readstore.Progress{definition.Name(): recorded},
 	})
 
-	found, err := service.Rows(t.Context(), queryservice.Request{}, list, queryservice.ListQuery{Limit: 1})
+	found, err := service.Rows(t.Context(), reads.Request{}, list, reads.ListQuery{Limit: 1})
 	require.NoError(t, err)
 	require.Len(t, found.Items, 1)
 	assert.JSONEq(t, `{"guestId": "g-1"}`, string(found.Items[0].JSON))
 
-	for _, q := range []queryservice.ListQuery{
+	for _, q := range []reads.ListQuery{
 		{Limit: 1, Search: "dora"},
 		{Limit: 1, Facets: []string{"contact.name"}},
 		{Limit: 1, Sort: "contact.name"},
 	} {
-		_, err = service.Rows(t.Context(), queryservice.Request{}, list, q)
+		_, err = service.Rows(t.Context(), reads.Request{}, list, q)
 		assert.ErrorIs(t, err, event.ErrUnavailable, "%+v", q)
 	}
 }

@@ -64,17 +64,6 @@ func (q *callerQuota) addReads(key string, delta int) *callerSlots {
 	return callerShare
 }
 
-// exemptKey marks a context whose reads are not limited by quotas.
-type exemptKey struct{}
-
-// WithoutQuota returns a context whose reads may use all connections. It is for the reads of the application itself,
-// which often serve many users.
-func WithoutQuota(ctx context.Context) context.Context {
-	return context.WithValue(ctx, exemptKey{}, true)
-}
-
-func isExemptFromQuota(ctx context.Context) bool { return ctx.Value(exemptKey{}) != nil }
-
 // acquireQuota waits until the caller and the tenant are within their quotas. Anonymous callers share one quota. They
 // have no limit if the application has no login, because all callers are anonymous then.
 func (s *Service) acquireQuota(ctx context.Context) (release func(), err error) {

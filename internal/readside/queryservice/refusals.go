@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -12,13 +13,14 @@ import (
 // all types. The caller needs the permission ReadHistory for all streams of a type. A service that may choose a tenant,
 // but has chosen none, sees all tenants. Refusals sets the filter's aggregate types and tenants.
 func (s *Service) Refusals(
-	ctx context.Context, req Request, aggregate string, filter readstore.RefusalFilter,
+	ctx context.Context, req reads.Request, aggregate string, filter readstore.RefusalFilter,
 ) (_ readstore.Refusals, err error) {
 	types := s.cfg.Aggregates
 	if aggregate != "" {
 		selected := s.Aggregate(aggregate)
 		if selected == nil {
-			return readstore.Refusals{}, invalidArgument("aggregate", "there is no aggregate type %s", Quote(aggregate))
+			return readstore.Refusals{}, invalidArgument("aggregate", "there is no aggregate type %s",
+				reads.Quote(aggregate))
 		}
 
 		types = []*aggregates.Type{selected}
@@ -27,7 +29,7 @@ func (s *Service) Refusals(
 	filter.Tenant = principal.Tenant(ctx)
 	filter.AllTenants = filter.Tenant == "" && principal.FromContext(ctx).MayChooseTenant()
 	for _, typ := range types {
-		if !s.scopeOf(ctx, typ, ReadHistory).IsAll() {
+		if !s.scopeOf(ctx, typ, reads.ReadHistory).IsAll() {
 			continue
 		}
 
@@ -42,7 +44,7 @@ func (s *Service) Refusals(
 	}
 
 	if len(filter.Aggregates) == 0 {
-		return readstore.Refusals{}, s.denyByPolicy(ctx, req.Origin, ReadHistory.action(types[0]))
+		return readstore.Refusals{}, s.denyByPolicy(ctx, req.Origin, reads.ReadHistory.Action(types[0]))
 	}
 
 	ctx, read, err := s.BeginRead(ctx, req, s.historyModel(filter.Aggregates...))

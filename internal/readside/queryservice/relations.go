@@ -8,6 +8,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -22,7 +23,7 @@ var errStateUnknown = fmt.Errorf("%w: the history has dead-lettered the stream",
 // LatestState returns the current state of a stream in the history. It waits until the history has reached minVersion,
 // which may be 0, or until ctx ends. If the history has dead-lettered the stream, the error wraps event.ErrNotFound.
 func LatestState(
-	ctx context.Context, history History, deadLetters DeadLetters, stream Stream, minVersion event.Version,
+	ctx context.Context, history History, deadLetters DeadLetters, stream reads.Stream, minVersion event.Version,
 ) (any, error) {
 	for {
 		isDeadLettered, err := deadLetters.IsDeadLettered(ctx, readstore.HistoryModel.Name, stream.Type.Name, stream.ID)
@@ -51,7 +52,7 @@ func LatestState(
 // reports false if the relations are unknown, because the history lacks events of the stream or cannot read them, or
 // because the function of a relation panics.
 func (s *Service) isInScope(
-	ctx context.Context, stream Stream, scope policy.Scope, minVersion event.Version,
+	ctx context.Context, stream reads.Stream, scope policy.Scope, minVersion event.Version,
 ) (bool, error) {
 	if scope.ContainsInEveryState(stream.Type, stream.ID) {
 		return true, nil
@@ -80,7 +81,7 @@ func (s *Service) isInScope(
 //
 // Call it after reading from the history, not before. Otherwise, the caller could leave a relation between the check
 // and the read, and would get events that were recorded after that.
-func (s *Service) checkInScope(ctx context.Context, stream Stream, scope policy.Scope) error {
+func (s *Service) checkInScope(ctx context.Context, stream reads.Stream, scope policy.Scope) error {
 	isVisible, err := s.isInScope(ctx, stream, scope, 0)
 	if err == nil && !isVisible {
 		return event.ErrNotFound
@@ -92,7 +93,7 @@ func (s *Service) checkInScope(ctx context.Context, stream Stream, scope policy.
 // listCurrent returns a page of a list. If a stale row is in the filter's scope although its stream no longer is, the
 // page, the total and the facets leave the row out.
 func (s *Service) listCurrent(
-	ctx context.Context, req Request, list List, filter readstore.StateFilter,
+	ctx context.Context, req reads.Request, list List, filter readstore.StateFilter,
 ) (readstore.Found, error) {
 	found, err := list.States.List(ctx, filter)
 	if err != nil || !found.MayBeStale || !filter.IsRestricted() {
@@ -117,7 +118,7 @@ func (s *Service) listCurrent(
 
 // checkRowsCurrent fails if a custom query of a list could return a stale row whose stream is no longer in the scope.
 // The query has its own SQL, so the row cannot be left out. For other read models, checkRowsCurrent does nothing.
-func (s *Service) checkRowsCurrent(ctx context.Context, req Request, model string, scope policy.Scope) error {
+func (s *Service) checkRowsCurrent(ctx context.Context, req reads.Request, model string, scope policy.Scope) error {
 	i := slices.IndexFunc(s.cfg.Lists, func(list List) bool { return list.Name() == model })
 	if i < 0 || scope.IsAll() {
 		return nil
@@ -143,7 +144,7 @@ func (s *Service) checkRowsCurrent(ctx context.Context, req Request, model strin
 
 // findLeft returns the IDs of the stale rows whose streams are no longer in the scope.
 func (s *Service) findLeft(
-	ctx context.Context, req Request, list List, scope policy.Scope, stale []readstore.StaleRow,
+	ctx context.Context, req reads.Request, list List, scope policy.Scope, stale []readstore.StaleRow,
 ) (left []string, err error) {
 	if len(stale) == 0 {
 		return nil, nil
@@ -156,7 +157,7 @@ func (s *Service) findLeft(
 	}
 
 	for _, row := range stale {
-		isVisible, err := s.isInScope(ctx, Stream{Type: list.Type, ID: row.ID}, scope, row.Version)
+		isVisible, err := s.isInScope(ctx, reads.Stream{Type: list.Type, ID: row.ID}, scope, row.Version)
 		if err != nil {
 			return nil, err
 		}

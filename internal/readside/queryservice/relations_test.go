@@ -17,6 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -147,8 +148,8 @@ func (f *fixture) record(id event.StreamID, state *samplev1.Sample) {
 	f.history.states[id] = aggregates.Snapshot{State: state, Version: f.history.states[id].Version + 1}
 }
 
-func (f *fixture) stream(id event.StreamID) queryservice.Stream {
-	return queryservice.Stream{Type: f.list.Type, ID: id}
+func (f *fixture) stream(id event.StreamID) reads.Stream {
+	return reads.Stream{Type: f.list.Type, ID: id}
 }
 
 // visible returns the streams that a function can read. It fails the test unless the other streams are not found.
@@ -167,17 +168,17 @@ func (f *fixture) visible(read func(id event.StreamID) error) string {
 }
 
 func (f *fixture) readRow(id event.StreamID) error {
-	_, err := f.Row(f.ada, queryservice.Request{}, f.list, id)
+	_, err := f.Row(f.ada, reads.Request{}, f.list, id)
 	return err
 }
 
 func (f *fixture) readState(id event.StreamID) error {
-	_, err := f.CurrentState(f.ada, queryservice.Request{}, f.stream(id))
+	_, err := f.CurrentState(f.ada, reads.Request{}, f.stream(id))
 	return err
 }
 
 func (f *fixture) readEvents(id event.StreamID) error {
-	_, _, err := f.Events(f.ada, queryservice.Request{}, queryservice.EventsQuery{Stream: f.stream(id), Limit: 1})
+	_, _, err := f.Events(f.ada, reads.Request{}, reads.EventsQuery{Stream: f.stream(id), Limit: 1})
 	return err
 }
 
@@ -199,14 +200,14 @@ func (f *fixture) runQuery(spec query.Spec[string]) (any, error) {
 
 func (f *fixture) runSpec(spec query.Spec[string]) (any, error) {
 	custom := queryservice.CustomQuery{
-		Operation: readstore.OperationOf(spec),
+		Operation: queryservice.OperationOf(spec),
 		Reads:     f.list.States.Model(),
 		Action:    "lab-tests.read",
 	}
 	custom.Handle = func(ctx context.Context, r *query.Request) (any, error) {
 		return custom.Run(ctx, f.side.Store.Pool(), r)
 	}
-	return f.RunCustomQuery(f.ada, queryservice.Request{}, custom, queryservice.Arguments{})
+	return f.RunCustomQuery(f.ada, reads.Request{}, custom, reads.Arguments{})
 }
 
 var bothRelations = map[string]string{"owner": "owner = $user", "testers": "testers @> ARRAY[$user]"}
@@ -228,7 +229,7 @@ func TestAForbiddenRelationHidesStreams(t *testing.T) {
 	f := newFixture(t, allButTestersRead)
 	readOutcome := func(id event.StreamID) error {
 		outcome := wire.Outcome{Aggregate: "lab-test", Stream: id, Kind: event.Accepted, Version: 1}
-		if !f.CanSeeStreamOf(f.ada, outcome, queryservice.Read) {
+		if !f.CanSeeStreamOf(f.ada, outcome, reads.Read) {
 			return event.ErrNotFound
 		}
 
@@ -378,14 +379,14 @@ func TestStaleRowsDoNotKeepAccess(t *testing.T) {
 			}
 
 			// The first page has only a, so b could show only in the total, the facets and the next page.
-			q := queryservice.ListQuery{Search: "blue", Sort: "id", Limit: 1, Count: true, Facets: []string{"number"}}
-			first, err := f.Rows(f.ada, queryservice.Request{}, f.list, q)
+			q := reads.ListQuery{Search: "blue", Sort: "id", Limit: 1, Count: true, Facets: []string{"number"}}
+			first, err := f.Rows(f.ada, reads.Request{}, f.list, q)
 			if got := fmt.Sprint(first.Total, first.Facets); err != nil || got != "2 map[number:[{1 1} {3 1}]]" {
 				t.Fatalf("got the counts %s, %v; want those of a and c", got, err)
 			}
 
 			q.Cursor = first.Cursor
-			second, err := f.Rows(f.ada, queryservice.Request{}, f.list, q)
+			second, err := f.Rows(f.ada, reads.Request{}, f.list, q)
 			require.NoError(t, err)
 			require.Len(t, second.Items, 1)
 			assert.EqualValues(t, "c", second.Items[0].ID)
@@ -415,8 +416,8 @@ func TestOutcomesAfterLeavingAreNotShown(t *testing.T) {
 	f.history.outcomes = []wire.Outcome{{Kind: event.Accepted, Version: 2}}
 	f.history.afterState = func() { f.record("a", searchtest.Trial(1, "bea")) }
 
-	q := queryservice.OutcomesQuery{Stream: f.stream("a"), Limit: 1}
-	err := f.ReadOutcomes(f.ada, queryservice.Request{}, q, func(context.Context, []wire.Outcome, bool) error {
+	q := reads.OutcomesQuery{Stream: f.stream("a"), Limit: 1}
+	err := f.ReadOutcomes(f.ada, reads.Request{}, q, func(context.Context, []wire.Outcome, bool) error {
 		return nil
 	})
 	if !errors.Is(err, event.ErrNotFound) {
@@ -452,7 +453,7 @@ func TestStatesBeforeJoiningNeedTheHistory(t *testing.T) {
 
 			sender := principal.FromContext(f.ada).String()
 			outcome := wire.Outcome{Stream: "d", Principal: sender, Kind: event.Rejected, Version: 1}
-			state, err := f.RecordedState(f.ada, queryservice.Request{}, f.stream("d"), outcome)
+			state, err := f.RecordedState(f.ada, reads.Request{}, f.stream("d"), outcome)
 			if err != nil || (state != nil) != c.wantState {
 				t.Errorf("got %v, %v; want a state: %t", state, err, c.wantState)
 			}
@@ -478,7 +479,7 @@ func TestUnknownRelationsHideAStream(t *testing.T) {
 }
 
 // pausedIndex is a list whose search index has no progress, so waiting for it fails.
-type pausedIndex struct{ queryservice.States }
+type pausedIndex struct{ reads.States }
 
 func (pausedIndex) SearchModel() readstore.Model { return readstore.Model{Name: "paused"} }
 
@@ -486,9 +487,9 @@ func TestRestrictedSearchesDoNotWaitForTheIndex(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, ownersAndTestersRead)
 	list := queryservice.List{List: f.list.List, States: pausedIndex{f.list.States}}
-	req := queryservice.Request{After: []event.Position{{Aggregate: "lab-test"}}}
+	req := reads.Request{After: []event.Position{{Aggregate: "lab-test"}}}
 
-	found, err := f.Rows(f.ada, req, list, queryservice.ListQuery{Search: "blue", Limit: 9})
+	found, err := f.Rows(f.ada, req, list, reads.ListQuery{Search: "blue", Limit: 9})
 	if err != nil || len(found.Items) != 3 {
 		t.Errorf("got %d rows, %v; want 3", len(found.Items), err)
 	}
@@ -507,7 +508,7 @@ func TestTheRowsOfAnotherReleaseAreNotShownAsCurrent(t *testing.T) {
 	f := newFixture(t, ownersAndTestersRead)
 	f.readAsNextRelease()
 	for search, want := range map[string]int{"": 3, "absent": 0} {
-		found, err := f.Rows(f.ada, queryservice.Request{}, f.list, queryservice.ListQuery{Search: search, Limit: 9})
+		found, err := f.Rows(f.ada, reads.Request{}, f.list, reads.ListQuery{Search: search, Limit: 9})
 		require.NoError(t, err)
 		assert.Len(t, found.Items, want)
 		assert.True(t, found.Filling)

@@ -18,24 +18,12 @@ package queryservice
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
-)
-
-// Limits of queries.
-const (
-	// MaxLimit is the maximum number of items on a page.
-	MaxLimit = 200
-	// MaxValues is the maximum number of values in one filter.
-	MaxValues = 100
-	// maxTotalValues is the maximum number of values in all filters of a query.
-	maxTotalValues = 1000
-	// maxTextBytes is the maximum length of a text argument.
-	maxTextBytes = 1000
 )
 
 // Config configures a Service.
@@ -43,7 +31,7 @@ type Config struct {
 	// Aggregates are the types that can be queried.
 	Aggregates []*aggregates.Type
 	// Access evaluates the policies. If it is nil, everything is permitted.
-	Access Access
+	Access reads.Access
 	// Partitions returns the number of partitions of an aggregate type's topics. Positions in other partitions are
 	// rejected. If Partitions is nil, every partition is accepted.
 	Partitions func(aggregate string) int32
@@ -57,6 +45,15 @@ type Config struct {
 	CustomQueries []CustomQuery
 	// Progress contains the progress of every read model that can be queried, by the name of its projection.
 	Progress map[string]readstore.Progress
+	// WaitFor maps each value of the header Cqrs-Wait-For to the names of read models. A read model without an entry
+	// in Progress is reported as behind.
+	WaitFor map[string][]string
+	// Watch returns the current positions of a read model, and a channel that is closed when the read model advances,
+	// as readstore.Waiter.Watch does. If it is nil, there are no live queries.
+	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
+	// LiveRuns limits how many live queries run again concurrently, so that PostgreSQL connections remain for other
+	// requests. The minimum is 1.
+	LiveRuns int
 	// Guard detects that progress was lost during a query, as readstore.Waiter.Guard does. If it is nil, progress is
 	// assumed to be durable.
 	Guard func() (confirm func(context.Context) error)
@@ -84,6 +81,8 @@ type Service struct {
 	// callerReads and tenantReads keep one caller or tenant from taking all connections to PostgreSQL.
 	callerReads *callerQuota
 	tenantReads *share.Pool
+	// turns limits how many live queries run at the same time.
+	turns *Turns
 	// waits counts the queries that are waiting for positions.
 	waits tenantWaits
 }
@@ -98,6 +97,7 @@ func New(cfg Config) *Service {
 		tenantActions: findTenantActions(cfg),
 		callerReads:   newCallerQuota(cfg.Connections / callerShareDivisor),
 		tenantReads:   share.NewPool(int64(cfg.Connections)),
+		turns:         NewTurns(cfg.LiveRuns),
 	}
 }
 
@@ -112,54 +112,35 @@ func (s *Service) Aggregate(name string) *aggregates.Type {
 	return nil
 }
 
-// Request contains the arguments that all queries have in common. The zero value is valid.
-type Request struct {
-	// Origin identifies the request in the audit log.
-	Origin Origin
-	// After are the positions that the read model must reach before it is read.
-	After []event.Position
-	// Timeout limits the wait for these positions. The default is DefaultWait, and the maximum is MaxWait.
-	Timeout time.Duration
-	// Live is set if the query is one run of a live query.
-	Live LiveRun
-	// Observer is notified of how current the result is. It may be nil.
-	Observer Observer
+// HasHistory reports whether the events, outcomes and earlier states of streams can be read.
+func (s *Service) HasHistory() bool { return s.cfg.History != nil }
+
+// HasQueries reports whether anything at all can be read.
+func (s *Service) HasQueries() bool {
+	return s.HasHistory() || len(s.cfg.Lists) > 0 || len(s.cfg.CustomQueries) > 0
 }
 
-// Origin identifies a request in the audit log.
-type Origin struct {
-	Method  string
-	Path    string
-	TraceID string
-}
+// Lists returns Config.Lists, which the caller must not change.
+func (s *Service) Lists() []List { return s.cfg.Lists }
 
-// Observer is notified of how current the result of a query is, even if the query then fails.
-type Observer interface {
-	// Reached receives the positions that the read model has reached. The result is at least that new.
-	Reached(positions []event.Position)
-	// Stale is called if the result lacks events because a stream is dead-lettered.
-	Stale()
-	// Filling is called if the read model is still being filled. A query without an Observer waits instead, unless
-	// it can read the rows of another release.
-	Filling()
-}
+// CustomQueries returns Config.CustomQueries, which the caller must not change.
+func (s *Service) CustomQueries() []CustomQuery { return s.cfg.CustomQueries }
 
-// LiveRun is one run of a live query.
-type LiveRun interface {
-	// WaitForTurn is called before the run accesses a read model. A run that holds a turn (see Turns) is exempt from
-	// the quotas.
-	WaitForTurn(ctx context.Context, model readstore.Model) (holdsTurn bool, err error)
-}
+// Progress returns Config.Progress, which the caller must not change.
+func (s *Service) Progress() map[string]readstore.Progress { return s.cfg.Progress }
+
+// WaitFor returns Config.WaitFor, which the caller must not change.
+func (s *Service) WaitFor() map[string][]string { return s.cfg.WaitFor }
 
 // markStale notifies the Observer, if there is one, that the result lacks dead-lettered events.
-func (r Request) markStale() {
+func markStale(r reads.Request) {
 	if r.Observer != nil {
 		r.Observer.Stale()
 	}
 }
 
 // markFilling reports that the result may lack any rows or changes.
-func (r Request) markFilling() {
+func markFilling(r reads.Request) {
 	if r.Observer != nil {
 		r.Observer.Filling()
 	}

@@ -6,8 +6,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // Turns limits the live queries that are run again at the same time. A turn is the permission for one run. Each caller
@@ -65,3 +67,15 @@ func (t *Turns) Take(ctx context.Context) (end func(), err error) {
 		})
 	}, nil
 }
+
+// HasLiveQueries reports whether changes of read models can be watched.
+func (s *Service) HasLiveQueries() bool { return s.cfg.Watch != nil }
+
+// Watch returns the current positions of a read model, and a channel that is closed when the read model advances. Call
+// it only if HasLiveQueries is true.
+func (s *Service) Watch(model readstore.Model) (at []event.Position, moved <-chan struct{}) {
+	return s.cfg.Watch(model)
+}
+
+// Turns returns the turns that all live queries share.
+func (s *Service) Turns() *Turns { return s.turns }

@@ -9,38 +9,24 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 var errEmpty = errors.New("it is empty; give it a value, or leave it out")
 
-// CheckText rejects a text that is too long, or that PostgreSQL cannot store. The error is written for the caller.
-func CheckText(text string) error {
-	switch {
-	case !utf8.ValidString(text):
-		return errors.New("it is not valid UTF-8")
-	case strings.ContainsRune(text, 0):
-		return errors.New("it contains a NUL character")
-	case len(text) > maxTextBytes:
-		return fmt.Errorf("it has %d bytes; at most %d are allowed", len(text), maxTextBytes)
-	}
-
-	return nil
-}
-
 func checkOneOf(text string, allowed []string) error {
 	if !slices.Contains(allowed, text) {
-		return fmt.Errorf("%s is not one of %s", Quote(text), strings.Join(allowed, ", "))
+		return fmt.Errorf("%s is not one of %s", reads.Quote(text), strings.Join(allowed, ", "))
 	}
 
 	return nil
 }
 
 func checkLimit(limit int) error {
-	if limit < 1 || limit > MaxLimit {
-		return invalidArgument("page size", "%d is not a number from 1 to %d", limit, MaxLimit)
+	if limit < 1 || limit > reads.MaxLimit {
+		return invalidArgument("page size", "%d is not a number from 1 to %d", limit, reads.MaxLimit)
 	}
 
 	return nil
@@ -56,7 +42,7 @@ func isDigits(text string, maxDigits int) bool {
 func parseInteger(text string) (string, error) {
 	const maxDigits = 20
 	if !isDigits(strings.TrimPrefix(text, "-"), maxDigits) {
-		return "", fmt.Errorf("%s is not a whole number", Quote(text))
+		return "", fmt.Errorf("%s is not a whole number", reads.Quote(text))
 	}
 
 	number, _ := new(big.Int).SetString(text, 10) // the syntax is checked above
@@ -66,7 +52,7 @@ func parseInteger(text string) (string, error) {
 func parseFloat(text string) (float64, error) {
 	number, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(number) || math.IsInf(number, 0) {
-		return 0, fmt.Errorf("%s is not a number", Quote(text))
+		return 0, fmt.Errorf("%s is not a number", reads.Quote(text))
 	}
 
 	return number, nil
@@ -78,20 +64,12 @@ func parseAmount(text string) (string, error) {
 	whole, fraction, hasPoint := strings.Cut(text, ".")
 	if !isDigits(whole, maxWholeDigits) || (hasPoint && !isDigits(fraction, maxFractionDigits)) {
 		return "", fmt.Errorf("%s is not an amount such as 11.77, at most 12 digits before the point and 2 after it",
-			Quote(text))
+			reads.Quote(text))
 	}
 
 	fraction += strings.Repeat("0", maxFractionDigits-len(fraction))
 	cents, _ := strconv.ParseInt(whole+fraction, 10, 64) // 14 digits always fit
 	return readstore.Money{Cents: cents}.Amount(), nil
-}
-
-// ParseTime parses an RFC 3339 time, and truncates it to the precision of the read models. It rejects the zero time,
-// which means "not set".
-func ParseTime(text string) (t time.Time, ok bool) {
-	t, err := time.Parse(time.RFC3339Nano, text)
-	t = t.UTC().Truncate(time.Microsecond)
-	return t, err == nil && !t.IsZero() && t.Year() >= 1 && t.Year() <= 9999
 }
 
 // parseTimeSpan returns the inclusive start and the exclusive end of a date or a time. The span of a date is the whole
@@ -101,10 +79,10 @@ func parseTimeSpan(text string) (start, end time.Time, err error) {
 		return day, day.AddDate(0, 0, 1), nil
 	}
 
-	if instant, ok := ParseTime(text); ok {
+	if instant, ok := reads.ParseTime(text); ok {
 		return instant, instant.Add(time.Microsecond), nil
 	}
 
 	return start, end, fmt.Errorf("%s is neither a date such as 1997-01-31 nor a time such as 1997-01-31T12:00:00Z",
-		Quote(text))
+		reads.Quote(text))
 }

@@ -13,21 +13,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 const (
-	// DefaultWait is how long a query waits for positions if its Request has no Timeout.
-	DefaultWait = 10 * time.Second
-	// MaxWait is the longest time that a query waits for positions.
-	MaxWait = 60 * time.Second
-	// MinWait is the shortest useful timeout. It is just long enough to find out that a read model has already reached
-	// the positions.
-	MinWait = 100 * time.Millisecond
-	// ReadTimeout limits how long a query reads after it has waited for positions.
-	ReadTimeout = 15 * time.Second
-
 	// maxPositions limits the positions of one query.
 	maxPositions = 1024
 	// maxTenantWaits limits the queries of one tenant that are waiting for positions. Each of these queries is woken
@@ -78,7 +69,7 @@ func (r *ActiveRead) End(err *error) {
 //
 // BeginRead checks no permissions. Outside of this package, call CheckAllRows first.
 func (s *Service) BeginRead(
-	ctx context.Context, req Request, model readstore.Model,
+	ctx context.Context, req reads.Request, model readstore.Model,
 ) (context.Context, *ActiveRead, error) {
 	var confirm func(context.Context) error
 	if len(req.After) > 0 && s.cfg.Guard != nil {
@@ -92,7 +83,7 @@ func (s *Service) BeginRead(
 
 	read := &ActiveRead{release: release, isFilling: s.isFilling(model)}
 	if read.isFilling {
-		req.markFilling()
+		markFilling(req)
 	}
 
 	if confirm != nil {
@@ -104,7 +95,7 @@ func (s *Service) BeginRead(
 
 // admit does the waiting of BeginRead. It returns the query's context, and a function that releases the quota.
 func (s *Service) admit(
-	ctx context.Context, req Request, model readstore.Model,
+	ctx context.Context, req reads.Request, model readstore.Model,
 ) (context.Context, context.CancelFunc, error) {
 	reached, err := s.waitForPositions(ctx, req, model)
 	if err != nil {
@@ -123,8 +114,8 @@ func (s *Service) admit(
 		req.Observer.Reached(positionsOf(model, reached))
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
-	if s.cfg.Connections == 0 || holdsTurn || isExemptFromQuota(ctx) {
+	ctx, cancel := context.WithTimeout(ctx, reads.ReadTimeout)
+	if s.cfg.Connections == 0 || holdsTurn || reads.IsExemptFromQuota(ctx) {
 		return ctx, cancel, nil
 	}
 
@@ -146,7 +137,7 @@ func (s *Service) admit(
 	}
 
 	// A nested read must not wait for the slots that this read holds.
-	return WithoutQuota(ctx), end, nil
+	return reads.WithoutQuota(ctx), end, nil
 }
 
 // positionsOf returns the positions in the logs that a read model reads.
@@ -161,7 +152,9 @@ func positionsOf(model readstore.Model, positions []event.Position) []event.Posi
 // If the tenant has too many waiting queries, the query waits only for MinWait. The query is not rejected, because one
 // user with many waiting queries could then make the reads of a whole tenant fail. Live queries have separate limits,
 // and the application's reads have no limits.
-func (s *Service) waitForPositions(ctx context.Context, req Request, model readstore.Model) ([]event.Position, error) {
+func (s *Service) waitForPositions(
+	ctx context.Context, req reads.Request, model readstore.Model,
+) ([]event.Position, error) {
 	if err := s.checkPositions(req.After); err != nil {
 		return nil, err
 	}
@@ -177,9 +170,9 @@ func (s *Service) waitForPositions(ctx context.Context, req Request, model reads
 		}
 	}
 
-	timeout := min(cmp.Or(req.Timeout, DefaultWait), MaxWait)
+	timeout := min(cmp.Or(req.Timeout, reads.DefaultWait), reads.MaxWait)
 	tenant := principal.Tenant(ctx)
-	isCounted := tenant != "" && len(req.After) > 0 && req.Live == nil && !isExemptFromQuota(ctx)
+	isCounted := tenant != "" && len(req.After) > 0 && req.Live == nil && !reads.IsExemptFromQuota(ctx)
 	if isCounted {
 		// Anonymous callers can select any tenant, so they are counted together, and apart from the tenant's users.
 		if principal.FromContext(ctx).Kind == principal.Anonymous {
@@ -189,7 +182,7 @@ func (s *Service) waitForPositions(ctx context.Context, req Request, model reads
 		waiting := s.waits.add(tenant, 1)
 		defer s.waits.add(tenant, -1)
 		if waiting > maxTenantWaits {
-			timeout = MinWait
+			timeout = reads.MinWait
 		}
 	}
 
@@ -235,7 +228,7 @@ func (s *Service) checkPositions(positions []event.Position) error {
 			return typ.Log() == position.Aggregate
 		})
 		if !isKnownLog {
-			return invalidArgument(argumentAfter, "there is no aggregate type %s", Quote(position.Aggregate))
+			return invalidArgument(argumentAfter, "there is no aggregate type %s", reads.Quote(position.Aggregate))
 		}
 		if position.Partition < 0 || position.Offset < 0 {
 			return invalidArgument(argumentAfter, "a position has a negative partition or offset")

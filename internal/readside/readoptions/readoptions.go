@@ -1,4 +1,5 @@
-// Package readoptions contains the values behind the options of package query.
+// Package readoptions contains the values behind the options and the errors of package query, for the packages that
+// lie below it.
 package readoptions
 
 import (

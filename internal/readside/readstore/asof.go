@@ -7,8 +7,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // At is a point in a stream's history. The zero At is the present. At most one field may be set.
@@ -133,7 +133,7 @@ func (h *History) State(
 		if !at.includes(&envelope) {
 			// Without the first event, later events would produce an impossible state
 			if lastVersion == 1 && !typ.NoCreationEvent {
-				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
+				return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, readoptions.ErrNotYet)
 			}
 
 			continue
@@ -189,7 +189,7 @@ func (h *History) State(
 		}
 	}
 
-	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, query.ErrNotYet)
+	return aggregates.Snapshot{}, fmt.Errorf("%s: %w", action, readoptions.ErrNotYet)
 }
 
 // checkNotErasedAfter returns personal.ErrErased if a stream has a Forgotten event after a version. It asks the read

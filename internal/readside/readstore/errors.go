@@ -54,3 +54,9 @@ func StoreError(ctx context.Context, action string, err error) error {
 
 	return fmt.Errorf("%s: %w", action, err)
 }
+
+// IsUndefined reports whether a statement has named a table or a column that does not exist.
+func IsUndefined(err error) bool {
+	code := pgerror.Code(err)
+	return code == undefinedTable || code == undefinedColumn
+}

@@ -17,10 +17,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func TestEvents(t *testing.T) {
@@ -144,7 +144,7 @@ func TestStateBeforeTheFirstEvent(t *testing.T) {
 		{"customer", "c1", 5, 2},
 	} {
 		got, err := h.State(t.Context(), tc.aggregate, tc.stream, readstore.At{EffectiveAt: day(tc.at)})
-		if got.Version != tc.version || (tc.version == 0) != errors.Is(err, query.ErrNotYet) {
+		if got.Version != tc.version || (tc.version == 0) != errors.Is(err, readoptions.ErrNotYet) {
 			t.Errorf("%s on day %d: version %d, %v; want version %d", tc.aggregate, tc.at, got.Version, err, tc.version)
 		}
 	}
@@ -186,12 +186,12 @@ func TestStateAsOf(t *testing.T) {
 		{"now", readstore.At{}, 4, "PAID", "late early", nil},
 		{"version 1", readstore.At{Version: 1}, 1, "PLACED", "", nil},
 		{"version 3", readstore.At{Version: 3}, 3, "PLACED", "late early", nil},
-		{"version 5", readstore.At{Version: 5}, 0, "", "", query.ErrNotYet},
-		{"recorded, before", readstore.At{RecordedAt: day(10).Add(-1000)}, 0, "", "", query.ErrNotYet},
+		{"version 5", readstore.At{Version: 5}, 0, "", "", readoptions.ErrNotYet},
+		{"recorded, before", readstore.At{RecordedAt: day(10).Add(-1000)}, 0, "", "", readoptions.ErrNotYet},
 		{"recorded, at once", readstore.At{RecordedAt: day(10)}, 1, "PLACED", "", nil},
 		{"recorded, between", readstore.At{RecordedAt: day(12).Add(-1000)}, 2, "PLACED", "late", nil},
 		{"recorded, after", readstore.At{RecordedAt: day(99)}, 4, "PAID", "late early", nil},
-		{"effective, before", readstore.At{EffectiveAt: day(-1)}, 0, "", "", query.ErrNotYet},
+		{"effective, before", readstore.At{EffectiveAt: day(-1)}, 0, "", "", readoptions.ErrNotYet},
 		{"effective, day 0", readstore.At{EffectiveAt: day(0)}, 1, "PLACED", "", nil},
 		{"effective, day 3", readstore.At{EffectiveAt: day(3)}, 3, "PLACED", "early", nil},
 		{"effective, day 5", readstore.At{EffectiveAt: day(5)}, 3, "PLACED", "late early", nil},

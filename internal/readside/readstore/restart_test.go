@@ -11,10 +11,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func TestGuard(t *testing.T) {
@@ -80,7 +80,7 @@ func TestGuard(t *testing.T) {
 		poll.Until(t, "the repeated query waits for the write", func() bool {
 			_, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, written)
 			require.Error(t, err)
-			return errors.Is(err, query.ErrBehind)
+			return errors.Is(err, readoptions.ErrBehind)
 		})
 		assert.NoError(t, w.Guard()(t.Context()), "later queries succeed")
 	})

@@ -19,7 +19,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // State is a row of the read model that lists the streams of an aggregate type.
@@ -86,7 +85,10 @@ type Found struct {
 }
 
 // Facet is a value and the number of streams that have it.
-type Facet = query.Facet
+type Facet struct {
+	Value string
+	Count int64
+}
 
 const (
 	// MaxTotal is the number of matches at which counting stops.

@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
-	"github.com/cqrsflow/cqrsflow/query"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 )
 
 // Channel is the Postgres notification channel on which the SQL sink reports that a checkpoint has moved.
@@ -167,7 +167,7 @@ func (w *Waiter) Wait(ctx context.Context, model Model, after []event.Position) 
 			}
 
 			return appliedPositions(known[model.Name], model), fmt.Errorf("wait for read model %s: %w",
-				model.Name, query.ErrBehind)
+				model.Name, readoptions.ErrBehind)
 		}
 	}
 }

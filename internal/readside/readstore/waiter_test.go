@@ -16,9 +16,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 func waiter(t *testing.T, cfg readstore.WaiterConfig) *readstore.Waiter {
@@ -71,7 +71,7 @@ func TestWait(t *testing.T) {
 		got <- result{through, err}
 	}()
 	if _, err := w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{o.Position}); !errors.Is(err,
-		query.ErrBehind) {
+		readoptions.ErrBehind) {
 		t.Errorf("before it is applied: %v", err)
 	}
 
@@ -90,7 +90,7 @@ func TestWait(t *testing.T) {
 		"another partition": {Aggregate: "order", Partition: 4, Offset: 0},
 	} {
 		if _, err := w.Wait(within(t, 50*time.Millisecond), ordersModel, []event.Position{after}); !errors.Is(err,
-			query.ErrBehind) {
+			readoptions.ErrBehind) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -133,7 +133,7 @@ func TestInactiveVersionDoesNotCount(t *testing.T) {
 	s.Exec(`INSERT INTO cqrsflow_meta.checkpoints (consumer, version, aggregate, source, partition, topic_id, next_offset, command_offset)
 		VALUES ('orders', 2, 'order', 'events', 3, gen_random_uuid(), 100, 50), ('orders', 1, 'order', 'outcomes', 3, gen_random_uuid(), 100, 50)`)
 	after := []event.Position{{Aggregate: "order", Partition: 3, Offset: 50}}
-	if _, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, after); !errors.Is(err, query.ErrBehind) {
+	if _, err := w.Wait(within(t, 100*time.Millisecond), ordersModel, after); !errors.Is(err, readoptions.ErrBehind) {
 		t.Errorf("version 2 is not active: %v", err)
 	}
 

@@ -19,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -34,7 +34,7 @@ type Side struct {
 	Index    mirror.Index
 	Versions *mirror.Versions
 	// States runs the searches.
-	States queryservice.States
+	States reads.States
 	// Rows and Mirror apply events. Mirror is nil without a client.
 	Rows, Mirror runner.Session
 	// offset is the offset of the next event.

@@ -6,7 +6,7 @@ import "net/http"
 // then checks the policies as for any caller. Without policies, anonymous requests are not admitted, because nothing
 // would restrict them.
 func (s *Server) admitsAnonymous(rt *Route) bool {
-	if !s.service.PermitsAnonymous() {
+	if !s.permissions.PermitsAnonymous() {
 		return false
 	}
 

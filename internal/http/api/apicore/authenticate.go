@@ -36,7 +36,7 @@ func (s *Server) authenticate(call *Call, route *Route) error {
 		call.NoCredentials = true
 		ctx = principal.NewContext(call.Request.Context(), principal.Principal{})
 	case err != nil:
-		s.service.LogDenial(call.Request.Context(), call.Origin(), "", CodeUnauthenticated, err.Error())
+		s.permissions.LogDenial(call.Request.Context(), call.Origin(), "", CodeUnauthenticated, err.Error())
 		return s.unauthenticated(err)
 	}
 
@@ -69,7 +69,7 @@ func (s *Server) enterTenant(call *Call) error {
 		return err
 	}
 
-	ctx, err := s.service.EnterTenant(call.Request.Context(), call.Origin(), tenant, hasHeader)
+	ctx, err := s.permissions.EnterTenant(call.Request.Context(), call.Origin(), tenant, hasHeader)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // SingleHeader returns the value of a header and whether the header is present. A repeated header is an error.
@@ -41,7 +41,7 @@ type Preferences struct {
 
 // ParsePreferences parses the header Prefer. With an error, it returns the default of Wait.
 func ParsePreferences(h http.Header) (Preferences, error) {
-	prefer := Preferences{Wait: queryservice.DefaultWait}
+	prefer := Preferences{Wait: reads.DefaultWait}
 	returnValue := ""
 	for _, preference := range SplitList(h.Values("Prefer")) {
 		preference, _, _ = strings.Cut(preference, ";")
@@ -65,19 +65,19 @@ func ParsePreferences(h http.Header) (Preferences, error) {
 			if err != nil {
 				return prefer, Malformed("Prefer",
 					fmt.Sprintf("wait is %s; it must be a whole number of seconds, 0 to %d",
-						queryservice.Quote(value), queryservice.MaxWait/time.Second))
+						reads.Quote(value), reads.MaxWait/time.Second))
 			}
 
 			prefer.HasWait = true
-			prefer.Wait = min(time.Duration(seconds)*time.Second, queryservice.MaxWait)
+			prefer.Wait = min(time.Duration(seconds)*time.Second, reads.MaxWait)
 		}
 	}
 
 	return prefer, nil
 }
 
-// Timeout returns how long to wait, which is at least queryservice.MinWait.
-func (p Preferences) Timeout() time.Duration { return max(p.Wait, queryservice.MinWait) }
+// Timeout returns how long to wait, which is at least reads.MinWait.
+func (p Preferences) Timeout() time.Duration { return max(p.Wait, reads.MinWait) }
 
 // ParseNatural parses a whole number without a sign.
 func ParseNatural(s string) (int64, bool) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // QueryParam is a query parameter, as the route accepts it and as the document describes it.
@@ -26,7 +26,7 @@ func (p QueryParam) Repeated() QueryParam {
 		Type:     huma.TypeArray,
 		Items:    p.SchemaOf(),
 		MinItems: new(1),
-		MaxItems: new(queryservice.MaxValues),
+		MaxItems: new(reads.MaxValues),
 	}
 	return QueryParam{Name: p.Name, Description: p.Description, Schema: array}
 }
@@ -84,6 +84,6 @@ func NumberParam(name, description string, minimum, maximum, defaultValue int) Q
 
 // Parameters of operations that return pages.
 var (
-	LimitParam  = NumberParam("limit", "Maximum number of items to return.", 1, queryservice.MaxLimit, DefaultLimit)
+	LimitParam  = NumberParam("limit", "Maximum number of items to return.", 1, reads.MaxLimit, DefaultLimit)
 	CursorParam = TextParam("cursor", "The cursor of the previous page. All other parameters must be the same.")
 )

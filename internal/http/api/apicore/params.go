@@ -12,7 +12,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 const (
@@ -41,7 +41,7 @@ func ParseParams(rawQuery string, known []QueryParam) (*Params, error) {
 	if count := strings.Count(rawQuery, "&") + 1; count > maxParams {
 		return nil, NewProblem(CodeMalformed,
 			fmt.Sprintf("The query has %d parameters; at most %d are allowed, and %d values for one filter.",
-				count, maxParams, queryservice.MaxValues))
+				count, maxParams, reads.MaxValues))
 	}
 
 	values, err := url.ParseQuery(rawQuery)
@@ -58,10 +58,10 @@ func ParseParams(rawQuery string, known []QueryParam) (*Params, error) {
 			return nil, unknownParam(name, known)
 		case count > 1 && known[i].Schema.Type != huma.TypeArray:
 			return nil, Malformed(name, "it may be given only once")
-		case count > queryservice.MaxValues:
+		case count > reads.MaxValues:
 			return nil, Malformed(name,
-				fmt.Sprintf("it has %d values; at most %d are allowed", count, queryservice.MaxValues))
-		case slices.Contains(values[name], "") && !queryservice.MayBeEmpty(name):
+				fmt.Sprintf("it has %d values; at most %d are allowed", count, reads.MaxValues))
+		case slices.Contains(values[name], "") && !reads.MayBeEmpty(name):
 			return nil, Malformed(name, "it is empty; give it a value, or leave it out")
 		}
 	}
@@ -95,10 +95,10 @@ func (p *Params) Err() error { return p.err }
 // Has reports whether a parameter is present and not empty.
 func (p *Params) Has(name string) bool { return p.Values.Get(name) != "" }
 
-// Text returns the value of a parameter. It records an error if queryservice.CheckText rejects the value.
+// Text returns the value of a parameter. It records an error if reads.CheckText rejects the value.
 func (p *Params) Text(name string) string {
 	s := p.Values.Get(name)
-	if err := queryservice.CheckText(s); err != nil {
+	if err := reads.CheckText(s); err != nil {
 		p.Fail(name, err.Error())
 		return ""
 	}
@@ -131,7 +131,7 @@ func ValidationMessage(err error) string {
 func (p *Params) OneOf(name string, allowed ...string) string {
 	s := p.Values.Get(name)
 	if s != "" && !slices.Contains(allowed, s) {
-		p.Fail(name, fmt.Sprintf("%s is not one of %s", queryservice.Quote(s), strings.Join(allowed, ", ")))
+		p.Fail(name, fmt.Sprintf("%s is not one of %s", reads.Quote(s), strings.Join(allowed, ", ")))
 		return ""
 	}
 
@@ -148,7 +148,7 @@ func (p *Params) ManyOf(name string, allowed ...string) []string {
 		case part == "" || slices.Contains(out, part):
 			continue
 		case !slices.Contains(allowed, part):
-			p.Fail(name, fmt.Sprintf("%s is not one of %s", queryservice.Quote(part), strings.Join(allowed, ", ")))
+			p.Fail(name, fmt.Sprintf("%s is not one of %s", reads.Quote(part), strings.Join(allowed, ", ")))
 		default:
 			out = append(out, part)
 		}
@@ -165,8 +165,8 @@ func (p *Params) Limit() int {
 
 	text := p.Values.Get("limit")
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || n > queryservice.MaxLimit {
-		p.Fail("limit", fmt.Sprintf("%s is not a number from 1 to %d", queryservice.Quote(text), queryservice.MaxLimit))
+	if err != nil || n < 1 || n > reads.MaxLimit {
+		p.Fail("limit", fmt.Sprintf("%s is not a number from 1 to %d", reads.Quote(text), reads.MaxLimit))
 		return DefaultLimit
 	}
 
@@ -183,7 +183,7 @@ func (p *Params) Version(name string, minimum int64) event.Version {
 	n, ok := ParseNatural(s)
 	if !ok || n < minimum {
 		p.Fail(name, fmt.Sprintf("%s is not a version; it must be a whole number of at least %d",
-			queryservice.Quote(s), minimum))
+			reads.Quote(s), minimum))
 		return 0
 	}
 
@@ -197,9 +197,9 @@ func (p *Params) Time(name string) time.Time {
 		return time.Time{}
 	}
 
-	t, ok := queryservice.ParseTime(s)
+	t, ok := reads.ParseTime(s)
 	if !ok {
-		p.Fail(name, fmt.Sprintf("%s is not a time such as 1997-01-31T12:00:00Z%s", queryservice.Quote(s), PlusHint(s)))
+		p.Fail(name, fmt.Sprintf("%s is not a time such as 1997-01-31T12:00:00Z%s", reads.Quote(s), PlusHint(s)))
 	}
 
 	return t

@@ -10,10 +10,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readoptions"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
-	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // Problem is the body of an error response (RFC 9457). It implements error, so handlers can return it.
@@ -293,9 +293,9 @@ func ProblemOf(err error) *Problem {
 	var indexErr readstore.IndexError
 	var tooLarge *http.MaxBytesError
 	var rebuilding *readstore.RebuildingError
-	var denied *queryservice.DeniedError
-	var argument *queryservice.ArgumentError
-	var search *queryservice.SearchError
+	var denied *reads.DeniedError
+	var argument *reads.ArgumentError
+	var search *reads.SearchError
 	err = wire.OneCategory(err)
 	switch {
 	case errors.As(err, &problem):
@@ -306,7 +306,7 @@ func ProblemOf(err error) *Problem {
 		return Malformed(argument.Name, argument.Message)
 	case errors.As(err, &search):
 		return NewProblem(CodeMalformed, search.Message, event.FieldError{Field: "q", Message: search.Message})
-	case errors.Is(err, queryservice.ErrNoOutcome):
+	case errors.Is(err, reads.ErrNoOutcome):
 		return NewProblem(CodeCommandNotFound, "The command is unknown, or its outcome is pending or expired.")
 	case errors.As(err, &tooLarge):
 		return TooLarge(tooLarge.Limit)
@@ -320,10 +320,10 @@ func ProblemOf(err error) *Problem {
 			"Your login has no tenant. A service sets its tenant in the header "+TenantHeader+".")
 	case errors.Is(err, readstore.ErrBadCursor):
 		return Malformed("cursor", "it does not belong to this query; leave it out to start from the beginning")
-	case errors.Is(err, query.ErrBehind):
+	case errors.Is(err, readoptions.ErrBehind):
 		return NewProblem(CodeBehind, "The read model did not reach the requested positions in time.").
 			WithHeader("Retry-After", "1")
-	case errors.Is(err, query.ErrNotYet):
+	case errors.Is(err, readoptions.ErrNotYet):
 		return NewProblem(CodeNotYet, "The aggregate exists, but not at that version or time.")
 	case errors.Is(err, event.ErrNotFound):
 		return NewProblem(CodeNotFound, "Nothing has that ID.")

@@ -5,29 +5,29 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // QueryRequest reads the headers that all queries have in common. Call it after reading the query parameters, because
 // it also reports the first malformed parameter.
-func QueryRequest(call *Call) (queryservice.Request, error) {
+func QueryRequest(call *Call) (reads.Request, error) {
 	if err := call.Params.Err(); err != nil {
-		return queryservice.Request{}, err
+		return reads.Request{}, err
 	}
 
 	after, err := wire.ParsePositions(strings.Join(call.Request.Header.Values("Cqrs-After"), ","))
 	if err != nil {
-		return queryservice.Request{}, Malformed("Cqrs-After",
+		return reads.Request{}, Malformed("Cqrs-After",
 			"it must be a comma-separated list of positions such as order/3@1024")
 	}
 
 	prefer, err := ParsePreferences(call.Request.Header)
 	if err != nil {
-		return queryservice.Request{}, err
+		return reads.Request{}, err
 	}
 
-	return queryservice.Request{
+	return reads.Request{
 		Origin:   call.Origin(),
 		After:    after,
 		Timeout:  prefer.Timeout(),
@@ -36,7 +36,7 @@ func QueryRequest(call *Call) (queryservice.Request, error) {
 	}, nil
 }
 
-// FreshnessHeaders is a queryservice.Observer that sets the headers Cqrs-Position and Cqrs-Stale of a response.
+// FreshnessHeaders is a reads.Observer that sets the headers Cqrs-Position and Cqrs-Stale of a response.
 type FreshnessHeaders http.Header
 
 // Reached sets Cqrs-Position, unless there are no positions.

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -38,10 +38,10 @@ type Route struct {
 	Anonymous func() bool
 	// Public queries are meant for callers without a login. The handler still checks the policies.
 	Public bool
-	// SelectsTenant is set if Query contains queryservice.TenantParam to select the tenant. See AsPublic.
+	// SelectsTenant is set if Query contains reads.TenantParam to select the tenant. See AsPublic.
 	SelectsTenant bool
-	// Live operations can be live queries. The handler must read a single read model, and must call
-	// queryservice.Service.BeginRead exactly once before it reads.
+	// Live operations can be live queries. The handler must read a single read model, and must call BeginRead of
+	// the query service exactly once before it reads.
 	Live bool
 	// Handle writes the response. If it returns an error, the server responds with the corresponding problem.
 	Handle func(*Call) error
@@ -52,7 +52,7 @@ func (rt Route) AsPublic(hasTenants bool) Route {
 	rt.Public = true
 	rt.SelectsTenant = hasTenants
 	if hasTenants {
-		tenant := TextParam(queryservice.TenantParam,
+		tenant := TextParam(reads.TenantParam,
 			"The tenant. It is required without a login. A user can name only the tenant of the login.")
 		rt.Query = append(slices.Clip(rt.Query), tenant)
 	}
@@ -72,7 +72,7 @@ type Call struct {
 	// Authenticated is the principal that the credentials identify. Unlike the principal in the request's context, it
 	// lacks the tenant that an anonymous caller has selected.
 	Authenticated principal.Principal
-	// selectedTenant is the value of queryservice.TenantParam, if Route.SelectsTenant is set.
+	// selectedTenant is the value of reads.TenantParam, if Route.SelectsTenant is set.
 	selectedTenant string
 	// proxies are trusted to report the address of the caller.
 	proxies httpserver.Proxies
@@ -93,7 +93,7 @@ type Call struct {
 	Aggregate *aggregates.Type
 	Stream    event.StreamID
 	// Live is nil unless this is a run of a live query.
-	Live queryservice.LiveRun
+	Live reads.LiveRun
 	// ReleaseMemory releases the memory that was reserved for the body. It is nil if no memory was reserved.
 	ReleaseMemory func()
 }
@@ -207,8 +207,8 @@ func (s *Server) Bind(call *Call, route *Route, segments []string) error {
 	}
 
 	if route.SelectsTenant { // the parameter is for the server, and handlers do not know it
-		call.selectedTenant = call.Params.Values.Get(queryservice.TenantParam)
-		call.Params.Values.Del(queryservice.TenantParam)
+		call.selectedTenant = call.Params.Values.Get(reads.TenantParam)
+		call.Params.Values.Del(reads.TenantParam)
 	}
 
 	return nil
@@ -232,18 +232,18 @@ func (s *Server) unknownAggregate(plural string) *Problem {
 	}
 
 	detail := fmt.Sprintf("There is no aggregate type %s; there are %s.",
-		queryservice.Quote(plural), strings.Join(names, ", "))
+		reads.Quote(plural), strings.Join(names, ", "))
 	return NewProblem(CodeUnknownAggregate, detail)
 }
 
 // Origin identifies the request in the audit log.
-func (c *Call) Origin() queryservice.Origin {
-	return queryservice.Origin{Method: c.Request.Method, Path: c.Request.URL.Path, TraceID: c.Trace.TraceID}
+func (c *Call) Origin() reads.Origin {
+	return reads.Origin{Method: c.Request.Method, Path: c.Request.URL.Path, TraceID: c.Trace.TraceID}
 }
 
 // PathStream returns the stream that the request's path names.
-func (c *Call) PathStream() queryservice.Stream {
-	return queryservice.Stream{Type: c.Aggregate, ID: c.Stream}
+func (c *Call) PathStream() reads.Stream {
+	return reads.Stream{Type: c.Aggregate, ID: c.Stream}
 }
 
 // Holder returns who the request counts for in a shared limit. Anonymous callers are counted by their network.

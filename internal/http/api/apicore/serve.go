@@ -89,7 +89,7 @@ func (s *Server) serve(call *Call) error {
 
 	call.Authenticated = principal.FromContext(call.Request.Context())
 	if route.SelectsTenant {
-		ctx, err := s.service.EnterPublicTenant(call.Request.Context(), call.Origin(), call.selectedTenant)
+		ctx, err := s.permissions.EnterPublicTenant(call.Request.Context(), call.Origin(), call.selectedTenant)
 		if err != nil {
 			return err
 		}

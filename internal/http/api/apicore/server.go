@@ -5,6 +5,7 @@
 package apicore
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -13,7 +14,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 )
 
 // Config configures a Server. The fields are documented in api.Config.
@@ -26,6 +27,14 @@ type Config struct {
 	Logger       *slog.Logger
 }
 
+// Permissions are the checks of the query service that apply to every request. The service documents the methods.
+type Permissions interface {
+	PermitsAnonymous() bool
+	EnterTenant(ctx context.Context, origin reads.Origin, tenant string, isRequested bool) (context.Context, error)
+	EnterPublicTenant(ctx context.Context, origin reads.Origin, tenant string) (context.Context, error)
+	LogDenial(ctx context.Context, origin reads.Origin, action, code, reason string)
+}
+
 // LiveHandler serves a request as a live query. segments are the parts of its path, and unauthenticated is the request
 // as it was before authentication.
 type LiveHandler func(c *Call, rt *Route, segments []string, unauthenticated *http.Request) error
@@ -33,17 +42,17 @@ type LiveHandler func(c *Call, rt *Route, segments []string, unauthenticated *ht
 // Server is an http.Handler that authenticates requests and passes them to routes. Call Add and HandleLive before the
 // first request. After that, a Server is safe for concurrent use.
 type Server struct {
-	cfg     Config
-	service *queryservice.Service
-	routes  []Route
+	cfg         Config
+	permissions Permissions
+	routes      []Route
 	// resources contains the path segments that can follow /v1/.
 	resources map[string]bool
 	serveLive LiveHandler
 }
 
-// NewServer returns a Server without routes. The service checks tenants and logs denials.
-func NewServer(cfg Config, service *queryservice.Service) *Server {
-	s := &Server{cfg: cfg, service: service, resources: map[string]bool{}}
+// NewServer returns a Server without routes.
+func NewServer(cfg Config, permissions Permissions) *Server {
+	s := &Server{cfg: cfg, permissions: permissions, resources: map[string]bool{}}
 	for _, typ := range cfg.Aggregates {
 		s.resources[typ.Plural] = true
 	}

@@ -13,9 +13,6 @@ import (
 // This file assigns commands to the variants of experiments (A/B tests). The "unit" of an experiment is the customer,
 // user or stream that always gets the same variant.
 
-// UnitHeader names the customer that a command is for, if the command's body does not name the customer.
-const UnitHeader = "Cqrs-Unit"
-
 // isCustomer reports whether a principal is a user who may not read all streams, unlike staff. The unit of such
 // a user is always the user's ID. If customers could name another unit, they could choose their variant.
 func (h *Handler) isCustomer(p principal.Principal, t *aggregates.Type) bool {
@@ -52,7 +49,7 @@ func (h *Handler) assign(ctx context.Context, sub *submission, unitField, unit s
 
 		return tenant + "/" + id
 	}
-	units := Units{
+	units := apicore.Units{
 		Stream:   withTenant(string(sub.command.Stream)),
 		Customer: func() string { return withTenant(customer()) },
 	}
@@ -78,20 +75,4 @@ func (s *submission) owner() string {
 	}
 
 	return owners[0]
-}
-
-// Assigner chooses the variant of an experiment that decides a command. It never blocks, and is safe for concurrent
-// use.
-type Assigner interface {
-	// Tries reports whether any command to the aggregate type may get a variant.
-	Tries(aggregate string) bool
-	// Assign returns the assignment of a command as text, or "" for none.
-	Assign(aggregate string, units Units) string
-}
-
-// Units are the IDs by which a command can be assigned a variant. An unknown ID is empty.
-type Units struct {
-	Stream, User string
-	// Customer is a function, because finding the customer requires decoding the command, which is often unnecessary.
-	Customer func() string
 }

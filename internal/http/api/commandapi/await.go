@@ -8,8 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 )
@@ -37,10 +36,10 @@ func (h *Handler) parseAwait(call *apicore.Call) (*transport.Until, error) {
 
 	until := &transport.Until{Events: events, Types: readable}
 	until.Visible = func(ctx context.Context, o wire.Outcome) bool {
-		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, queryservice.Read)
+		return o.Kind != event.Accepted || h.service.CanSeeStreamOf(ctx, o, reads.Read)
 	}
-	if h.cfg.History != nil {
-		until.History = h.cfg.History.Followed
+	if h.service.HasHistory() {
+		until.History = h.service.Followed
 	}
 
 	return until, nil
@@ -56,9 +55,9 @@ func (h *Handler) addAwaited(
 	awaitedTypes []string,
 ) error {
 	state := apicore.Null
-	mayRead := h.service.CanSeeStreamOf(ctx, last, queryservice.Read)
+	mayRead := h.service.CanSeeStreamOf(ctx, last, reads.Read)
 	if mayRead && sub.command.ReturnState {
-		state = h.StateOf(ctx, h.service.Aggregate(last.Aggregate), last)
+		state = h.stateOf(ctx, h.service.Aggregate(last.Aggregate), last)
 	}
 
 	if last.Kind == event.Accepted {
@@ -86,37 +85,12 @@ func (h *Handler) addAwaited(
 	return problem
 }
 
-// eventData renders the body of outcome.Events[index]. An event can contain data that the view of its aggregate
-// hides, so the caller needs the permission for the history. The outcome lacks the body if the body is large or the
-// command was repeated. The body is then read from the history.
+// eventData renders the body of outcome.Events[index], or null if the caller may not see it.
 func (h *Handler) eventData(ctx context.Context, outcome wire.Outcome, index int) []byte {
-	typ := h.service.Aggregate(outcome.Aggregate)
-	if !h.service.CanSeeStreamOf(ctx, outcome, queryservice.ReadHistory) {
+	stored := h.service.EventOfOutcome(ctx, outcome, index)
+	if stored == nil {
 		return apicore.Null
 	}
 
-	if outcome.Bodies != nil {
-		stored := readstore.Event{Recorded: event.Recorded{Envelope: *outcome.Envelope(index)}}
-		stored.Body, stored.Err = typ.Codec.DecodeEvent(&stored.Envelope)
-		return apicore.EventOf(typ, &stored).Data
-	}
-
-	if h.cfg.History == nil {
-		return apicore.Null
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
-	defer cancel()
-	progress := h.cfg.Progress[readstore.HistoryModel.Name]
-	if _, err := progress.Wait(ctx, []event.Position{outcome.Position}); err != nil {
-		return apicore.Null
-	}
-
-	// Read one event, starting after the previous version.
-	found, _, err := h.cfg.History.Events(ctx, typ.Name, outcome.Stream, outcome.Events[index].Version-1, 1)
-	if err != nil || len(found) == 0 {
-		return apicore.Null
-	}
-
-	return apicore.EventOf(typ, &found[0]).Data
+	return apicore.EventOf(h.service.Aggregate(outcome.Aggregate), stored).Data
 }

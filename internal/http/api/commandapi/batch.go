@@ -19,31 +19,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/strictjson"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
 // MaxBatch is the largest number of commands in one request.
 const MaxBatch = 1000
 
-// BatchLine is one line of a batch of commands.
-type BatchLine struct {
-	Aggregate       string            `json:"aggregate" doc:"Name of the aggregate type." example:"order"`
-	ID              string            `json:"id" doc:"The aggregate's stream ID."`
-	Command         string            `json:"command" doc:"The command, as in its path." example:"place"`
-	CommandID       string            `json:"commandId,omitempty" doc:"The idempotency key; if absent, one is generated and returned." minLength:"1" maxLength:"64"`
-	ExpectedVersion json.RawMessage   `json:"expectedVersion,omitempty" doc:"The version that the aggregate must have; 0 if it must not exist."`
-	Unit            string            `json:"unit,omitempty" doc:"The customer that the command is for, like the header Cqrs-Unit of a single command."`
-	Metadata        map[string]string `json:"metadata,omitempty" doc:"Metadata of the command, in addition to the header Cqrs-Metadata. If both have a key, the line takes precedence."`
-	Data            json.RawMessage   `json:"data,omitempty" doc:"The command's body."`
-}
-
 // singleCommandHeaders are the headers that a batch refuses, each with the field of a BatchLine that replaces it.
 var singleCommandHeaders = []struct{ header, field string }{
 	{"Idempotency-Key", "commandId"},
 	{"If-Match", "expectedVersion"},
 	{"If-None-Match", "expectedVersion"},
-	{UnitHeader, "unit"},
+	{apicore.UnitHeader, "unit"},
 }
 
 // result is the outcome of one line, or the error that prevented an outcome.
@@ -249,7 +237,7 @@ func (h *Handler) readLine(
 	prefer apicore.Preferences,
 	metadata event.Metadata,
 ) (sub submission, _ error) {
-	var input BatchLine
+	var input apicore.BatchLine
 	defer func() { sub.hasKey = input.CommandID != "" }()
 
 	if int64(len(line)) > h.cfg.MaxBody {
@@ -270,7 +258,7 @@ func (h *Handler) readLine(
 	typ := h.service.Aggregate(input.Aggregate)
 	if typ == nil {
 		return submission{}, apicore.NewProblem(apicore.CodeUnknownAggregate,
-			"There is no aggregate type "+queryservice.Quote(input.Aggregate)+"; there are "+
+			"There is no aggregate type "+reads.Quote(input.Aggregate)+"; there are "+
 				strings.Join(h.aggregateNames(), ", ")+".")
 	}
 

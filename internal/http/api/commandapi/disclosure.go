@@ -8,7 +8,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -30,7 +30,7 @@ func (h *Handler) logHasPersonalData(typ *aggregates.Type) bool {
 func (h *Handler) disclosedState(
 	ctx context.Context,
 	call *apicore.Call,
-	req queryservice.Request,
+	req reads.Request,
 	o wire.Outcome,
 ) ([]byte, error) {
 	state, err := h.service.RecordedState(ctx, req, call.PathStream(), o)
@@ -54,7 +54,7 @@ func (h *Handler) disclosedResponse(ctx context.Context, outcome wire.Outcome, s
 	}
 
 	hasState := !bytes.Equal(state, apicore.Null)
-	if hasState || h.service.CanSeeStreamOf(ctx, outcome, queryservice.Read) {
+	if hasState || h.service.CanSeeStreamOf(ctx, outcome, reads.Read) {
 		return resp
 	}
 
@@ -74,13 +74,13 @@ func (h *Handler) disclosedRefs(ctx context.Context, outcome wire.Outcome) []api
 	}
 
 	// A permission check may read the stream's relations from the history. One timeout covers all these reads.
-	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 	defer cancel()
 	readable := map[event.Address]bool{outcome.Address(): true}
 	for _, ref := range outcome.Events {
 		address := outcome.AddressOf(ref)
 		if _, checked := readable[address]; !checked {
-			readable[address] = h.service.CanSeeStreamOf(ctx, outcome.ForStream(address), queryservice.Read)
+			readable[address] = h.service.CanSeeStreamOf(ctx, outcome.ForStream(address), reads.Read)
 		}
 	}
 

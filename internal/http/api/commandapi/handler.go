@@ -10,10 +10,13 @@ import (
 	"log/slog"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
@@ -23,11 +26,8 @@ import (
 type Config struct {
 	Aggregates   []*aggregates.Type
 	Commands     Commands
-	History      queryservice.History
-	Progress     map[string]readstore.Progress
-	WaitFor      map[string][]string
 	Check        func(t *aggregates.Type, command any) *event.FieldError
-	Assigner     Assigner
+	Assigner     apicore.Assigner
 	Signer       *signature.Signer
 	Preparer     Preparer
 	MaxBody      int64
@@ -38,19 +38,59 @@ type Config struct {
 // Handler has one method for each operation. It is safe for concurrent use.
 type Handler struct {
 	cfg     Config
-	service *queryservice.Service
+	service Reads
 	// bodyMemory limits the memory of large request bodies, in bytes.
 	bodyMemory *share.Pool
 	subjects   subjectLimiter
 }
 
 // New returns a Handler that uses the service for permissions and reads.
-func New(cfg Config, service *queryservice.Service) *Handler {
+func New(cfg Config, service Reads) *Handler {
 	return &Handler{
 		cfg:        cfg,
 		service:    service,
-		bodyMemory: share.NewPool(LargeBodies * cfg.MaxBatchBody),
+		bodyMemory: share.NewPool(apicore.LargeBodies * cfg.MaxBatchBody),
 	}
+}
+
+// Reads is all that the handlers need of the read side: the permissions of callers, the recorded outcomes, and the
+// progress of the read models. The query service implements it, and documents the methods.
+type Reads interface {
+	Aggregate(name string) *aggregates.Type
+
+	// What a caller may do and see.
+	HasPolicies() bool
+	Scope(caller principal.Principal, action string) policy.Scope
+	CanSend(caller principal.Principal, command string) bool
+	CheckCommand(ctx context.Context, origin reads.Origin, command string) error
+	ReadableAggregates(ctx context.Context) []*aggregates.Type
+	CanReadInEveryState(ctx context.Context, stream event.Address) bool
+	CanSeeStreamOf(ctx context.Context, outcome wire.Outcome, permission reads.Permission) bool
+	CanSeeHistory(ctx context.Context, stream reads.Stream) (bool, error)
+
+	// What the history knows about commands.
+	HasHistory() bool
+	ReadOutcome(
+		ctx context.Context,
+		req reads.Request,
+		stream reads.Stream,
+		commandID string,
+		callback func(context.Context, wire.Outcome) error,
+	) error
+	ReadOutcomes(
+		ctx context.Context,
+		req reads.Request,
+		q reads.OutcomesQuery,
+		callback func(ctx context.Context, outcomes []wire.Outcome, more bool) error,
+	) error
+	StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome wire.Outcome) (any, error)
+	EventOfOutcome(ctx context.Context, outcome wire.Outcome, index int) *readstore.Event
+	RecordedState(ctx context.Context, req reads.Request, stream reads.Stream, outcome wire.Outcome) (any, error)
+	Followed(ctx context.Context, cause wire.Outcome, eventTypes []string) ([]wire.Outcome, error)
+
+	// What Cqrs-Wait-For waits for.
+	WaitFor() map[string][]string
+	Progress() map[string]readstore.Progress
 }
 
 // Commands publishes commands and returns their outcomes; *publish.Publisher implements it.

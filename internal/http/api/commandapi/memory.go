@@ -12,8 +12,6 @@ const (
 	// smallBody is the size up to which a body does not count against the memory limit, in bytes. Nearly all commands
 	// are smaller.
 	smallBody = 64 << 10
-	// LargeBodies is how many bodies of the largest size fit into the memory limit.
-	LargeBodies = 4
 	// memoryWait is how long a large body waits for memory.
 	memoryWait = 10 * time.Second
 )

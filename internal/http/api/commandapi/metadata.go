@@ -10,15 +10,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// MetadataHeader contains the metadata of a command, or of all commands of a batch (see wire.ParseMetadata).
-const MetadataHeader = "Cqrs-Metadata"
-
 // parseMetadata reads MetadataHeader. Like any list, the header may be repeated (RFC 9110, section 5.3).
 func parseMetadata(header http.Header) (event.Metadata, error) {
-	pairs := apicore.SplitList(header.Values(MetadataHeader))
+	pairs := apicore.SplitList(header.Values(apicore.MetadataHeader))
 	metadata, err := wire.ParseMetadata(strings.Join(pairs, ","))
 	if err != nil {
-		return nil, apicore.Malformed(MetadataHeader, apicore.ValidationMessage(err))
+		return nil, apicore.Malformed(apicore.MetadataHeader, apicore.ValidationMessage(err))
 	}
 
 	return metadata, nil

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -45,7 +45,7 @@ func responseOf(outcome wire.Outcome, state []byte) response {
 		return response{accepted: accepted}
 	}
 
-	problem := problemOfOutcome(outcome)
+	problem := apicore.ProblemOfOutcome(outcome)
 	problem.CommandID = outcome.CommandID
 	problem.Outcome = outcome.Kind.String()
 	problem.Errors = outcome.Fields
@@ -57,90 +57,9 @@ func responseOf(outcome wire.Outcome, state []byte) response {
 	return response{problem: problem}
 }
 
-// problemOfOutcome returns the problem for a command that was not accepted.
-func problemOfOutcome(outcome wire.Outcome) *apicore.Problem {
-	var code string // selects the status and the title
-	switch outcome.Kind {
-	case event.Rejected:
-		code = rejectedProblemCode(outcome.Code)
-	case event.Conflict:
-		code = apicore.CodeConflict
-	case event.Invalid:
-		if isReleaseMismatch(outcome.Code) {
-			return apicore.NewProblem(apicore.CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
-		}
-
-		code = invalidProblemCode(outcome.Code)
-	case event.Denied:
-		if outcome.Code == wire.CodePrincipalExpired { // the command waited too long in this process
-			return apicore.NewProblem(apicore.CodeUnavailable, outcome.Message).WithHeader("Retry-After", "1")
-		}
-
-		code = apicore.CodeDenied
-	default:
-		return apicore.NewProblem(apicore.CodeInternal,
-			"This version of the server does not know the kind of the outcome.")
-	}
-
-	problem := apicore.NewProblem(code, outcome.Message)
-	if outcome.Code != "" {
-		problem.Code = outcome.Code
-	}
-
-	return problem
-}
-
-// isReleaseMismatch reports whether the code of an outcome shows that the processor runs another release than this
-// process.
-func isReleaseMismatch(outcomeCode string) bool {
-	return outcomeCode == wire.CodeNotPrepared || outcomeCode == wire.CodeUnknownField
-}
-
-// ProblemOfRejection returns the problem for a rejection that a producer.Client has returned. A rejection lacks the
-// kind of its outcome, so the kind is derived from the code.
-func ProblemOfRejection(rejection *event.Rejection) *apicore.Problem {
-	outcome := wire.Outcome{Kind: event.Rejected, Code: rejection.Code, Message: rejection.Message}
-	switch code := rejection.Code; {
-	case code == wire.CodeVersionConflict:
-		outcome.Kind = event.Conflict
-	case code == wire.CodePermissionDenied, code == wire.CodePrincipalInvalid,
-		code == wire.CodePrincipalExpired:
-		outcome.Kind = event.Denied
-	case code == invalidProblemCode(code), code == wire.CodeInvalidDataSubject, isReleaseMismatch(code):
-		outcome.Kind = event.Invalid
-	}
-
-	problem := problemOfOutcome(outcome)
-	problem.Errors = rejection.Fields
-	return problem
-}
-
-// rejectedProblemCode returns the kind of problem for the code of a rejected command.
-func rejectedProblemCode(outcomeCode string) string {
-	switch outcomeCode {
-	case wire.CodeInternal: // the aggregate failed; no business rule rejected the command
-		return apicore.CodeInternal
-	case apicore.CodeOutsideBoundary:
-		return outcomeCode
-	default:
-		return apicore.CodeRejected
-	}
-}
-
-// invalidProblemCode returns the kind of problem for the code of an invalid command.
-func invalidProblemCode(outcomeCode string) string {
-	switch outcomeCode {
-	case apicore.CodeReused, apicore.CodeUnknownCommand, apicore.CodeMalformedCommand, apicore.CodeWrongPartition,
-		apicore.CodeEventTooLarge, apicore.CodeNoTenant, apicore.CodeStepOnly, apicore.CodeOutsideKey:
-		return outcomeCode
-	default:
-		return apicore.CodeInvalid
-	}
-}
-
-// StateOf renders the state after an accepted command, or the state on which an unsuccessful command was decided. The
+// stateOf renders the state after an accepted command, or the state on which an unsuccessful command was decided. The
 // result is null for callers who may send commands to the stream but may not read it.
-func (h *Handler) StateOf(ctx context.Context, t *aggregates.Type, o wire.Outcome) []byte {
+func (h *Handler) stateOf(ctx context.Context, t *aggregates.Type, o wire.Outcome) []byte {
 	return h.renderState(t, o, func() (any, error) { return h.service.StateOfOutcome(ctx, t, o) })
 }
 
@@ -151,7 +70,7 @@ func (h *Handler) otherStreams(ctx context.Context, outcome wire.Outcome) (out [
 	}
 
 	// One timeout covers all states that must be read from the history.
-	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 	defer cancel()
 	for _, stream := range outcome.Streams {
 		typ := h.service.Aggregate(stream.Aggregate)
@@ -164,7 +83,7 @@ func (h *Handler) otherStreams(ctx context.Context, outcome wire.Outcome) (out [
 		forStream.Stream = stream.Stream
 		forStream.Version = stream.Version
 		forStream.State = stream.State
-		if state := h.StateOf(ctx, typ, forStream); !bytes.Equal(state, apicore.Null) {
+		if state := h.stateOf(ctx, typ, forStream); !bytes.Equal(state, apicore.Null) {
 			out = append(out, apicore.StreamState{
 				Aggregate: stream.Aggregate,
 				Stream:    string(stream.Stream),
@@ -204,12 +123,9 @@ func (h *Handler) renderState(
 // anyUnsuccessful is the value of the "outcome" query parameter that selects all kinds except accepted.
 const anyUnsuccessful = "refused"
 
-// OutcomeKinds are the kinds of outcomes that a command can have. event.Accepted must stay first.
-var OutcomeKinds = []event.Kind{event.Accepted, event.Rejected, event.Conflict, event.Denied, event.Invalid}
-
 // kindNames returns the names of OutcomeKinds, in the same order.
 func kindNames() (names []string) {
-	for _, k := range OutcomeKinds {
+	for _, k := range apicore.OutcomeKinds {
 		names = append(names, k.String())
 	}
 
@@ -226,10 +142,10 @@ func (h *Handler) ListOutcomes(call *apicore.Call) error {
 	switch name := call.Params.OneOf("outcome", append(kindNames(), anyUnsuccessful)...); name {
 	case "": // no filter
 	case anyUnsuccessful:
-		kinds = OutcomeKinds[1:] // all except event.Accepted
+		kinds = apicore.OutcomeKinds[1:] // all except event.Accepted
 	default:
 		i := slices.Index(kindNames(), name)
-		kinds = []event.Kind{OutcomeKinds[i]}
+		kinds = []event.Kind{apicore.OutcomeKinds[i]}
 	}
 
 	if call.Params.Text("cursor") != "" {
@@ -242,7 +158,7 @@ func (h *Handler) ListOutcomes(call *apicore.Call) error {
 	}
 
 	respond := func(ctx context.Context, outcomes []wire.Outcome, more bool) error {
-		list := CommandList{Items: make([]Attempt, 0, len(outcomes))}
+		list := apicore.CommandList{Items: make([]apicore.Attempt, 0, len(outcomes))}
 		for _, o := range outcomes {
 			list.Items = append(list.Items, attemptOf(o, h.disclosedRefs(ctx, o)))
 		}
@@ -253,13 +169,13 @@ func (h *Handler) ListOutcomes(call *apicore.Call) error {
 
 		return call.WriteTagged("", list)
 	}
-	q := queryservice.OutcomesQuery{Stream: call.PathStream(), Kinds: kinds, Before: before, Limit: limit}
+	q := reads.OutcomesQuery{Stream: call.PathStream(), Kinds: kinds, Before: before, Limit: limit}
 	return h.service.ReadOutcomes(call.Request.Context(), req, q, respond)
 }
 
 // attemptOf converts an outcome into an item of a CommandList. events are the events that the caller may see.
-func attemptOf(outcome wire.Outcome, events []apicore.EventRef) Attempt {
-	out := Attempt{
+func attemptOf(outcome wire.Outcome, events []apicore.EventRef) apicore.Attempt {
+	out := apicore.Attempt{
 		CommandID:     outcome.CommandID,
 		Command:       outcome.Command,
 		Outcome:       outcome.Kind.String(),
@@ -271,7 +187,7 @@ func attemptOf(outcome wire.Outcome, events []apicore.EventRef) Attempt {
 		Events:        events,
 	}
 	if outcome.Kind != event.Accepted {
-		problem := problemOfOutcome(outcome)
+		problem := apicore.ProblemOfOutcome(outcome)
 		out.Code = problem.Code
 		out.Detail = problem.Detail
 	}
@@ -313,7 +229,7 @@ func (h *Handler) GetOutcome(call *apicore.Call) error {
 func (h *Handler) writeOutcome(
 	ctx context.Context,
 	call *apicore.Call,
-	req queryservice.Request,
+	req reads.Request,
 	outcome wire.Outcome,
 	withContent bool,
 ) error {
@@ -361,7 +277,7 @@ func (h *Handler) readSent(ctx context.Context, call *apicore.Call, outcome wire
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, queryservice.LookupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reads.LookupTimeout)
 	defer cancel()
 	command, err := h.cfg.Commands.Sent(ctx, outcome)
 	if err != nil {
@@ -413,25 +329,4 @@ func refsOf(o *wire.Outcome) []apicore.EventRef {
 	}
 
 	return refs
-}
-
-// CommandList is a page of commands.
-type CommandList struct {
-	Items  []Attempt `json:"items" doc:"Latest first." nullable:"false"`
-	Cursor string    `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
-}
-
-// Attempt is a command that was sent, with its outcome.
-type Attempt struct {
-	CommandID     string              `json:"commandId"`
-	Command       string              `json:"command,omitempty" doc:"The command's type. Absent if the command appended events and is not a transaction." example:"order.v1.ShipOrder"`
-	Outcome       string              `json:"outcome" enum:"accepted,rejected,conflict,denied,invalid"`
-	Code          string              `json:"code,omitempty" doc:"The reason why the command was not accepted, as a code." example:"order_not_paid"`
-	Detail        string              `json:"detail,omitempty" doc:"The reason as text."`
-	Version       int64               `json:"version" doc:"Version of the aggregate after the command, or the version on which an unsuccessful command was decided."`
-	RecordedTime  string              `json:"recordedTime" format:"date-time"`
-	Principal     string              `json:"principal,omitempty" doc:"The sender of the command."`
-	CorrelationID string              `json:"correlationId,omitempty"`
-	Assignment    *apicore.Assignment `json:"assignment,omitempty" doc:"The variant of an experiment that decided the command, if there was one."`
-	Events        []apicore.EventRef  `json:"events" doc:"The events that the command appended." nullable:"false"`
 }

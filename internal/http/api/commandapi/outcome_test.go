@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -16,6 +17,6 @@ func TestARejectionDuringAnUpdateInvitesARetry(t *testing.T) {
 		wire.CodeUnknownField:     http.StatusServiceUnavailable,
 		wire.CodePermissionDenied: http.StatusForbidden,
 	} {
-		assert.Equal(t, status, ProblemOfRejection(&event.Rejection{Code: code}).Status, code)
+		assert.Equal(t, status, apicore.ProblemOfRejection(&event.Rejection{Code: code}).Status, code)
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -122,7 +122,7 @@ func (h *Handler) Send(call *apicore.Call) error {
 
 // publishOnly responds as soon as the command is durable.
 func (h *Handler) publishOnly(c *apicore.Call, s submission) error {
-	ctx, cancel := context.WithTimeout(c.Request.Context(), queryservice.DefaultWait)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), reads.DefaultWait)
 	defer cancel()
 	if _, err := h.cfg.Commands.Publish(ctx, s.command, s.aggregate.Name, s.contentType, s.body); err != nil {
 		return commandProblem(s.command.ID, err)
@@ -136,14 +136,14 @@ func (h *Handler) writePending(c *apicore.Call, s submission) error {
 	header := c.Writer.Header()
 	header.Set("Location", commandPath(s.aggregate.Plural, s.command.Stream, s.command.ID))
 	header.Set("Preference-Applied", "respond-async")
-	return c.WriteJSON(http.StatusAccepted, Pending{CommandID: s.command.ID})
+	return c.WriteJSON(http.StatusAccepted, apicore.Pending{CommandID: s.command.ID})
 }
 
 // buildResponse renders an outcome. It reads from the history what the outcome lacks, such as a large state.
 func (h *Handler) buildResponse(ctx context.Context, sub submission, outcome wire.Outcome) response {
 	state := apicore.Null
 	if sub.command.ReturnState {
-		state = h.StateOf(ctx, sub.aggregate, outcome)
+		state = h.stateOf(ctx, sub.aggregate, outcome)
 	}
 
 	if !sub.command.AllStates {
@@ -175,8 +175,8 @@ func (h *Handler) waitForModels(ctx context.Context, positions []event.Position,
 		late = map[string]bool{}
 	)
 	for _, name := range waitFor {
-		for _, model := range h.cfg.WaitFor[name] {
-			progress := h.cfg.Progress[model]
+		for _, model := range h.service.WaitFor()[name] {
+			progress := h.service.Progress()[model]
 			wg.Go(func() {
 				if progress != nil && waitUntilVisible(ctx, progress, positions) == nil {
 					return
@@ -208,10 +208,10 @@ func waitUntilVisible(ctx context.Context, progress readstore.Progress, position
 func (h *Handler) parseWaitFor(header http.Header) ([]string, error) {
 	var out []string
 	for _, name := range apicore.SplitList(header.Values("Cqrs-Wait-For")) {
-		if _, ok := h.cfg.WaitFor[name]; !ok {
-			known := slices.Sorted(maps.Keys(h.cfg.WaitFor))
+		if _, ok := h.service.WaitFor()[name]; !ok {
+			known := slices.Sorted(maps.Keys(h.service.WaitFor()))
 			return nil, apicore.Malformed("Cqrs-Wait-For",
-				fmt.Sprintf("%s is not one of %s", queryservice.Quote(name), strings.Join(known, ", ")))
+				fmt.Sprintf("%s is not one of %s", reads.Quote(name), strings.Join(known, ", ")))
 		}
 
 		if !slices.Contains(out, name) {
@@ -263,7 +263,7 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 		return sub, err
 	}
 
-	if err := sub.setMetadata(call.Request.Context(), MetadataHeader, metadata); err != nil {
+	if err := sub.setMetadata(call.Request.Context(), apicore.MetadataHeader, metadata); err != nil {
 		return sub, err
 	}
 
@@ -272,7 +272,7 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 		return sub, err
 	}
 
-	unit, _, err := apicore.SingleHeader(call.Request.Header, UnitHeader)
+	unit, _, err := apicore.SingleHeader(call.Request.Header, apicore.UnitHeader)
 	if err != nil {
 		return sub, err
 	}
@@ -281,7 +281,7 @@ func (h *Handler) readCommand(call *apicore.Call, prefer apicore.Preferences) (s
 		return sub, err
 	}
 
-	if err := h.assign(call.Request.Context(), &sub, UnitHeader, unit); err != nil {
+	if err := h.assign(call.Request.Context(), &sub, apicore.UnitHeader, unit); err != nil {
 		return sub, err
 	}
 
@@ -295,7 +295,7 @@ func checkKey(name, key string) error {
 	}
 	if wire.IsPermanentID(key) {
 		return apicore.Malformed(name,
-			"it must not begin with "+queryservice.Quote(wire.PermanentPrefix)+", which is reserved")
+			"it must not begin with "+reads.Quote(wire.PermanentPrefix)+", which is reserved")
 	}
 
 	return nil
@@ -396,7 +396,7 @@ func (h *Handler) readBody(call *apicore.Call, limit int64, mediaTypes ...string
 	encoding := call.Request.Header.Get("Content-Encoding")
 	if encoding != "" && !strings.EqualFold(encoding, "identity") {
 		return nil, apicore.NewProblem(apicore.CodeMediaType,
-			"The body is encoded as "+queryservice.Quote(encoding)+"; it must not be compressed.")
+			"The body is encoded as "+reads.Quote(encoding)+"; it must not be compressed.")
 	}
 
 	if err := h.reserveMemory(call, call.Request.ContentLength, limit); err != nil {
@@ -435,12 +435,12 @@ func checkMediaType(header http.Header, allowed []string) error {
 	mediaType, params, err := mime.ParseMediaType(given)
 	if err != nil || !slices.Contains(allowed, mediaType) {
 		return apicore.NewProblem(apicore.CodeMediaType,
-			"The body's content type is "+queryservice.Quote(given)+"; it must be "+allowed[0]+".").
+			"The body's content type is "+reads.Quote(given)+"; it must be "+allowed[0]+".").
 			WithHeader("Accept", allowed[0])
 	}
 
 	if charset := params["charset"]; charset != "" && !strings.EqualFold(charset, "utf-8") {
-		detail := "The body's charset is " + queryservice.Quote(charset) + "; it must be utf-8."
+		detail := "The body's charset is " + reads.Quote(charset) + "; it must be utf-8."
 		return apicore.NewProblem(apicore.CodeMediaType, detail).WithHeader("Accept", allowed[0])
 	}
 
@@ -461,7 +461,7 @@ func unknownCommand(typ *aggregates.Type, name string) *apicore.Problem {
 	}
 
 	return apicore.NewProblem(apicore.CodeUnknownCommand,
-		typ.Plural+" have no command "+queryservice.Quote(name)+"; they have "+strings.Join(names, ", ")+".")
+		typ.Plural+" have no command "+reads.Quote(name)+"; they have "+strings.Join(names, ", ")+".")
 }
 
 // commandProblem converts an error from publishing into a problem with the command's ID. The problem shows whether the
@@ -518,9 +518,4 @@ func expectedVersion(header http.Header) (*event.Version, error) {
 // commandPath returns the path of a command's outcome.
 func commandPath(plural string, stream event.StreamID, commandID string) string {
 	return "/v1/" + plural + "/" + url.PathEscape(string(stream)) + "/commands/" + url.PathEscape(commandID)
-}
-
-// Pending is the response to a command that has no outcome yet.
-type Pending struct {
-	CommandID string `json:"commandId"`
 }

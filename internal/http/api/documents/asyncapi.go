@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
@@ -129,7 +130,7 @@ const topicsDescription = "The processor reads commands, and writes events and o
 	"transaction markers also use offsets."
 
 // AsyncAPI returns the AsyncAPI document as JSON. appComments contains the comments of the application's schemas.
-func AsyncAPI(topics []Topics, outbound []OutboundTopic, appComments map[string]string) ([]byte, error) {
+func AsyncAPI(topics []Topics, outbound []apidoc.OutboundTopic, appComments map[string]string) ([]byte, error) {
 	texts, err := loadComments(appComments)
 	if err != nil {
 		return nil, fmt.Errorf("comments of the schemas: %w", err)

@@ -6,20 +6,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/schema/protofile"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
-
-// OutboundTopic describes an outbound topic for the AsyncAPI document.
-type OutboundTopic struct {
-	// Name is the application's name for the topic, and Topic its name in Kafka. Description may be empty.
-	Name, Topic, Description string
-	// Messages are the types of the data of its CloudEvents, and ContentType is their encoding.
-	Messages    []protoreflect.MessageDescriptor
-	ContentType string
-	// Tombstones and Raw report whether the topic also has records without a value, or in a custom format.
-	Tombstones, Raw bool
-}
 
 // The names of the schemas that outbound topics share.
 const (
@@ -33,7 +23,7 @@ const outboundDescription = "Read with the isolation level read_committed, to re
 
 // addOutboundChannel adds an outbound topic with its messages. The messages are listed under the channel's name,
 // because the same type can also be an event, or have another encoding in another topic.
-func (d *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files, topic OutboundTopic) {
+func (d *Builder) addOutboundChannel(doc *asyncDocument, files *protofile.Files, topic apidoc.OutboundTopic) {
 	// No aggregate type has a dash in its name, so this name is not that of another channel.
 	name := "outbound-" + topic.Name
 	about := cmp.Or(topic.Description, "The outbound topic "+topic.Name+".") + "\n\n" + outboundDescription

@@ -21,7 +21,7 @@ type Config struct {
 
 	Aggregates   []*aggregates.Type
 	Topics       []Topics
-	Outbound     []OutboundTopic
+	Outbound     []apidoc.OutboundTopic
 	Comments     map[string]string
 	ForeignLogin bool
 	Described    []apidoc.Operation
@@ -34,6 +34,14 @@ type Operation struct {
 	// Describe adds the route to the OpenAPI document. It is one of the Describe functions of this package, or nil for
 	// a route that is not documented.
 	Describe func(*Builder, *apicore.Route)
+}
+
+// Operations are routes in the order in which the server tries them, and in which /docs lists them.
+type Operations []Operation
+
+// Add appends a route with its description.
+func (o *Operations) Add(describe func(*Builder, *apicore.Route), route apicore.Route) {
+	*o = append(*o, Operation{Route: route, Describe: describe})
 }
 
 // Documents contains the finished documents.

@@ -4,13 +4,11 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
 // listItemSchema returns the schema of a list's item: the state, and the times of the stream's first and latest event.
-func listItemSchema(builder *Builder, list queryservice.List) *huma.Schema {
+func listItemSchema(builder *Builder, list *listing.List) *huma.Schema {
 	times := map[string]*huma.Schema{}
 	for name, description := range map[string]string{
 		listing.CreatedAt: "When the stream's first event was recorded.",
@@ -27,9 +25,9 @@ func listItemSchema(builder *Builder, list queryservice.List) *huma.Schema {
 }
 
 // DescribeList describes the operation that returns a page of a list.
-func DescribeList(list queryservice.List) func(*Builder, *apicore.Route) {
+func DescribeList(list *listing.List) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
-		page := builder.extend(list.Type.Name+".List", dtoOf[queryapi.StateList](builder), "items", &huma.Schema{
+		page := builder.extend(list.Type.Name+".List", dtoOf[apicore.StateList](builder), "items", &huma.Schema{
 			Type:  huma.TypeArray,
 			Items: listItemSchema(builder, list),
 		})
@@ -40,7 +38,7 @@ func DescribeList(list queryservice.List) func(*Builder, *apicore.Route) {
 }
 
 // DescribeListItem describes the operation that returns one row of a list.
-func DescribeListItem(list queryservice.List) func(*Builder, *apicore.Route) {
+func DescribeListItem(list *listing.List) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
 		builder.addQuery(route, route.Path, "get_"+list.Type.Name, list.Type.Plural, "Get one of the "+list.Type.Plural,
 			"The ETag is its version.", listItemSchema(builder, list), []*huma.Param{idParam}, apicore.CodeNotFound)

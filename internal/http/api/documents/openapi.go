@@ -17,8 +17,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 )
 
@@ -174,7 +172,7 @@ var (
 			"follows in time, the response is 202. To continue waiting, send the command again with the same "+
 			"Idempotency-Key. If a command that followed was rejected, the response is the problem of that command, "+
 			"with `accepted`.")
-	metadataHeader = header(commandapi.MetadataHeader,
+	metadataHeader = header(apicore.MetadataHeader,
 		"Pairs that are recorded with the events, such as `channel=web, request=r-1`. At most 8 pairs. A key has 1 to "+
 			"32 of the characters A-Z a-z 0-9 . _ -, and a value at most 128 bytes. In a value, write `,` as `%2C` "+
 			"and `%` as `%25`.")
@@ -193,7 +191,7 @@ var (
 	}
 	tenantParam = header(apicore.TenantHeader,
 		"The tenant on whose behalf a service acts. The tenant of any other caller comes from the login.")
-	unitParam = header(commandapi.UnitHeader,
+	unitParam = header(apicore.UnitHeader,
 		"The customer that the command is for, if its body does not name one. Experiments whose unit is the "+
 			"customer need it.")
 )
@@ -366,13 +364,13 @@ func markPublic(op *huma.Operation) {
 func DescribePrincipal(builder *Builder, route *apicore.Route) {
 	op := newOperation(route, "getPrincipal", "principal", "Get the caller",
 		"The caller's identity and effective roles, regardless of how the caller was authenticated.", nil)
-	builder.addJSONOperation(op, dtoOf[queryapi.Principal](builder))
+	builder.addJSONOperation(op, dtoOf[apicore.Principal](builder))
 }
 
 // DescribeEvents describes, for each aggregate type, the operation that lists a stream's events.
 func DescribeEvents(builder *Builder, route *apicore.Route) {
 	for _, typ := range builder.cfg.Aggregates {
-		list := builder.extend(typ.Name+".Events", dtoOf[queryapi.EventList](builder), "items", &huma.Schema{
+		list := builder.extend(typ.Name+".Events", dtoOf[apicore.EventList](builder), "items", &huma.Schema{
 			Type:  huma.TypeArray,
 			Items: builder.union(typ.Name+".Event", dtoOf[apicore.Event](builder), builder.eventVariants(typ)),
 		})
@@ -386,7 +384,7 @@ func DescribeEvents(builder *Builder, route *apicore.Route) {
 func DescribeState(builder *Builder, route *apicore.Route) {
 	for _, typ := range builder.cfg.Aggregates {
 		state := builder.extend(typ.Name+".StateAt",
-			dtoOf[queryapi.StateAt](builder), "state", builder.stateSchema(typ))
+			dtoOf[apicore.StateAt](builder), "state", builder.stateSchema(typ))
 		builder.addQuery(route, pathOf(route, typ), "stateOf_"+typ.Name, typ.Plural,
 			"Get the state, now or in the past",
 			"At most one of `version`, `recordedAt` and `effectiveAt` can be given.", state, []*huma.Param{idParam},
@@ -402,7 +400,7 @@ func DescribeOutcomes(builder *Builder, route *apicore.Route) {
 			"The commands with their outcomes, latest first. To see commands of other callers that appended no "+
 				"events, the caller needs the permission for the history of all streams. Get a single outcome to "+
 				"see the state on which an unsuccessful command was decided.",
-			dtoOf[commandapi.CommandList](builder), []*huma.Param{idParam})
+			dtoOf[apicore.CommandList](builder), []*huma.Param{idParam})
 	}
 }
 
@@ -455,7 +453,7 @@ func (d *Builder) addCommand(typ *aggregates.Type, commandType aggregates.Comman
 				Description: "The command was published, and Location has the path of its outcome. Or it was " +
 					"accepted, but the events in Cqrs-Await have not followed yet.",
 				Content: jsonBody(&huma.Schema{
-					AnyOf: []*huma.Schema{dtoOf[commandapi.Pending](d), d.acceptedSchema(typ)},
+					AnyOf: []*huma.Schema{dtoOf[apicore.Pending](d), d.acceptedSchema(typ)},
 				}),
 				Headers: responseHeaders("Location"),
 			},
@@ -508,7 +506,7 @@ func summaryOf(command aggregates.Command, comment string) string {
 
 // DescribeBatch describes the operation that sends a batch of commands.
 func DescribeBatch(builder *Builder, route *apicore.Route) {
-	line := dtoOf[commandapi.BatchLine](builder)
+	line := dtoOf[apicore.BatchLine](builder)
 	// The Go field is raw JSON, so its generated schema would not show that it is an integer.
 	builder.registry.Map()["BatchLine"].Properties["expectedVersion"] = &huma.Schema{
 		Type:        huma.TypeInteger,

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -156,7 +156,7 @@ func (d *Builder) elementSchema(field protoreflect.FieldDescriptor, dir directio
 
 // enumSchema returns a schema with the short names of an enum's values. Commands also accept these names.
 func enumSchema(e protoreflect.EnumDescriptor) *huma.Schema {
-	return literal(queryservice.EnumWords(e)...)
+	return literal(listing.EnumWords(e)...)
 }
 
 // rulesOf returns the protovalidate rules of a field, or nil if there are none.

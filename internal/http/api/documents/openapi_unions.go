@@ -8,7 +8,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 )
 
 // This file contains the discriminated unions of the document: objects in which one property, such as an event's type,
@@ -82,5 +81,5 @@ func (d *Builder) addUnions() {
 
 	d.registry.SchemaFromRef(dtoOf[apicore.Awaited](d).Ref).OneOf = awaited
 	d.registry.SchemaFromRef(dtoOf[apicore.StreamState](d).Ref).OneOf = streams
-	d.registry.SchemaFromRef(dtoOf[queryapi.Related](d).Ref).OneOf = d.eventVariants(d.cfg.Aggregates...)
+	d.registry.SchemaFromRef(dtoOf[apicore.Related](d).Ref).OneOf = d.eventVariants(d.cfg.Aggregates...)
 }

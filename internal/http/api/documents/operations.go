@@ -12,12 +12,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
 // DescribeRelated describes the operation that lists the events with one correlation ID.
@@ -27,7 +25,7 @@ func DescribeRelated(builder *Builder, route *apicore.Route) {
 			"commands that reactors sent for them. They share a correlation ID, which is the `X-Request-Id` of the "+
 			"request, or else the ID of the first command. Events of aggregates whose history the caller may not "+
 			"see are omitted.",
-		dtoOf[queryapi.RelatedList](builder), nil)
+		dtoOf[apicore.RelatedList](builder), nil)
 }
 
 // DescribeRefusals describes the operation that lists the commands that were not accepted.
@@ -36,7 +34,7 @@ func DescribeRefusals(builder *Builder, route *apicore.Route) {
 		"The commands that were rejected, denied, invalid or in conflict, also those of streams that do not exist. "+
 			"Aggregates whose history the caller may not see are omitted. A service that has chosen no tenant sees "+
 			"all tenants.",
-		dtoOf[queryapi.RefusalList](builder), nil)
+		dtoOf[apicore.RefusalList](builder), nil)
 }
 
 // DescribePreview describes, for each aggregate type, the operation that previews its commands.
@@ -45,18 +43,17 @@ func DescribePreview(builder *Builder, route *apicore.Route) {
 		builder.addQuery(route, pathOf(route, t), "preview_"+t.Name, t.Plural, "Preview the commands",
 			fmt.Sprintf("Reports whether the %s would accept each command in its current state. Only commands that "+
 				"the caller may send are listed. Nothing is sent.", t.Name),
-			dtoOf[queryapi.PreviewList](builder), []*huma.Param{idParam}, apicore.CodeNotFound, apicore.CodeUndecodable,
+			dtoOf[apicore.PreviewList](builder), []*huma.Param{idParam}, apicore.CodeNotFound, apicore.CodeUndecodable,
 			apicore.CodeIncomplete)
 	}
 }
 
-// DescribeCustomQuery describes a custom query.
-func DescribeCustomQuery(custom queryservice.CustomQuery) func(*Builder, *apicore.Route) {
+// DescribeCustomQuery describes a custom query with its summary and the type of its response.
+func DescribeCustomQuery(summary string, response reflect.Type) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
-		tag := strings.Split(custom.Path, "/")[2] // the segment after /v1/
-		summary := strings.TrimSuffix(custom.Summary, ".")
-		builder.addQuery(route, route.Path, "own_"+operationID(custom.Path), tag, summary, "", builder.dto(custom.Type),
-			pathParams(custom.Path), apicore.CodeNotFound)
+		tag := strings.Split(route.Path, "/")[2] // the segment after /v1/
+		builder.addQuery(route, route.Path, "own_"+operationID(route.Path), tag, strings.TrimSuffix(summary, "."), "",
+			builder.dto(response), pathParams(route.Path), apicore.CodeNotFound)
 	}
 }
 
@@ -200,14 +197,14 @@ var authorParam = &huma.Param{
 }
 
 // DescribeEndpoint describes an endpoint of a feature.
-func DescribeEndpoint(endpoint queryapi.Endpoint) func(*Builder, *apicore.Route) {
+func DescribeEndpoint(endpoint apicore.Endpoint) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
 		body := builder.stateSchema(endpoint.Of)
 		problems := []string{apicore.CodeNotFound}
 		switch {
 		case endpoint.Paged:
 			items := &huma.Schema{Type: huma.TypeArray, Items: body}
-			body = builder.extend(endpoint.Of.Name+".List", dtoOf[queryapi.StatePage](builder), "items", items)
+			body = builder.extend(endpoint.Of.Name+".List", dtoOf[apicore.StatePage](builder), "items", items)
 			problems = nil
 		case endpoint.Response != nil:
 			body = builder.dto(reflect.TypeOf(endpoint.Response))

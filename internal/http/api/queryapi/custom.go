@@ -5,6 +5,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -16,7 +17,7 @@ func (h *Handler) RunCustomQuery(call *apicore.Call, custom queryservice.CustomQ
 		return err
 	}
 
-	args := queryservice.Arguments{Path: call.Vars, Params: map[string]string{}}
+	args := reads.Arguments{Path: call.Vars, Params: map[string]string{}}
 	for name := range call.Params.Values {
 		args.Params[name] = call.Params.Values.Get(name)
 	}
@@ -33,7 +34,7 @@ func (h *Handler) RunCustomQuery(call *apicore.Call, custom queryservice.CustomQ
 // because the query's author has written that text for callers.
 func customQueryError(err error) error {
 	// apicore.ProblemOf has more specific problems for these errors.
-	_, isFromService := errors.AsType[*queryservice.ArgumentError](err)
+	_, isFromService := errors.AsType[*reads.ArgumentError](err)
 	if isFromService || errors.Is(err, event.ErrNoTenant) {
 		return err
 	}

@@ -108,7 +108,7 @@ func (f filterParam) describe(field listing.Field) apicore.QueryParam {
 	out := apicore.TextParam(f.name, "Only items whose `"+field.Name+"` "+comparison)
 	switch field.Kind {
 	case listing.Enum:
-		out = apicore.ChoiceParam(out.Name, out.Description, queryservice.EnumWords(field.Schema.Enum())...)
+		out = apicore.ChoiceParam(out.Name, out.Description, listing.EnumWords(field.Schema.Enum())...)
 	case listing.Bool:
 		out.Schema = huma.Schema{Type: huma.TypeBoolean}
 	case listing.Integer:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
@@ -14,7 +15,7 @@ import (
 type Config struct {
 	Now          func() time.Time
 	Authenticate apicore.Authenticate
-	Live         Live
+	Streams      *sse.Streams
 	Reactions    func(e *event.Envelope) []string
 	// Server routes the requests. A live query uses it to parse its request again, and to report problems.
 	Server *apicore.Server
@@ -24,8 +25,6 @@ type Config struct {
 type Handler struct {
 	cfg     Config
 	service *queryservice.Service
-	// turns limits how many live queries run at the same time. A turn is the permission for one run.
-	turns *queryservice.Turns
 }
 
 // New returns a Handler that uses the service for permissions and reads.
@@ -34,9 +33,5 @@ func New(cfg Config, service *queryservice.Service) *Handler {
 		cfg.Now = time.Now
 	}
 
-	return &Handler{
-		cfg:     cfg,
-		service: service,
-		turns:   queryservice.NewTurns(cfg.Live.Runs),
-	}
+	return &Handler{cfg: cfg, service: service}
 }

@@ -2,12 +2,11 @@ package queryapi
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
@@ -35,7 +34,7 @@ func (h *Handler) ListEvents(call *apicore.Call) error {
 	}
 
 	ctx := call.Request.Context()
-	events, more, err := h.service.Events(ctx, req, queryservice.EventsQuery{
+	events, more, err := h.service.Events(ctx, req, reads.EventsQuery{
 		Stream:      call.PathStream(),
 		After:       after,
 		Before:      before,
@@ -48,7 +47,7 @@ func (h *Handler) ListEvents(call *apicore.Call) error {
 		return err
 	}
 
-	list := EventList{Items: make([]apicore.Event, 0, len(events))}
+	list := apicore.EventList{Items: make([]apicore.Event, 0, len(events))}
 	for i := range events {
 		item := apicore.EventOf(call.Aggregate, &events[i])
 		h.hideTarget(ctx, &item, &events[i].Envelope)
@@ -85,7 +84,7 @@ func (h *Handler) GetState(call *apicore.Call) error {
 		return err
 	}
 
-	return call.WriteTagged("", StateAt{
+	return call.WriteTagged("", apicore.StateAt{
 		Version:    int64(snapshot.Version),
 		RecordedAt: apicore.FormatTime(snapshot.RecordedTime),
 		State:      state,
@@ -98,17 +97,4 @@ func (h *Handler) hideTarget(ctx context.Context, rendered *apicore.Event, envel
 	if rendered.Transaction != nil && !h.service.CanSeeTarget(ctx, envelope) {
 		rendered.Transaction = &apicore.Transaction{Type: envelope.Transaction.Type}
 	}
-}
-
-// StateAt is the state of an aggregate at some version.
-type StateAt struct {
-	Version    int64           `json:"version" doc:"Version of the last event that the state includes."`
-	RecordedAt string          `json:"recordedAt" format:"date-time" doc:"When that event was appended."`
-	State      json.RawMessage `json:"state"`
-}
-
-// EventList is a page of events.
-type EventList struct {
-	Items  []apicore.Event `json:"items" doc:"Oldest first, unless order is newest." nullable:"false"`
-	Cursor string          `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }

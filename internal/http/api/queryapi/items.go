@@ -20,7 +20,7 @@ const itemOverhead = 128
 
 // encodePage returns a page with the rows as its items. Package json would parse each state again, which takes longer
 // than reading it from PostgreSQL.
-func encodePage(list queryservice.List, page StateList, rows []readstore.State) ([]byte, error) {
+func encodePage(list queryservice.List, page apicore.StateList, rows []readstore.State) ([]byte, error) {
 	page.Items = []json.RawMessage{}
 	withoutItems, err := apicore.Encode(page)
 	if err != nil {

@@ -1,25 +1,11 @@
 package queryapi
 
 import (
-	"encoding/json"
-
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
-
-// StateList is a page of a list.
-type StateList struct {
-	Items   []json.RawMessage  `json:"items" nullable:"false"`
-	Total   *int               `json:"total,omitempty" doc:"Number of matches on all pages, up to 1000; only on the first page."`
-	More    bool               `json:"more,omitempty" doc:"True if there are more matches than total."`
-	Facets  map[string][]Facet `json:"facets,omitempty" doc:"The most frequent values of each requested facet; only on the first page."`
-	Bounded bool               `json:"bounded,omitempty" doc:"True if facets and relevance cover only 10000 of the matches."`
-	Filling bool               `json:"filling,omitempty" doc:"True if the list is still being filled, so that items may be missing or old."`
-	// Highlights is keyed by the stream's ID, and then by the name of the text field.
-	Highlights map[string]map[string][]string `json:"highlights,omitempty" doc:"The passages that contain the search words, by item and field, as HTML. Matches are in <em>, and everything else is escaped."`
-	Cursor     string                         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
-}
 
 // GetRow is GET /v1/{aggregates}/{id}.
 func (h *Handler) GetRow(call *apicore.Call, list queryservice.List) error {
@@ -39,7 +25,7 @@ func (h *Handler) GetRow(call *apicore.Call, list queryservice.List) error {
 
 // ListRows is GET /v1/{aggregates}.
 func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
-	listQuery := queryservice.ListQuery{
+	listQuery := reads.ListQuery{
 		Where:  readConditions(list, call.Params),
 		Sort:   call.Params.Text("sort"),
 		Limit:  call.Params.Limit(),
@@ -59,7 +45,7 @@ func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 		return err
 	}
 
-	page := StateList{Cursor: rows.Cursor, Bounded: rows.Bounded, Filling: rows.Filling}
+	page := apicore.StateList{Cursor: rows.Cursor, Bounded: rows.Bounded, Filling: rows.Filling}
 	// Only the first page contains the total and the facets.
 	if call.Params.Values.Get("cursor") == "" {
 		page.Total = &rows.Total
@@ -86,24 +72,18 @@ func (h *Handler) ListRows(call *apicore.Call, list queryservice.List) error {
 }
 
 // facetsOf converts the facets of a query result into the form of the API. It returns nil if there are none.
-func facetsOf(found map[string][]readstore.Facet) map[string][]Facet {
+func facetsOf(found map[string][]readstore.Facet) map[string][]apicore.Facet {
 	if len(found) == 0 {
 		return nil
 	}
 
-	out := map[string][]Facet{}
+	out := map[string][]apicore.Facet{}
 	for name, counts := range found {
-		out[name] = make([]Facet, 0, len(counts))
+		out[name] = make([]apicore.Facet, 0, len(counts))
 		for _, f := range counts {
-			out[name] = append(out[name], Facet{Value: f.Value, Count: f.Count})
+			out[name] = append(out[name], apicore.Facet{Value: f.Value, Count: f.Count})
 		}
 	}
 
 	return out
-}
-
-// Facet is one value of a field, with the number of matching streams that have this value.
-type Facet struct {
-	Value string `json:"value"`
-	Count int64  `json:"count"`
 }

@@ -10,12 +10,12 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpwriter"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/query"
@@ -34,23 +34,7 @@ const (
 	// liveHeartbeat is how long a stream may be silent before a heartbeat (an empty comment) is sent. With each write,
 	// the caller is authenticated again.
 	liveHeartbeat = 5 * time.Second
-	// LiveRefresh is the longest time between two runs. A result can change even without new events, because of a
-	// rebuild, a change of policies, or the passing of time.
-	LiveRefresh = 30 * time.Second
 )
-
-// Live configures live queries. They are disabled if Watch is nil.
-type Live struct {
-	// Streams limits and checks the open connections. A gateway in the same process shares it. If it is nil, the
-	// default limits of package sse apply.
-	Streams *sse.Streams
-	// Watch returns the current positions of a read model, and a channel that is closed when the read model advances.
-	// See readstore.Waiter.Watch.
-	Watch func(readstore.Model) (at []event.Position, moved <-chan struct{})
-	// Runs limits how many live queries run again concurrently, so that PostgreSQL connections remain for other
-	// requests. The minimum is 1.
-	Runs int
-}
 
 // liveQuery is a query whose client stays connected to receive new results as server-sent events.
 type liveQuery struct {
@@ -61,7 +45,7 @@ type liveQuery struct {
 	w        http.ResponseWriter
 	// model is the read model that the query reads. WaitForTurn sets it.
 	model readstore.Model
-	// endTurn releases the run's turn (see Handler.turns). It is nil unless the current run holds a turn.
+	// endTurn releases the run's turn (see queryservice.Turns). It is nil unless the current run holds a turn.
 	endTurn func()
 	// lastHash is the hash of the last message, or nil before the first message.
 	lastHash *[sha256.Size]byte
@@ -77,7 +61,7 @@ func (h *Handler) ServeLive(
 	segments []string,
 	unauthenticated *http.Request,
 ) (err error) {
-	if !liveRoute.Live || h.cfg.Live.Watch == nil {
+	if !liveRoute.Live || !h.service.HasLiveQueries() {
 		return apicore.NewProblem(apicore.CodeNotAcceptable,
 			"This cannot be a live query. Live queries are supported for lists, their items, states, a stream's "+
 				"events and commands, and custom queries.")
@@ -104,7 +88,7 @@ func (h *Handler) ServeLive(
 		}
 	}
 
-	rejection := h.cfg.Live.Streams.Serve(call.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
+	rejection := h.cfg.Streams.Serve(call.Writer, streamRequest, func(ctx context.Context, w http.ResponseWriter) {
 		live := &liveQuery{handler: h, request: call, route: liveRoute, segments: segments, w: w}
 		err = live.serve(ctx)
 	})
@@ -155,7 +139,7 @@ func (q *liveQuery) serve(ctx context.Context) error {
 // rerun runs the query again. moved is closed when the result may be out of date. It is nil if the result may already
 // be out of date.
 func (q *liveQuery) rerun(ctx context.Context) (result *httpwriter.Buffer, moved <-chan struct{}, err error) {
-	positions, moved := q.handler.cfg.Live.Watch(readstore.Model{
+	positions, moved := q.handler.service.Watch(readstore.Model{
 		Name:       cmp.Or(q.model.Mirrors, q.model.Name),
 		Aggregates: q.model.Aggregates,
 	})
@@ -209,7 +193,7 @@ func (q *liveQuery) WaitForTurn(ctx context.Context, m readstore.Model) (holdsTu
 	taken := make(chan struct{})
 	go func() {
 		defer close(taken)
-		q.endTurn, err = q.handler.turns.Take(ctx)
+		q.endTurn, err = q.handler.service.Turns().Take(ctx)
 	}()
 	for {
 		select {
@@ -254,7 +238,7 @@ func (q *liveQuery) waitForNextRun(ctx context.Context, moved <-chan struct{}) e
 	}
 
 	_ = backoff.Sleep(ctx, pause) // the loop checks ctx
-	refresh := time.After(LiveRefresh)
+	refresh := time.After(reads.LiveRefresh)
 	for {
 		q.heartbeat()
 		if moved == nil || ctx.Err() != nil {

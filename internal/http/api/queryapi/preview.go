@@ -11,19 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-// Preview reports whether a stream would accept a command in its current state.
-type Preview struct {
-	Command  string `json:"command" doc:"The command's name in its path." example:"ship"`
-	Accepted bool   `json:"accepted" doc:"False if the aggregate's rules would reject the command. Even if true, a transaction can be rejected, and so can a command whose fields differ from its example."`
-	Code     string `json:"code,omitempty" doc:"The reason why the command would be rejected, as a code." example:"order_not_paid"`
-	Detail   string `json:"detail,omitempty" doc:"The reason as text."`
-}
-
-// PreviewList contains the commands that the caller may send.
-type PreviewList struct {
-	Items []Preview `json:"items" nullable:"false"`
-}
-
 // Preview is GET /v1/{aggregates}/{id}/preview. It decides each command on the stream's state, and publishes nothing.
 func (h *Handler) Preview(call *apicore.Call) error {
 	req, err := apicore.QueryRequest(call)
@@ -38,7 +25,7 @@ func (h *Handler) Preview(call *apicore.Call) error {
 
 	caller := call.Aggregate.Caller(principal.FromContext(call.Request.Context()))
 	tenant, _ := call.Aggregate.Tenant(call.Request.Context()) // cannot fail: CurrentState has checked the tenant
-	list := PreviewList{Items: []Preview{}}
+	list := apicore.PreviewList{Items: []apicore.Preview{}}
 	for _, commandType := range call.Aggregate.Commands {
 		if !commandType.Public || !h.service.CanSendTo(caller, commandType, tenant, call.PathStream(), snapshot.State) {
 			continue
@@ -54,7 +41,7 @@ func (h *Handler) Preview(call *apicore.Call) error {
 			Version:   snapshot.Version,
 			Time:      h.cfg.Now().UTC(),
 		}
-		preview := Preview{Command: commandType.Name, Accepted: true}
+		preview := apicore.Preview{Command: commandType.Name, Accepted: true}
 		if rejection := predictRejection(call.Aggregate, commandType, command, snapshot.State); rejection != nil {
 			preview.Accepted = false
 			preview.Code = rejection.Code

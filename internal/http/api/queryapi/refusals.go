@@ -2,7 +2,6 @@ package queryapi
 
 import (
 	"strings"
-	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -19,30 +18,6 @@ var RefusalParams = []apicore.QueryParam{
 	apicore.FormattedParam("to", "The time before which the commands were refused.", "date-time"),
 	apicore.LimitParam,
 	apicore.CursorParam,
-}
-
-// Refusal is a command that was not accepted.
-type Refusal struct {
-	RelatedCommand
-	Outcome       string `json:"outcome" enum:"rejected,conflict,denied,invalid"`
-	Sender        string `json:"sender" example:"service:billing"`
-	Tenant        string `json:"tenant,omitempty"`
-	ClaimedTenant string `json:"claimedTenant,omitempty" doc:"The tenant that a command names without a valid signature."`
-}
-
-// RefusalGroup counts the refusals of one sender with one code.
-type RefusalGroup struct {
-	Sender string    `json:"sender" example:"service:billing"`
-	Code   string    `json:"code" example:"order_not_paid"`
-	Count  int64     `json:"count"`
-	Last   time.Time `json:"last"`
-}
-
-// RefusalList is a page of refusals.
-type RefusalList struct {
-	Groups []RefusalGroup `json:"groups,omitempty" doc:"The 50 largest groups among the latest 100,000 matches. Present only on the first page."`
-	Items  []Refusal      `json:"items" doc:"The latest first." nullable:"false"`
-	Cursor string         `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
 }
 
 // ListRefusals is GET /v1/refusals: the commands that were not accepted, of all streams.
@@ -67,21 +42,21 @@ func (h *Handler) ListRefusals(call *apicore.Call) error {
 		return err
 	}
 
-	list := RefusalList{Items: make([]Refusal, len(found.Items)), Cursor: found.Cursor}
+	list := apicore.RefusalList{Items: make([]apicore.Refusal, len(found.Items)), Cursor: found.Cursor}
 	for i := range found.Items {
 		list.Items[i] = refusalOf(&found.Items[i])
 	}
 
 	for _, group := range found.Groups {
 		group.Last = group.Last.UTC()
-		list.Groups = append(list.Groups, RefusalGroup(group))
+		list.Groups = append(list.Groups, apicore.RefusalGroup(group))
 	}
 
 	return call.WriteTagged("", list)
 }
 
-func refusalOf(stored *readstore.Refusal) Refusal {
-	refusal := Refusal{Outcome: stored.Kind.String(), Sender: stored.Sender}
+func refusalOf(stored *readstore.Refusal) apicore.Refusal {
+	refusal := apicore.Refusal{Outcome: stored.Kind.String(), Sender: stored.Sender}
 	refusal.Aggregate = stored.Aggregate
 	refusal.UnsuccessfulCommand = operator.UnsuccessfulCommand{
 		Stream:    stored.Stream,

@@ -6,27 +6,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 )
 
-// Related is an event together with its stream. Events are related if they have the same correlation ID.
-type Related struct {
-	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
-	Stream    string `json:"stream" doc:"The ID of the stream." example:"o-1"`
-	CausedBy  string `json:"causedBy,omitempty" doc:"The event for which a reactor sent this event's command, as aggregate, stream and sequence. Present only if that event is on the same page." example:"order/o-1/2"`
-	apicore.Event
-}
-
-// RelatedCommand is an unsuccessful command with the requested correlation ID, together with its aggregate type.
-type RelatedCommand struct {
-	Aggregate string `json:"aggregate" doc:"The type of the stream." example:"order"`
-	operator.UnsuccessfulCommand
-}
-
-// RelatedList is a page of related events, which can belong to several streams.
-type RelatedList struct {
-	Unsuccessful []RelatedCommand `json:"refused,omitempty" doc:"Commands with this ID or correlation ID that were not accepted, at most 100. Present only on the first page."`
-	Items        []Related        `json:"items" doc:"In the order of recording, or its reverse if order is newest." nullable:"false"`
-	Cursor       string           `json:"cursor,omitempty" doc:"Cursor of the next page; absent on the last page."`
-}
-
 // ListRelated is GET /v1/events: the events with one correlation ID, from all streams.
 func (h *Handler) ListRelated(call *apicore.Call) error {
 	correlationID := call.Params.Text("correlation")
@@ -49,12 +28,12 @@ func (h *Handler) ListRelated(call *apicore.Call) error {
 		return err
 	}
 
-	list := RelatedList{Items: make([]Related, 0, len(events.Items)), Cursor: events.Cursor}
+	list := apicore.RelatedList{Items: make([]apicore.Related, 0, len(events.Items)), Cursor: events.Cursor}
 	// causes maps the ID of a reactor's command to the event that caused the command.
 	causes := map[string]string{}
 	for i := range events.Unsuccessful {
 		outcome := &events.Unsuccessful[i]
-		list.Unsuccessful = append(list.Unsuccessful, RelatedCommand{
+		list.Unsuccessful = append(list.Unsuccessful, apicore.RelatedCommand{
 			Aggregate:           outcome.Aggregate,
 			UnsuccessfulCommand: operator.UnsuccessfulCommandOf(outcome),
 		})
@@ -70,7 +49,7 @@ func (h *Handler) ListRelated(call *apicore.Call) error {
 			}
 		}
 
-		list.Items = append(list.Items, Related{
+		list.Items = append(list.Items, apicore.Related{
 			Aggregate: stored.Aggregate,
 			Stream:    string(stored.Stream),
 			Event:     item,

@@ -10,7 +10,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/share"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/commandapi"
 )
 
 const unavailableDetail = "A required server is unavailable. Try again."
@@ -56,7 +55,7 @@ func (h *Handler) problemOf(err error, traceID string) error {
 	isInvalid := errors.Is(err, event.ErrInvalid) || errors.Is(err, event.ErrMalformed)
 	switch {
 	case isRejection:
-		problem = commandapi.ProblemOfRejection(rejection)
+		problem = apicore.ProblemOfRejection(rejection)
 	case errors.Is(err, event.ErrOutcomeUnknown):
 		problem = apicore.NewProblem(apicore.CodeUnknownOutcome, "A command was sent, but there is no outcome yet.")
 	case problem.Code == apicore.CodeInternal && outage.Is(err):

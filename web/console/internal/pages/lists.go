@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // listData is the data of a list's page.
@@ -30,7 +30,7 @@ type listResponse struct {
 	Total            *int64
 	More             bool
 	Bounded, Filling bool
-	Facets           map[string][]queryapi.Facet
+	Facets           map[string][]apicore.Facet
 	Cursor           string
 }
 

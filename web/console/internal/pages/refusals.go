@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // refusalsData is the data of the page of refused commands.
 type refusalsData struct {
-	queryapi.RefusalList
+	apicore.RefusalList
 	// Filter contains the page's parameters that are not empty.
 	Filter url.Values
 	// IsMissing is true if the page is shown instead of a stream that does not exist.

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // relatedEvent is an event in the API's list of events with the same correlation ID.
@@ -32,7 +32,7 @@ type cause struct {
 type relatedData struct {
 	ID       string
 	Causes   []*cause
-	Rejected []queryapi.RelatedCommand
+	Rejected []apicore.RelatedCommand
 	Count    int    // the number of events and rejected commands on this page
 	Next     string // the cursor of the next page
 	Continue bool   // this is not the first page
@@ -50,7 +50,7 @@ func (c *call) related() error {
 
 	var found struct {
 		Items    []*relatedEvent
-		Rejected []queryapi.RelatedCommand `json:"refused"`
+		Rejected []apicore.RelatedCommand `json:"refused"`
 		Cursor   string
 	}
 	if err := c.get("/v1/events?"+query.Encode(), &found); err != nil {

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/http/api/queryapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // streamEvent is an event as the API lists it.
@@ -121,11 +121,11 @@ type streamRejection struct {
 }
 
 // previews are the outcomes that commands would have now.
-type previews []queryapi.Preview
+type previews []apicore.Preview
 
 // WithAccepted returns the previews whose Accepted field has the given value.
 func (p previews) WithAccepted(accepted bool) previews {
-	return slices.DeleteFunc(slices.Clone(p), func(v queryapi.Preview) bool { return v.Accepted != accepted })
+	return slices.DeleteFunc(slices.Clone(p), func(v apicore.Preview) bool { return v.Accepted != accepted })
 }
 
 // RejectedAfter returns the commands that were rejected after an event, the oldest first.

@@ -1,4 +1,4 @@
-package readstore_test
+package queryservice_test
 
 import (
 	"context"
@@ -8,21 +8,21 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/readside/queryservice"
 	"github.com/cqrsflow/cqrsflow/query"
 )
 
 // A query can be deployed together with a new table or column that it reads. Until the version with it has been filled,
 // its callers are told to try again. In the current version, another attempt would not help.
 func TestMissingTableOrColumn(t *testing.T) {
-	_, pool := side(t)
+	pool := enginetest.New(t).Pool()
 	current := enginetest.List(t, "order").SchemaVersion()
 	for missing, statement := range map[string]string{
 		"column": "SELECT tomorrow FROM orders",
 		"table":  "SELECT count(*) FROM states",
 	} {
 		run := func(model string, schemaVersions map[string]int) error {
-			o := readstore.OperationOf(query.Spec[int]{
+			o := queryservice.OperationOf(query.Spec[int]{
 				Path:  "/v1/x",
 				Model: model,
 				Handle: func(ctx context.Context, r *query.Request) (n int, err error) {

@@ -1,14 +1,13 @@
-package queryapi
+package apicore
 
 import (
 	"net/http"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 )
 
 // GetPrincipal is GET /v1/principal.
-func (h *Handler) GetPrincipal(c *apicore.Call) error {
+func GetPrincipal(c *Call) error {
 	caller := principal.FromContext(c.Request.Context())
 	return c.WriteJSON(http.StatusOK, Principal{
 		Kind:   string(caller.Kind),

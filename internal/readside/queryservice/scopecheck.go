@@ -1,4 +1,4 @@
-package readstore
+package queryservice
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package readstore
+package queryservice
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/query"
 )
@@ -119,36 +119,30 @@ func (o Operation) Restrict(r *query.Request, scope policy.Scope) policy.Scope {
 func (o Operation) Run(ctx context.Context, pool pgschema.DB, r *query.Request) (any, error) {
 	action := "run the query " + o.Path
 	response, err := o.runOnce(ctx, pool, r)
-	if !isUndefined(err) {
-		return response, StoreError(ctx, action, err)
+	if !readstore.IsUndefined(err) {
+		return response, readstore.StoreError(ctx, action, err)
 	}
 
 	isCurrent, checkErr := o.areModelsCurrent(ctx, pool)
 	if checkErr != nil {
-		return nil, StoreError(ctx, action, checkErr)
+		return nil, readstore.StoreError(ctx, action, checkErr)
 	}
 	if !isCurrent {
 		return nil, fmt.Errorf("%s: %w: a read model is being rebuilt: %w", action, event.ErrUnavailable, err)
 	}
 
 	response, err = o.runOnce(ctx, pool, r) // a rebuild may have finished since the first attempt
-	if isUndefined(err) {
+	if readstore.IsUndefined(err) {
 		return nil, fmt.Errorf("%s: %w; a query sees only views, so check its SQL, and the field Views of the "+
 			"projection %s", action, err, o.Model)
 	}
 
-	return response, StoreError(ctx, action, err)
+	return response, readstore.StoreError(ctx, action, err)
 }
 
 // RunWithoutTx calls the handler of a query that reads a search index. A slow search thus occupies no connection.
 func (o Operation) RunWithoutTx(ctx context.Context, r *query.Request) (any, error) {
 	return o.handle(ctx, r)
-}
-
-// isUndefined reports whether a statement has named a table or a column that does not exist.
-func isUndefined(err error) bool {
-	code := pgerror.Code(err)
-	return code == undefinedTable || code == undefinedColumn
 }
 
 // areModelsCurrent reports whether the views show the query's read model, and no read model in another schema version
