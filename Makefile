@@ -16,7 +16,6 @@ generate: third-party
 	$(BUF) generate examples/shop --output examples/shop
 	$(BUF) generate examples/school --output examples/school
 	$(BUF) generate docs/examples/depot --output docs/examples/depot
-	$(BUF) generate internal/testkit/concert --output internal/testkit/concert
 	$(BUF) generate internal/testkit/dcb --output internal/testkit/dcb
 	$(BUF) generate internal/testkit/freight --output internal/testkit/freight
 	$(BUF) generate internal/testkit/hotel --output internal/testkit/hotel

@@ -109,7 +109,7 @@ func FromContext(ctx context.Context) *App {
 // do everything. Without Privileged, such a call fails with [event.ErrConfig], so that code which has lost the context
 // of its caller gains no permissions.
 //
-// Workers, schedules, subscribers and inbound handlers do not need Privileged, because their contexts have the
+// Workers, subscribers and inbound handlers do not need Privileged, because their contexts have the
 // principal "app". Do not use the result in code that serves a request.
 func (a *App) Privileged() *App { return &App{hidden.Of(app.Of(a).Privileged())} }
 

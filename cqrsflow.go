@@ -23,7 +23,7 @@
 //
 // Every kind of consumer has a package below consumers, with a Spec and a function Part.
 //
-// [Route], [Worker] and package schedule add custom code: HTTP handlers, background work and recurring jobs.
+// [Route] and [Worker] add custom code: HTTP handlers, background work and recurring jobs.
 //
 // In Go, [Client] sends commands, and [Read] and [RunQuery] run queries.
 //
@@ -173,7 +173,7 @@ func Policies(text string) Part { return app.PartOf(program.Part{Policies: text}
 // already exist. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/tenants.md for details.
 func Tenants() Part { return app.PartOf(program.Part{Tenants: true}) }
 
-// Removed declares that the aggregate types, reactors, subscribers, outbound topics or schedules with these names are
+// Removed declares that the aggregate types, reactors, subscribers or outbound topics with these names are
 // missing on purpose, and were not renamed. Their data is neither deleted nor read. Keep the declaration in later
 // releases, like a reserved field of a protobuf message.
 //

@@ -99,7 +99,7 @@ nav:
           - guides/outbound.md
           - guides/readers.md
           - guides/service-keys.md
-          - guides/schedules.md
+          - guides/workers.md
       - Evolve:
           - guides/schema-evolution.md
           - guides/correcting-events.md
@@ -145,7 +145,6 @@ nav:
           - runbook/projection-behind.md
           - runbook/restores-slow.md
           - runbook/store-cold.md
-          - runbook/schedule-fails.md
           - runbook/topic-expires.md
           - runbook/transactions-abort.md
           - runbook/worker-fails.md
@@ -179,10 +178,8 @@ nav:
           - benchmarks/README.md
           - benchmarks/failover.md
           - benchmarks/growth.md
-          - benchmarks/personal-data.md
           - benchmarks/queries.md
           - benchmarks/release-checks.md
-          - benchmarks/states.md
           - benchmarks/pipeline.md
           - benchmarks/scaling-out.md
           - benchmarks/subscribers.md
@@ -200,7 +197,6 @@ nav:
           - format/principal.md
           - format/records.md
           - format/recoveries.md
-          - format/schedules.md
           - format/schemas.md
           - format/search.md
           - format/sql.md

@@ -8,8 +8,8 @@ import (
 )
 
 // Worker adds a function that runs in the background of every process with the "api" role, for example to refresh a
-// cache. For work that only one process may do, use package schedule. The name appears in logs, metrics and /readyz. It
-// has 1 to 64 of the characters a-z 0-9 _ -, and begins with a letter.
+// cache. Because every process runs it, give its commands idempotency keys (see producer.WithIdempotencyKey). The name
+// appears in logs, metrics and /readyz. It has 1 to 64 of the characters a-z 0-9 _ -, and begins with a letter.
 //
 // run is called when the App is ready, and acts as the service "app". If run returns an error or panics, it is called
 // again after a pause, which grows from a second to a minute. If run returns nil, the worker has finished.

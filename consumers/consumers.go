@@ -2,7 +2,7 @@
 // handlers say what becomes of an event or a record.
 //
 // Each kind of consumer has a package below this one: projection, elasticsearch (search indexes), reactor,
-// subscriber, outbound, inbound and schedule. Lists and deadlines are options of cqrsflow.Aggregate. Operators list
+// subscriber, outbound and inbound. Lists and deadlines are options of cqrsflow.Aggregate. Operators list
 // and pause all of them with `cqrsflow consumer`, and can move reactors, subscribers, and inbound and outbound topics.
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/concepts/consumers.md compares the kinds.
 //
@@ -16,8 +16,8 @@
 //     letter.
 //   - [DeadLetter], or a panic: the input becomes a dead letter.
 //
-// The meaning of any other error depends on the kind. Projections, subscribers and schedules treat it like Later.
-// Inbound and outbound topics treat it like DeadLetter. A schedule has no dead letters, so it repeats the run instead.
+// The meaning of any other error depends on the kind. Projections and subscribers treat it like Later.
+// Inbound and outbound topics treat it like DeadLetter.
 //
 // A subscriber with RetryFor can also return [Continue], to divide long work into several calls.
 package consumers

@@ -12,7 +12,7 @@ import (
 
 // AwaitIdle waits until all commands in Kafka have been decided, and all consumers have handled their events and
 // records. That includes the commands that reactors, subscribers, deadlines and inbound topics send in turn.
-// Afterwards, queries and searches see everything without query.After. For schedules, use [AwaitSchedule].
+// Afterwards, queries and searches see everything without query.After.
 //
 // Dead letters count as handled, and are logged. Work that waits for a retry, and the work of a paused consumer, do
 // not. After a minute, the test fails and names what is still busy. Other tests must not keep sending commands

@@ -13,8 +13,7 @@ import (
 //
 // A boundary limits throughput. Its aggregate types share one set of topics, and all streams of a tenant are on one
 // partition. Each tenant therefore has a single writer. An application without tenants has a single writer for the
-// whole boundary. If the rules allow it, use [KeyedBoundary] instead. See
-// https://github.com/cqrsflow/cqrsflow/blob/main/docs/benchmarks/README.md for measured rates.
+// whole boundary. If the rules allow it, use [KeyedBoundary] instead.
 //
 // You can add new aggregate types to a boundary at any time. Moving a type that already has topics into or out of a
 // boundary requires a migration.

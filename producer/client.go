@@ -84,8 +84,8 @@ func WithID(id string) CommandOption { return CommandOption{id: &id} }
 
 // WithIdempotencyKey gives the command a permanent ID: once the command has appended events, a repetition by the same
 // principal is never executed again. The ID is derived from a key of any length, and from the command's type and
-// stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the time of a
-// scheduled run. A key must never be used for another cause, and must not contain personal data.
+// stream. So all commands for one cause can use the same key, such as the ID of a webhook's event or the date of a
+// nightly job. A key must never be used for another cause, and must not contain personal data.
 //
 // In a subscriber, the ID also depends on the subscriber and its event. The key then distinguishes only the commands of
 // that event.

@@ -26,7 +26,6 @@ func metrics(t *testing.T) map[string]bool {
 		"web/gateway/gateway.go",
 		"internal/app/workers.go",
 		"consumers/inbound/internal/engine/metrics.go",
-		"consumers/schedule/internal/scheduler/metrics.go",
 		"personaldata/internal/keystore/health.go",
 		"internal/http/ops/health.go",
 	} {

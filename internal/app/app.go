@@ -147,9 +147,6 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // otherwise run while later steps of the start sequence still wait for a server.
 func (p *Process) AwaitStart(ctx context.Context) error { return p.app.awaitStart(ctx) }
 
-// AwaitReadiness waits until the process is ready, like App.Ready.
-func (p *Process) AwaitReadiness(ctx context.Context) error { return p.app.Ready(ctx) }
-
 // awaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
 // Run has returned.
 func (a *App) awaitStart(ctx context.Context) error {

@@ -51,7 +51,3 @@ func (p *Process) AwaitReady(ctx context.Context, progress func(done, total int6
 
 	return nil
 }
-
-// AwaitReadModels waits until the read models contain all events that were in the log at the time of the call. The
-// process needs the role "api" or "project".
-func (p *Process) AwaitReadModels(ctx context.Context) error { return p.consumers.AwaitReadModels(ctx) }

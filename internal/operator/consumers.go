@@ -37,7 +37,7 @@ type ConsumerStatus struct {
 	Rate         float64              `json:"rate" doc:"Records processed per second."`
 	P50          float64              `json:"p50,omitempty" doc:"Median time until the consumer has applied an event, in seconds. One event per second is measured."`
 	P99          float64              `json:"p99,omitempty" doc:"99th percentile of the time until the consumer has applied an event, in seconds."`
-	Waiting      int                  `json:"waiting" doc:"Number of waiting jobs, due streams or occurrences."`
+	Waiting      int                  `json:"waiting" doc:"Number of waiting jobs or due streams."`
 	Blocked      int                  `json:"blocked" doc:"Number of jobs behind a dead job of their stream."`
 	DeadLettered int                  `json:"deadLetters" doc:"Number of dead jobs."`
 	Refused      int                  `json:"refused,omitempty" doc:"Number of a reactor's commands that were refused in the last 24 hours, without dead letters."`

@@ -94,7 +94,7 @@ func coveringErasure(cmd *wire.Command, lost, found time.Time) time.Time {
 	return last
 }
 
-// sourceTimeOf returns the time of the event, record or occurrence that has caused a command. It is zero for the
+// sourceTimeOf returns the time of the event or record that has caused a command. It is zero for the
 // command of a client.
 func sourceTimeOf(cmd *wire.Command) time.Time { return cmp.Or(cmd.SourceTime, cmd.After) }
 

@@ -58,8 +58,8 @@ type Command struct {
 	// After is set only in commands of reactors. It is the recorded time of the event that caused the command. The
 	// command's events get a later recorded time.
 	After time.Time
-	// SourceTime is set by cqrsflow in the commands of inbound topics, subscribers and schedules. It is the time of the
-	// record, event or occurrence from which the command is derived. After a restore, it shows whether the command's
+	// SourceTime is set by cqrsflow in the commands of inbound topics and subscribers. It is the time of the
+	// record or event from which the command is derived. After a restore, it shows whether the command's
 	// personal data is older than an erasure.
 	SourceTime time.Time
 	// ReadAgain is set by cqrsflow if an operator has made a consumer read the command's event or record again. The

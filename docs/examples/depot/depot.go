@@ -33,6 +33,7 @@ func Parts(config Config) []cqrsflow.Part {
 		projection.Part(prices.Projection), cqrsflow.Query(prices.Query), prices.Policy,
 		Tracking(config.LinkSecret), TrackingPolicy,
 		PaymentWebhook(config.WebhookSecret), PaymentPolicy,
+		NightlyDispatch,
 		inbound.Part(Scans),
 		outbound.Part(Arrivals), outbound.Part(Locations),
 	}

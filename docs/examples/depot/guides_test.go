@@ -29,7 +29,7 @@ func TestGuidesShowThisCode(t *testing.T) {
 	code := withoutLayout(sources.String())
 	for _, guide := range []string{
 		"correcting-events", "deleting-streams", "inbound", "long-streams", "migrating-from-a-table", "outbound",
-		"prepare", "public-endpoint", "routes", "schedules", "splitting-an-event", "webhooks",
+		"prepare", "public-endpoint", "routes", "splitting-an-event", "webhooks", "workers",
 	} {
 		t.Run(guide, func(t *testing.T) {
 			blocks := codeBlock.FindAllStringSubmatch(read(t, "../../guides/"+guide+".md"), -1)

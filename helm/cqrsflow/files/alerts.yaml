@@ -152,12 +152,6 @@ CqrsflowGatewaySlow:
   severity: warning
   summary: '{{ "5% of the requests to the gateway route {{ $labels.route }} take more than {{ $value | humanizeDuration }}" }}'
   runbook: gateway
-CqrsflowScheduleBehind:
-  expr: max by (namespace, schedule) (cqrsflow_schedule_lag_seconds) > 6 * 3600
-  for: 15m
-  severity: warning
-  summary: '{{ "an occurrence of the schedule {{ $labels.schedule }} is {{ $value | humanizeDuration }} late" }}'
-  runbook: schedule-fails
 CqrsflowWorkerFails:
   expr: sum by (namespace, worker) (rate(cqrsflow_worker_failures_total[5m])) > 0
   for: 15m

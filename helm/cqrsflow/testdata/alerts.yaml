@@ -171,17 +171,15 @@ tests:
     promql_expr_test:
       - {expr: 'count by (alertname, app_kubernetes_io_component) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [{labels: '{alertname="CqrsflowNoPods",app_kubernetes_io_component="api"}', value: 1}]}
       - {expr: 'count by (app_kubernetes_io_component) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{app_kubernetes_io_component="command"}', value: 1}, {labels: '{app_kubernetes_io_component="api"}', value: 1}]}
-  - name: a schedule and a worker keep failing, and others fail once
+  - name: a deadline and a worker keep failing, and others fail once
     interval: 30s
     input_series:
-      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="schedule",consumer="a"}', values: '1x100'}
-      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="schedule",consumer="b"}', values: '0x30 1x10 0x60'}
-      - {series: 'cqrsflow_schedule_lag_seconds{namespace="n",schedule="a"}', values: '22000+30x100'}
-      - {series: 'cqrsflow_schedule_lag_seconds{namespace="n",schedule="b"}', values: '0+30x100'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="deadline",consumer="a"}', values: '1x100'}
+      - {series: 'cqrsflow_consumer_failing{namespace="n",kind="deadline",consumer="b"}', values: '0x30 1x10 0x60'}
       - {series: 'cqrsflow_worker_failures_total{namespace="n",worker="a"}', values: '0+1x100'}
       - {series: 'cqrsflow_worker_failures_total{namespace="n",worker="b"}', values: '0x35 1x65'}
     promql_expr_test:
-      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowConsumerFailing"}', value: 1}, {labels: '{alertname="CqrsflowScheduleBehind"}', value: 1}, {labels: '{alertname="CqrsflowWorkerFails"}', value: 1}]}
+      - {expr: 'count by (alertname) (ALERTS{alertname!="CqrsflowNoPods",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{alertname="CqrsflowConsumerFailing"}', value: 1}, {labels: '{alertname="CqrsflowWorkerFails"}', value: 1}]}
   - name: one inbound topic has every problem, and another has each for a moment
     interval: 1m
     input_series:

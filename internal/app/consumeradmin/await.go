@@ -7,31 +7,14 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// awaitInterval is the time between two reads of a projection's checkpoints in AwaitReadModels.
+// awaitInterval is the time between two reads of a projection's checkpoints in AwaitProjection.
 const awaitInterval = 100 * time.Millisecond
-
-// AwaitReadModels waits until all read models in PostgreSQL have processed the events that the log had at the time of
-// the call. The projections may run in other processes. If ctx ends first, the error names a read model that is behind.
-func (a *Admin) AwaitReadModels(ctx context.Context) error {
-	for _, projection := range a.Stored() {
-		if projection.Kind() != contract.Projection {
-			continue
-		}
-
-		if err := a.AwaitProjection(ctx, projection); err != nil {
-			return fmt.Errorf("wait for the read model %s: %w", projection.Runner.Name, err)
-		}
-	}
-
-	return nil
-}
 
 // AwaitProjection waits until the active version of a projection has applied the events that the log has now.
 func (a *Admin) AwaitProjection(ctx context.Context, projection *Stored) error {

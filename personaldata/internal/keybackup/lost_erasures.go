@@ -101,7 +101,7 @@ func recordLostErasures(
 	}
 
 	note := fmt.Sprintf("%d streams have erasures that the log may lack. Repeat these erasures, so that all "+
-		"consumers get their Forgotten events. If inbound topics, reactors, subscribers or schedules derive the "+
+		"consumers get their Forgotten events. If inbound topics, reactors or subscribers derive the "+
 		"erased data again, it is erased at once.", lacking)
 	if system.Program.StoresForeignRecords() {
 		note += " The stored records of inbound topics are clear text until they are processed or dropped."

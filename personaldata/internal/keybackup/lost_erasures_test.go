@@ -118,7 +118,7 @@ func TestLostErasureFreesAUniqueValueInABoundary(t *testing.T) {
 	s := newSystem(t, "hotel")
 	s.run("restore", dir, "--key-file", keyFile, "--increment", "1")
 	s.start()
-	// A subscriber or a schedule gets such a context.
+	// A subscriber gets such a context.
 	register(personal.WithSourceTime(t.Context(), s.events()[0].RecordedTime), s, "q")
 	poll.Until(t, "the guest has only the data that is not personal", func() bool {
 		row, err := cqrsflow.Read(s.app, hotel.Guests).State(t.Context(), "q")

@@ -15,9 +15,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// componentPartitions is the number of partitions of each topic in the benchmarks "inbound" and "personal".
-const componentPartitions = 8
-
 // application is an App that runs on topics of its own.
 type application struct {
 	*cqrsflow.App
@@ -30,40 +27,6 @@ type application struct {
 func (a *application) stop() {
 	a.halt()
 	a.env.close()
-}
-
-// startApplication runs the parts with the roles in a new environment, and waits until they are ready. It also creates
-// the foreign topics, whose names must begin with the prefix.
-func (c Shop) startApplication(
-	ctx context.Context,
-	db *Database,
-	prefix string,
-	roles []string,
-	parts []cqrsflow.Part,
-	foreignTopics ...string,
-) (*application, error) {
-	env, err := c.newEmptyEnvironment(c.Kafka, prefix)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, topic := range foreignTopics {
-		if err := env.createTopics(ctx, componentPartitions, c.Replication, topic); err != nil {
-			env.close()
-			return nil, err
-		}
-	}
-
-	cfg := c.applicationConfig(db, env)
-	cfg.ProcessRoles = roles
-	cfg.Partitions = componentPartitions
-	running, err := runApplication(ctx, env, cfg, parts)
-	if err != nil {
-		env.close()
-		return nil, err
-	}
-
-	return running, nil
 }
 
 // tuning returns the settings that the benchmark's flags select.

@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -82,23 +81,6 @@ func Each(ctx context.Context, n int, f func(ctx context.Context, i int) error) 
 	}
 
 	return all.Wait()
-}
-
-// timeCalls calls f count times from concurrent callers, and returns how long that took.
-func timeCalls(ctx context.Context, callers, count int, f func(context.Context) error) (time.Duration, error) {
-	began := time.Now()
-	var started atomic.Int64
-	err := Each(ctx, callers, func(ctx context.Context, _ int) error {
-		for started.Add(1) <= int64(count) {
-			if err := f(ctx); err != nil {
-				return err
-			}
-		}
-
-		return nil
-	})
-
-	return time.Since(began), err
 }
 
 // median returns the median of rates, or 0 if there are none.

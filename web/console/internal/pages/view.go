@@ -227,8 +227,6 @@ var doneMessages = map[string]string{
 	"rebuild": "A new version is being built. Queries read the old one until it has caught up.",
 	"pause":   "The pause has begun. The state is “pausing” until all running calls have finished.",
 	"resume":  "The pause has ended.",
-	"run":     "The run begins within a second or two.",
-	"skip":    "The occurrence has been skipped.",
 	"sent":    "The command was accepted. This is the result.",
 	"nothing": "The command was accepted, but there was nothing to do.",
 
