@@ -151,7 +151,7 @@ linters:
           deny:
             - {pkg: github.com/cockroachdb/pebble, desc: "rule 6: only the stores of the processor and of compare import Pebble"}
         6-elasticsearch:
-          files: ["**/*.go", "!**/searchindex/elastic/*.go", "!**/integration/internal/containers/*.go"]
+          files: ["**/*.go", "!**/searchindex/elastic/*.go", "!**/internal/testkit/containers/*.go"]
           deny:
             - {pkg: github.com/elastic, desc: "rule 6: only internal/engine/searchindex/elastic talks to Elasticsearch"}
         6-esapi:

@@ -23,7 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -370,7 +370,7 @@ func processing(t *testing.T) []string {
 		t.Fatalf("apply: %d\n%s%s", code, out, errs)
 	}
 
-	p, err := processor.NewProcessor(processor.Config{
+	p, err := producerserver.NewProcessor(producerserver.ProcessorConfig{
 		Kafka:    []kgo.Opt{kgo.SeedBrokers(addr)},
 		Types:    shop().Types,
 		Dir:      t.TempDir(),

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/processor"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // A comparison of two shipping prices on real purchases, as a table, as JSON, as a page, and as an exit code.
@@ -26,7 +26,7 @@ func TestCompare(t *testing.T) {
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
-	p, err := processor.NewProcessor(processor.Config{
+	p, err := producerserver.NewProcessor(producerserver.ProcessorConfig{
 		Kafka:    []kgo.Opt{kgo.SeedBrokers(address)},
 		Types:    shop().Types,
 		Dir:      t.TempDir(),

@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // BenchmarkAwait measures how long a single caller waits for a reactor's follow-up command in another stream: from
@@ -31,7 +31,7 @@ func BenchmarkAwait(b *testing.B) {
 		r.AwaitReady(b)
 	}
 
-	publisher, err := publish.New(b.Context(), publish.Config{
+	publisher, err := producerserver.NewPublisher(b.Context(), producerserver.PublisherConfig{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
 		Prefix:     s.Prefix,
 		Aggregates: []string{"order", "customer"},

@@ -30,7 +30,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
@@ -41,6 +40,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/web/console"
 )
 
@@ -287,7 +287,7 @@ func (d *depot) testGoCannotSet(t *testing.T) {
 func (d *depot) testKafkaCannotSet(t *testing.T) {
 	keys, err := signature.ParseKeyring(d.servers.PrincipalKeys)
 	require.NoError(t, err)
-	publisher, err := publish.New(t.Context(), publish.Config{
+	publisher, err := producerserver.NewPublisher(t.Context(), producerserver.PublisherConfig{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(d.servers.Kafka)},
 		Aggregates: []string{"depot"},
 	})

@@ -21,18 +21,18 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 func TestMain(m *testing.M) {
@@ -48,11 +48,11 @@ const purses = 40
 type bank struct {
 	*harness.System
 	t         *testing.T
-	publisher *publish.Publisher
+	publisher *producerserver.Publisher
 }
 
 func connect(t *testing.T, s *harness.System) *bank {
-	p, err := publish.New(t.Context(), publish.Config{
+	p, err := producerserver.NewPublisher(t.Context(), producerserver.PublisherConfig{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
 		Prefix:     s.Prefix,
 		Aggregates: []string{"purse"},

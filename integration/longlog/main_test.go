@@ -5,8 +5,8 @@ package longlog_test
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 )
 
 func TestMain(m *testing.M) {

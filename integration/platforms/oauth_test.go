@@ -17,9 +17,9 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/traffic"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 )
 
 // cqrsflow gets its tokens from a real Keycloak, and the broker verifies them. Commands are still processed after the

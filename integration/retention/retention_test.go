@@ -16,18 +16,17 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	cqrsflowv1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -78,7 +77,7 @@ type system struct {
 	kafka     []kgo.Opt
 	client    *kgo.Client
 	admin     *kadm.Client
-	publisher *publish.Publisher
+	publisher *producerserver.Publisher
 }
 
 func (s *system) check(err error) {
@@ -111,7 +110,7 @@ func (s *system) start(ctx context.Context) {
 	}
 
 	quiet := slog.New(slog.DiscardHandler)
-	proc, err := processor.NewProcessor(processor.Config{
+	proc, err := producerserver.NewProcessor(producerserver.ProcessorConfig{
 		Kafka:    s.kafka,
 		Types:    []*aggregates.Type{aggregates.MustTypeOf(hotel.Bookings)},
 		Dir:      s.t.TempDir(),
@@ -126,7 +125,7 @@ func (s *system) start(ctx context.Context) {
 	running.Go(func() { _ = proc.Run(ctx) }) // Run returns nil
 	s.t.Cleanup(running.Wait)
 
-	s.publisher, err = publish.New(ctx, publish.Config{Kafka: s.kafka, Aggregates: logs})
+	s.publisher, err = producerserver.NewPublisher(ctx, producerserver.PublisherConfig{Kafka: s.kafka, Aggregates: logs})
 	s.check(err)
 	s.t.Cleanup(s.publisher.Close)
 }

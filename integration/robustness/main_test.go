@@ -5,8 +5,8 @@ package robustness_test
 import (
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 )
 
 // cdnow is the path of the file with all real purchases.

@@ -27,16 +27,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
 	"github.com/cqrsflow/cqrsflow/integration/internal/faults"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/internal/validate"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -52,7 +52,7 @@ type shop struct {
 	*harness.System
 	// t is the current subtest. Processes that must outlive it belong to parent.
 	t, parent  *testing.T
-	publisher  *publish.Publisher
+	publisher  *producerserver.Publisher
 	processors [2]*harness.Role
 	orders     atomic.Int64
 	// perSecond is how many commands each partition gets in a second.
@@ -231,7 +231,7 @@ func open(t *testing.T, events int, flags ...string) *shop {
 	}
 
 	var err error
-	if s.publisher, err = publish.New(t.Context(), publish.Config{
+	if s.publisher, err = producerserver.NewPublisher(t.Context(), producerserver.PublisherConfig{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(s.Brokers)},
 		Prefix:     s.Prefix,
 		Aggregates: []string{"order"},

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 )
 
 // OnContainers creates a System on servers in containers, or skips the test if Docker is unavailable. The tests of a

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/containers"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 )
 
 // Servers are the real servers that a System runs on. Without PostgreSQL and Elasticsearch, the System only processes

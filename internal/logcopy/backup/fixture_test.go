@@ -30,13 +30,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // TestMain makes files, runs and transactions so small that each test has several of them.
@@ -54,7 +53,7 @@ type fixture struct {
 	*system
 	t       *testing.T
 	cluster *kfake.Cluster
-	pub     *publish.Publisher
+	pub     *producerserver.Publisher
 }
 
 func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ...string) *fixture {
@@ -134,14 +133,14 @@ func (l *fixture) startProcessor(dir string) (stop func()) {
 	l.must(err)
 	_, err = l.topology.Check(l.t.Context())
 	l.must(err)
-	l.pub, err = publish.New(l.t.Context(), publish.Config{
+	l.pub, err = producerserver.NewPublisher(l.t.Context(), producerserver.PublisherConfig{
 		Kafka:      l.kafka,
 		Aggregates: l.Program.Names(),
 		Logger:     l.Logger,
 	})
 	l.must(err)
 	l.t.Cleanup(l.pub.Close)
-	return l.run(processor.NewProcessor(processor.Config{
+	return l.run(producerserver.NewProcessor(producerserver.ProcessorConfig{
 		Kafka:    l.kafka,
 		Types:    l.Program.Logs,
 		Dir:      dir,

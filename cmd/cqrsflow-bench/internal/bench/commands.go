@@ -18,9 +18,9 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -270,8 +270,8 @@ func (t *traffic) order() (c wire.Command, body proto.Message) {
 }
 
 // newProcessor returns a processor for the benchmark's topics.
-func (t *traffic) newProcessor(hooks processor.Hooks) (*processor.Processor, error) {
-	cfg := processor.Config{
+func (t *traffic) newProcessor(hooks producerserver.ProcessorHooks) (*producerserver.Processor, error) {
+	cfg := producerserver.ProcessorConfig{
 		Kafka:    t.kafka,
 		Prefix:   t.prefix,
 		Types:    []*aggregates.Type{t.typ},
@@ -282,7 +282,7 @@ func (t *traffic) newProcessor(hooks processor.Hooks) (*processor.Processor, err
 		Logger:   t.Logger,
 	}
 	t.guard.configure(&cfg)
-	return processor.NewProcessor(cfg)
+	return producerserver.NewProcessor(cfg)
 }
 
 // decide runs the processor on the published commands. It returns the commands per second, measured from the time when
@@ -293,7 +293,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 	done := 0
 	todo := t.published - t.decided
 	finished := make(chan struct{})
-	var proc *processor.Processor
+	var proc *producerserver.Processor
 	onTransaction := func(commands int, took time.Duration, committed bool) {
 		if !committed || commands == 0 {
 			return
@@ -315,7 +315,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 			t.unsuccessful.Add(1)
 		}
 	}
-	proc, err := t.newProcessor(processor.Hooks{Transaction: onTransaction, Outcome: onOutcome})
+	proc, err := t.newProcessor(producerserver.ProcessorHooks{Transaction: onTransaction, Outcome: onOutcome})
 	if err != nil {
 		return 0, err
 	}
@@ -348,7 +348,7 @@ func (t *traffic) decide(ctx context.Context) (float64, error) {
 
 // servesAll reports whether the processor serves all partitions. That takes a moment, because the workers join the
 // group one by one.
-func servesAll(p *processor.Processor, partitions int) bool {
+func servesAll(p *producerserver.Processor, partitions int) bool {
 	parts, joined, _ := p.Status()
 	n := 0
 	for _, part := range parts {

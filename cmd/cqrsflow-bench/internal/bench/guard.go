@@ -5,10 +5,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // guard makes the processor verify the signature of each command and evaluate the policies before it decides the
@@ -46,7 +46,7 @@ func (t *traffic) enableGuard() error {
 }
 
 // configure adds the checks to the configuration of a processor. A nil guard does nothing.
-func (g *guard) configure(c *processor.Config) {
+func (g *guard) configure(c *producerserver.ProcessorConfig) {
 	if g == nil {
 		return
 	}

@@ -11,9 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // turns is how often each side of a latency benchmark (the processor and the bare loop) is measured.
@@ -30,7 +29,7 @@ func (t *traffic) latencyOneInFlight(ctx context.Context) (*Report, error) {
 }
 
 // sendSequentially sends each command after the outcome of the previous command, and returns n latencies.
-func (t *traffic) sendSequentially(ctx context.Context, pub *publish.Publisher, n int) ([]time.Duration, error) {
+func (t *traffic) sendSequentially(ctx context.Context, pub *producerserver.Publisher, n int) ([]time.Duration, error) {
 	var latencies []time.Duration
 	for i := range n + 1 {
 		command, body, err := t.next()
@@ -64,7 +63,7 @@ func (t *traffic) latencyAtRate(ctx context.Context) (*Report, error) {
 }
 
 // sendAtRate sends commands at the configured rate without waiting for their outcomes, and returns n latencies.
-func (t *traffic) sendAtRate(ctx context.Context, pub *publish.Publisher, n int) ([]time.Duration, error) {
+func (t *traffic) sendAtRate(ctx context.Context, pub *producerserver.Publisher, n int) ([]time.Duration, error) {
 	command, body, err := t.next()
 	if err != nil {
 		return nil, err
@@ -135,7 +134,7 @@ func (t *traffic) measureLatencies(
 	ctx context.Context,
 	report *Report,
 	n int,
-	send func(context.Context, *publish.Publisher, int) ([]time.Duration, error),
+	send func(context.Context, *producerserver.Publisher, int) ([]time.Duration, error),
 ) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.Limit,
 		fmt.Errorf("not done within %v: %w", t.Limit, context.DeadlineExceeded))
@@ -151,7 +150,7 @@ func (t *traffic) measureLatencies(
 			run := bare.run
 			steady := func() bool { return true }
 			if side == processorSide {
-				p, err := t.newProcessor(processor.Hooks{})
+				p, err := t.newProcessor(producerserver.ProcessorHooks{})
 				if err != nil {
 					return err
 				}
@@ -162,7 +161,7 @@ func (t *traffic) measureLatencies(
 			}
 
 			count := n*(turn+1)/turns - n*turn/turns
-			sendWhenSteady := func(ctx context.Context, pub *publish.Publisher) ([]time.Duration, error) {
+			sendWhenSteady := func(ctx context.Context, pub *producerserver.Publisher) ([]time.Duration, error) {
 				if err := waitUntil(ctx, steady); err != nil {
 					return nil, err
 				}
@@ -187,10 +186,10 @@ func (t *traffic) measureLatencies(
 
 // turn takes one measurement. It runs two functions concurrently: "run" decides commands, and "send" publishes them.
 func (t *traffic) turn(ctx context.Context, prefix string, run func(context.Context) error,
-	send func(context.Context, *publish.Publisher) ([]time.Duration, error),
+	send func(context.Context, *producerserver.Publisher) ([]time.Duration, error),
 ) (took []time.Duration, err error) {
 	t.unpaid = nil // the unpaid orders were placed in the other side's topics, so they cannot be paid here
-	pub, err := publish.New(ctx, publish.Config{
+	pub, err := producerserver.NewPublisher(ctx, producerserver.PublisherConfig{
 		Kafka:      t.kafka,
 		Prefix:     prefix,
 		Aggregates: []string{t.typ.Name},

@@ -12,9 +12,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 const initialBalance = 1_000_000
@@ -46,7 +46,7 @@ func (a account) check(outcome wire.Outcome) error {
 
 // ledger sends commands to accounts, and computes their states independently. One goroutine at a time may use it.
 type ledger struct {
-	publisher *publish.Publisher
+	publisher *producerserver.Publisher
 	accounts  []account
 	sent      int
 	// pending counts the commands without an outcome, and failure is the first error of any command.
@@ -56,7 +56,7 @@ type ledger struct {
 
 // openLedger opens the accounts. The caller must close the result.
 func openLedger(ctx context.Context, env *environment, count int) (*ledger, error) {
-	publisher, err := publish.New(ctx, publish.Config{
+	publisher, err := producerserver.NewPublisher(ctx, producerserver.PublisherConfig{
 		Kafka:      env.kafka,
 		Prefix:     env.prefix,
 		Aggregates: []string{accountType.Log()},

@@ -23,12 +23,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
-	"github.com/cqrsflow/cqrsflow/internal/processor"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/cleartext"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 	"github.com/cqrsflow/cqrsflow/topology"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
@@ -122,14 +121,14 @@ type decide = func(decidertest.Command, *orderv1.OrderState) ([]proto.Message, e
 // liveSystem is a running processor with a publisher.
 type liveSystem struct {
 	*fixture
-	pub *publish.Publisher
+	pub *producerserver.Publisher
 }
 
 // serve runs a processor and a publisher while it calls use.
 func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
 	f.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
-	cfg := processor.Config{
+	cfg := producerserver.ProcessorConfig{
 		Kafka: f.kafka, Types: []*aggregates.Type{typ}, Dir: f.dir, Workers: 1, Instance: "test",
 		SessionTimeout: 6 * time.Second, Logger: quiet, Cipher: cleartext.Cipher{},
 		Clock: clock.Clock{Local: f.clock},
@@ -138,12 +137,12 @@ func (f *fixture) serve(typ *aggregates.Type, use func(liveSystem)) {
 		cfg.Principals = f.signer.Keys
 	}
 
-	p, err := processor.NewProcessor(cfg)
+	p, err := producerserver.NewProcessor(cfg)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 
-	pub, err := publish.New(f.context(), publish.Config{
+	pub, err := producerserver.NewPublisher(f.context(), producerserver.PublisherConfig{
 		Kafka:      f.kafka,
 		Aggregates: []string{typ.Name},
 		Logger:     quiet,
