@@ -25,7 +25,7 @@ var (
 	docLink = regexp.MustCompile(`(?:^|\W)\[([A-Z]\w+)\](?:[^(:]|$)`)
 
 	testName = regexp.MustCompile(`func Test\w+`)
-	word = regexp.MustCompile(`\w+`)
+	word     = regexp.MustCompile(`\w+`)
 )
 
 // externalNames look like references to this repository, but belong to other software or to made-up examples.

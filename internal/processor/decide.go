@@ -179,7 +179,9 @@ func (h *commandHandler) decideSingleStream(part *partition, att *attempt) (err 
 
 // addEvent encodes the next event of a stream, and adds it to the decision. changeIndex is the stream's index in
 // decision.changes.
-func (h *commandHandler) addEvent(part *partition, att *attempt, changeIndex int, id event.StreamID, body any) (err error) {
+func (h *commandHandler) addEvent(
+	part *partition, att *attempt, changeIndex int, id event.StreamID, body any,
+) (err error) {
 	cmd := att.cmd
 	result := &h.scratch.decision
 	target := result.changes[changeIndex].after

@@ -19,10 +19,10 @@ const (
 	variantFailed   = "failed"   // the variant panicked, timed out, or returned an error other than a rejection
 )
 
-// decideWithVariant calls commandHandler.run with the variant that the command's header names. The header is used only if the
-// command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant decides, so
-// an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the header was
-// not used.
+// decideWithVariant calls commandHandler.run with the variant that the command's header names. The header is used only
+// if the command is signed, or if no keys are configured. Otherwise, or if the variant fails, the default variant
+// decides, so an experiment never makes a command fail. The method sets att.recordedVariant, which stays empty if the
+// header was not used.
 func (h *commandHandler) decideWithVariant(part *partition, att *attempt) (err error) {
 	defaultVariant, _ := att.target.typ.Variant("")
 	att.variant = defaultVariant

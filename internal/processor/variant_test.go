@@ -46,7 +46,9 @@ func TestTheAssignedVariantDecides(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.workers[0].handler.isSigned = func(c *wire.Command) bool { return c.Principal == "" && c.CorrelationID != "forged" }
+	p.workers[0].handler.isSigned = func(c *wire.Command) bool {
+		return c.Principal == "" && c.CorrelationID != "forged"
+	}
 	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
 	done := make(chan struct{})
 	go func() {
