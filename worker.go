@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 )
 
 // Worker adds a function that runs in the background of every process with the "api" role, for example to refresh a
@@ -18,10 +18,10 @@ import (
 // context.WithoutCancel(ctx). After that, the App stops without the worker, and [App.Run] returns an error that names
 // the worker.
 func Worker(name string, run func(ctx context.Context, app *App) error) Part {
-	worker := program.Worker{Name: name}
+	worker := catalog.Worker{Name: name}
 	if run != nil {
 		worker.Run = func(ctx context.Context) error { return run(ctx, FromContext(ctx)) }
 	}
 
-	return app.PartOf(program.Part{Worker: &worker})
+	return app.PartOf(catalog.Entry{Worker: &worker})
 }

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -130,7 +130,7 @@ type devSession struct {
 	startTime time.Time
 	display   *progress.Display
 	// commands are the commands to import.
-	commands []program.Imported
+	commands []catalog.Imported
 }
 
 // catchUpBarDelay is how long dev waits for readiness before it shows a progress bar.

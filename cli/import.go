@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -95,7 +95,7 @@ func waitForConsumers(env *subcommand.Env, settings *config.Settings) error {
 
 // readImport reads commands from a file, or from standard input if path is "-". importName selects one of the program's
 // imports. If it is empty, the first import is used.
-func readImport(env *subcommand.Env, importName, path string) ([]program.Imported, error) {
+func readImport(env *subcommand.Env, importName, path string) ([]catalog.Imported, error) {
 	if len(env.Program.Imports) == 0 {
 		return nil, subcommand.UsageErrorf("this program has nothing to import, unlike the sample shop")
 	}

@@ -68,7 +68,7 @@ type policyCheckResult struct {
 }
 
 func (c *policyCheckCmd) Run(env *subcommand.Env) error {
-	vocabulary, err := app.Vocabulary(env.Program.Set)
+	vocabulary, err := app.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 		return subcommand.UsageError{Err: err}
 	}
 
-	vocabulary, err := app.Vocabulary(env.Program.Set)
+	vocabulary, err := app.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (r *policyExplainResult) write(w io.Writer) {
 type policySchemaCmd struct{}
 
 func (c *policySchemaCmd) Run(env *subcommand.Env) error {
-	vocabulary, err := app.Vocabulary(env.Program.Set)
+	vocabulary, err := app.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
@@ -40,7 +40,7 @@ func quoteByQuery(ctx context.Context, _ event.StreamID, book *freightv1.Book) e
 }
 
 // readBooking reads a file that contains one booking in JSON.
-func readBooking(r io.Reader) ([]program.Imported, error) {
+func readBooking(r io.Reader) ([]catalog.Imported, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
@@ -48,8 +48,8 @@ func readBooking(r io.Reader) ([]program.Imported, error) {
 
 	book := &freightv1.Book{}
 	source := event.Metadata{"file": "old.csv"}
-	imported := program.Imported{ID: "i-1", Stream: "imported", Body: book, Metadata: source}
-	return []program.Imported{imported}, codec.Unmarshal(codec.ContentTypeJSON, text, book)
+	imported := catalog.Imported{ID: "i-1", Stream: "imported", Body: book, Metadata: source}
+	return []catalog.Imported{imported}, codec.Unmarshal(codec.ContentTypeJSON, text, book)
 }
 
 func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
@@ -58,7 +58,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 
 	const freePort = "127.0.0.1:0"
 	parts := append(freight.Parts(quoteByQuery),
-		app.PartOf(program.Part{Import: &program.Import{Name: "booking", Read: readBooking}}),
+		app.PartOf(catalog.Entry{Import: &catalog.Import{Name: "booking", Read: readBooking}}),
 		compare.Part(), embedded.Config{Kafka: freePort}.Part())
 	cfg := cqrsflow.Config{
 		DataDir: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler),

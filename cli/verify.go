@@ -11,17 +11,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
 )
 
@@ -50,7 +48,7 @@ type verifier struct {
 
 	settings *config.Settings
 	kafka    []kgo.Opt
-	store    *pgstore.Store
+	store    *consumerserver.Store
 	display  *progress.Display
 	result   verification
 }
@@ -148,7 +146,7 @@ func (v *verifier) connect() (err error) {
 		return err
 	}
 
-	v.store, err = pgstore.Open(v.env.Ctx, deployment.StoreConfig(v.settings, slog.New(slog.DiscardHandler)))
+	v.store, err = consumerserver.OpenStore(v.env.Ctx, v.settings, slog.New(slog.DiscardHandler))
 	return err
 }
 
@@ -239,12 +237,12 @@ func (v *verifier) verifyProjections() error {
 	}
 	defer release()
 
-	runnerConfig := runner.Config{
-		Prefix:     v.settings.General.Prefix,
-		Client:     v.kafka,
-		Aggregates: v.env.Program.ByName(),
-		Cipher:     cipher,
-		Logger:     slog.New(slog.DiscardHandler),
+	comparer := consumerserver.Verifier{
+		Store:  v.store,
+		Prefix: v.settings.General.Prefix,
+		Kafka:  v.kafka,
+		Logs:   v.env.Program.Logs,
+		Cipher: cipher,
 	}
 	for _, projection := range v.projections {
 		name := projection.Model.Name()
@@ -252,8 +250,8 @@ func (v *verifier) verifyProjections() error {
 			continue // the audit has the result
 		}
 
-		err := v.addComparison(name, func(show func(done, total int64)) (pgstore.Comparison, error) {
-			return v.store.Verify(v.env.Ctx, projection, runnerConfig, show)
+		err := v.addComparison(name, func(show func(done, total int64)) (consumerserver.Comparison, error) {
+			return comparer.Verify(v.env.Ctx, projection, show)
 		})
 		if err != nil {
 			return err
@@ -277,14 +275,14 @@ func (v *verifier) verifyIndexes() error {
 	for _, consumer := range v.indexes {
 		name := consumer.Model.Name()
 		isNamed := slices.Contains(v.Only, name)
-		exists := slices.ContainsFunc(stored, func(version pgstore.StoredVersion) bool {
+		exists := slices.ContainsFunc(stored, func(version consumerserver.StoredVersion) bool {
 			return version.Consumer == name
 		})
 		if !exists && !isNamed {
 			continue
 		}
 
-		err := v.addComparison(name, func(show func(done, total int64)) (pgstore.Comparison, error) {
+		err := v.addComparison(name, func(show func(done, total int64)) (consumerserver.Comparison, error) {
 			comparison, err := consumer.Verify(v.env.Ctx, v.store, show)
 			if isNamed && comparison.Skipped != "" {
 				return comparison, errors.New(comparison.Skipped)
@@ -302,7 +300,7 @@ func (v *verifier) verifyIndexes() error {
 
 // addComparison calls compare with a progress bar, and adds the comparison to the result.
 func (v *verifier) addComparison(
-	name string, compare func(show func(done, total int64)) (pgstore.Comparison, error),
+	name string, compare func(show func(done, total int64)) (consumerserver.Comparison, error),
 ) error {
 	bar := v.display.Bar(name, 0)
 	comparison, err := compare(bar.Set)

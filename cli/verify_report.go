@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
 // verification is the result of verifyCmd.
@@ -16,9 +16,9 @@ type verification struct {
 	// OK is true if nothing differs.
 	OK bool `json:"ok"`
 	// Logs is nil if only some streams or projections were verified.
-	Logs        *audit.Report        `json:"logs,omitempty"`
-	Streams     []streamVerification `json:"streams,omitempty"`
-	Projections []pgstore.Comparison `json:"projections,omitempty"`
+	Logs        *audit.Report               `json:"logs,omitempty"`
+	Streams     []streamVerification        `json:"streams,omitempty"`
+	Projections []consumerserver.Comparison `json:"projections,omitempty"`
 }
 
 type streamVerification struct {
@@ -113,7 +113,7 @@ func printAudit(w io.Writer, report *audit.Report) {
 	}
 }
 
-func printComparisons(w io.Writer, comparisons []pgstore.Comparison) {
+func printComparisons(w io.Writer, comparisons []consumerserver.Comparison) {
 	fmt.Fprintln(w, "PROJECTION\tROWS\tDRIFT\tROWS THAT READERS SEE")
 	for _, c := range comparisons {
 		if c.Skipped != "" {

@@ -8,12 +8,11 @@ import (
 	"strings"
 	"time"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -138,7 +137,7 @@ func abandonedIndexRemainders(ctx context.Context, p *app.Process) []Remainder {
 
 // versionRemainder returns the remainder in a version of a read model, or false if the version follows erasures and
 // keeps nothing. consumer is nil if the program no longer has the read model.
-func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Time) (Remainder, bool) {
+func versionRemainder(version consumerserver.Copy, consumer *app.Consumer, now time.Time) (Remainder, bool) {
 	name := version.Projection
 	describe := func(format string, args ...any) (Remainder, bool) {
 		subject := fmt.Sprintf("Version %d of %s ", version.Version, name)
@@ -162,7 +161,7 @@ func versionRemainder(version pgstore.Copy, consumer *app.Consumer, now time.Tim
 		remainder, _ := describe("is %s, and keeps the data until it is dropped automatically.", version.State)
 		remainder.Until = dropAt
 		return remainder, true
-	case name == history.Projection().Model.Name():
+	case name == consumerserver.HistoryProjection().Model.Name():
 		return Remainder{}, false // its events are encrypted
 	case version.SchemaVersion != consumer.Model.SchemaVersion():
 		return describe("belongs to another release. Unless that release still runs, the version keeps the data " +

@@ -19,7 +19,7 @@ func TestOnlyIdentityRecordsUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	words, err := app.Vocabulary(program.Set)
+	words, err := app.Vocabulary(program.Catalog)
 	if err != nil {
 		t.Fatal(err)
 	}

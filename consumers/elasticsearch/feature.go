@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -147,7 +147,7 @@ func checkLayouts(ctx context.Context, process *app.Process, client *elastic.Cli
 }
 
 func isBuilt(ctx context.Context, process *app.Process, index mirror.Index) bool {
-	store, err := pgstore.Open(ctx, deployment.StoreConfig(process.Settings, process.Log))
+	store, err := consumerserver.OpenStore(ctx, process.Settings, process.Log)
 	if err != nil {
 		return false
 	}
@@ -203,7 +203,7 @@ func doctor(ctx context.Context, process *app.Process) (string, error) {
 }
 
 func noteAbandoned(ctx context.Context, process *app.Process, client *elastic.Client) error {
-	store, err := pgstore.Open(ctx, deployment.StoreConfig(process.Settings, process.Log))
+	store, err := consumerserver.OpenStore(ctx, process.Settings, process.Log)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -25,7 +25,7 @@ var Sales = pgmodel.Projection{
 
 // Comments returns the comments of the shop's schemas.
 func Comments() map[string]string {
-	s, err := program.New(program.Builtins{}, program.Part{Schema: order.Schema}, program.Part{Schema: customer.Schema})
+	s, err := catalog.New(catalog.Builtins{}, catalog.Entry{Schema: order.Schema}, catalog.Entry{Schema: customer.Schema})
 	if err != nil {
 		panic(err) // the schemas are compiled in, so this is a programming error
 	}

@@ -7,9 +7,10 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
@@ -22,7 +23,7 @@ import (
 // topic. If the Spec is invalid, the application fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) cqrsflow.Part {
 	spec.On = slices.Clone(spec.On)
-	definition := &program.Outbound{
+	definition := &consumerserver.Outbound{
 		Name:         spec.Name,
 		BeginAt:      spec.BeginAt,
 		AcceptErased: spec.AcceptErased,
@@ -40,7 +41,7 @@ func Part(spec Spec) cqrsflow.Part {
 
 	feature := app.Feature{Name: "outbound", Validate: checkFormats, Start: start, Doctor: doctor, Commands: commands}
 	part := app.ItemPart(feature, spec)
-	return app.WithDomain(part, program.Part{Outbound: definition, Err: spec.validate()})
+	return app.WithDomain(part, catalog.Entry{Outbound: definition, Err: spec.validate()})
 }
 
 // start adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The core runs them.

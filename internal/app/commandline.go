@@ -6,10 +6,9 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/publish"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -54,7 +53,7 @@ func (p *Process) connectQueries(ctx context.Context) (*queryserver.Service, err
 		return nil, err
 	}
 
-	store, err := pgstore.Open(ctx, deployment.StoreConfig(p.Settings, p.Log))
+	store, err := consumerserver.OpenStore(ctx, p.Settings, p.Log)
 	if err != nil {
 		return nil, err
 	}

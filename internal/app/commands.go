@@ -8,7 +8,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -235,7 +234,7 @@ func (a *App) Partitions(aggregate string) int32 {
 		return 0
 	}
 
-	return deployment.TopologyConfig(a.process.Settings, a.process.Program.Set).PartitionsOf(aggregate)
+	return a.process.Program.TopologyConfig(a.process.Settings).PartitionsOf(aggregate)
 }
 
 // Reads returns the service that runs queries from Go, and the context for those queries. That context always has a

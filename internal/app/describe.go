@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
@@ -40,15 +39,6 @@ func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
 
 // Effects is Program.Effects with the subscribers as this process runs them.
 func (p *Process) Effects() []contract.Effects { return p.Program.Effects(p.personalStores...) }
-
-// UnknownEffects returns a consumer of each kind that another release may run under a name. Those of the wrong kinds
-// have no pending work, except that the last one accepts the offsets of any kind.
-func UnknownEffects(name string) []contract.Effects {
-	return []contract.Effects{
-		subscribers.Effects{Spec: subscriber.Spec{Name: name}},
-		reactors.Effects{Config: reactors.Config{Name: name}},
-	}
-}
 
 // Descriptions describes all consumers of the program, except for read models, which depend on the settings.
 func (p *Program) Descriptions() (all []contract.Description) {

@@ -15,16 +15,10 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/operations"
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
-	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // KafkaOptions is the item of a part that adds options to the Kafka clients. See [ItemPart].
 type KafkaOptions []kgo.Opt
-
-// Topology returns the program's topics. See topology.New.
-func (p *Program) Topology(client *kgo.Client, settings *config.Settings) *topology.Topology {
-	return topology.New(client, deployment.TopologyConfig(settings, p.Set), p.Names())
-}
 
 // connectKafka creates the Kafka client that the roles share for administrative requests.
 func (p *Process) connectKafka(context.Context) error {
@@ -50,7 +44,8 @@ func (p *Process) connectKafka(context.Context) error {
 func (p *Process) checkTopics(ctx context.Context) error {
 	check := deployment.TopicCheck{
 		Settings: p.Settings,
-		Program:  p.Program.Set,
+		Logs:     p.Program.Logs,
+		Config:   p.Program.TopologyConfig(p.Settings),
 		Topics:   p.Program.Topology(p.Client, p.Settings),
 		Admin:    p.admin,
 		Local:    p.Local,

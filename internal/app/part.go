@@ -6,14 +6,14 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/part"
 )
 
 // partContent is the content of a cqrsflow.Part: a piece of the application's domain, a feature, or both.
 type partContent struct {
-	domain  *program.Part
+	domain  *catalog.Entry
 	feature *Feature
 	// item is set in addition to feature, if an application can add the feature several times.
 	item any
@@ -30,18 +30,18 @@ func contentOf(p part.Part) partContent {
 	case partContent:
 		return content
 	case projection.Spec:
-		return partContent{domain: &program.Part{Projection: &content}}
+		return partContent{domain: &catalog.Entry{Projection: &content}}
 	case reactor.Spec:
-		return partContent{domain: &program.Part{Reactor: &content}}
+		return partContent{domain: &catalog.Entry{Reactor: &content}}
 	case subscriber.Spec:
-		return partContent{domain: &program.Part{Subscriber: &content}}
+		return partContent{domain: &catalog.Entry{Subscriber: &content}}
 	default:
 		return partContent{}
 	}
 }
 
 // PartOf returns a piece of the application's domain as a part.
-func PartOf(p program.Part) part.Part { return partContent{domain: &p}.wrap() }
+func PartOf(p catalog.Entry) part.Part { return partContent{domain: &p}.wrap() }
 
 // FeaturePart returns a feature as a part.
 func FeaturePart(f Feature) part.Part { return ItemPart(f, nil) }
@@ -54,7 +54,7 @@ func ItemPart(f Feature, item any) part.Part {
 }
 
 // WithDomain adds a piece of the application's domain to a feature's part.
-func WithDomain(p part.Part, domain program.Part) part.Part {
+func WithDomain(p part.Part, domain catalog.Entry) part.Part {
 	content := contentOf(p)
 	content.domain = &domain
 	return content.wrap()

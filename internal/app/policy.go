@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -23,7 +23,7 @@ import (
 const CommandLine = "cli"
 
 // Vocabulary returns all names that a program's policies can refer to.
-func Vocabulary(set *program.Set) (*policy.Vocabulary, error) {
+func Vocabulary(set *catalog.Catalog) (*policy.Vocabulary, error) {
 	// Custom projections do not belong to a single aggregate, so policies name them separately. Their relations are
 	// those that their queries apply.
 	var models []policy.ReadModel
@@ -129,7 +129,7 @@ func (p *Process) readPolicies() (err error) {
 		return nil
 	}
 
-	vocabulary, err := Vocabulary(p.Program.Set)
+	vocabulary, err := Vocabulary(p.Program.Catalog)
 	if err != nil {
 		return err
 	}

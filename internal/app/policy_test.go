@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
@@ -76,7 +76,7 @@ func TestRouteWithoutPermissionsIsReported(t *testing.T) {
 
 // The generated policy is valid for every legal name of a field or a reactor.
 func TestPolicyOfAnyName(t *testing.T) {
-	program := orders(t).Set
+	program := orders(t).Catalog
 	words, err := Vocabulary(program)
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestPolicyOfAnyName(t *testing.T) {
 
 func orders(t *testing.T) *Program {
 	t.Helper()
-	p, err := NewProgram(PartOf(program.Part{Type: shoptest.Order}))
+	p, err := NewProgram(PartOf(catalog.Entry{Type: shoptest.Order}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,14 +7,14 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/part"
 )
 
 // Program consists of the application's parts and its features. It is immutable.
 type Program struct {
-	*program.Set
+	*catalog.Catalog
 	Features []*Feature
 	// Schema describes the settings of the core and of the features.
 	Schema *config.Schema
@@ -37,8 +37,8 @@ var (
 // NewProgram checks the parts, and connects them. Errors wrap event.ErrConfig.
 func NewProgram(parts ...part.Part) (*Program, error) {
 	prog := &Program{}
-	builtIn := program.Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
-	var domainParts []program.Part
+	builtIn := catalog.Builtins{ReservedNames: []string{"processor"}, Paths: slices.Clone(apiPaths)}
+	var domainParts []catalog.Entry
 	var sections []config.Section
 	var roles []config.Role
 	for i, wrapped := range parts {
@@ -103,12 +103,12 @@ func NewProgram(parts ...part.Part) (*Program, error) {
 
 	// The application's parts must not use the names of the built-in consumers. To find these consumers, start with a
 	// preliminary set that contains none of the application's parts.
-	prog.Set = &program.Set{Types: builtIn.Types, Closed: builtIn.Closed}
+	prog.Catalog = &catalog.Catalog{Types: builtIn.Types, Closed: builtIn.Closed}
 	for _, c := range prog.Consumers(defaults) {
 		builtIn.Projections = append(builtIn.Projections, c.Projection)
 	}
 
-	if prog.Set, err = program.New(builtIn, domainParts...); err != nil {
+	if prog.Catalog, err = catalog.New(builtIn, domainParts...); err != nil {
 		return nil, err
 	}
 

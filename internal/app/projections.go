@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/app/monitor"
@@ -21,14 +22,13 @@ import (
 // openStore connects to PostgreSQL and migrates the tables, including the tables with the progress of subscribers and
 // search indexes. Several processes can do that at the same time.
 func (p *Process) openStore(ctx context.Context) error {
-	database := deployment.StoreConfig(p.Settings, p.Log)
 	all := p.Program.consumersKeepingErasures(p.Settings, p.personalStores)
 	enabled := slices.DeleteFunc(all, func(c Consumer) bool { return c.Off })
-	if err := pgstore.Migrate(ctx, database, ModelsOf(enabled)...); err != nil {
+	if err := consumerserver.MigrateStore(ctx, p.Settings, p.Log, ModelsOf(enabled)...); err != nil {
 		return err
 	}
 
-	store, err := pgstore.Open(ctx, database)
+	store, err := consumerserver.OpenStore(ctx, p.Settings, p.Log)
 	if err != nil {
 		return err
 	}
@@ -153,9 +153,8 @@ func (p *Process) startProjections(context.Context) error {
 
 	// Each driver creates its own tables again. The reports about consumers need the shared tables even while all
 	// drivers are paused.
-	database := deployment.StoreConfig(p.Settings, p.Log)
-	p.RecreateWhenLost(pgstore.VersionsTable(database), func(ctx context.Context) error {
-		return pgstore.Migrate(ctx, database)
+	p.RecreateWhenLost(pgstore.VersionsTable(pgstore.Config{Prefix: p.Settings.General.Prefix}), func(ctx context.Context) error {
+		return consumerserver.MigrateStore(ctx, p.Settings, p.Log)
 	})
 
 	p.Group.Go(lifecycle.Intake, "expiry of outcomes", p.expireOutcomes)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
@@ -68,7 +68,7 @@ func (p *Process) startWorkers(context.Context) error {
 
 // workerLoop runs a worker, and restarts it after failures.
 type workerLoop struct {
-	worker   program.Worker
+	worker   catalog.Worker
 	log      *slog.Logger
 	failures prometheus.Counter
 	// status describes the worker for /readyz.

@@ -12,19 +12,19 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 // Part adds the subcommand `import cdnow FILE`, and `dev --import FILE`. Each purchase becomes an order that is placed
 // and paid on the date of the purchase.
 func Part() cqrsflow.Part {
-	return app.PartOf(program.Part{Import: &program.Import{Name: "cdnow", Read: readCommands}})
+	return app.PartOf(catalog.Entry{Import: &catalog.Import{Name: "cdnow", Read: readCommands}})
 }
 
-func readCommands(r io.Reader) ([]program.Imported, error) {
+func readCommands(r io.Reader) ([]catalog.Imported, error) {
 	purchases, err := Parse(r)
-	commands := make([]program.Imported, 0, 2*len(purchases))
+	commands := make([]catalog.Imported, 0, 2*len(purchases))
 	for i := range purchases {
 		commands = append(commands, purchases[i].commands()...)
 	}
@@ -32,10 +32,10 @@ func readCommands(r io.Reader) ([]program.Imported, error) {
 	return commands, err
 }
 
-func (p *Purchase) commands() []program.Imported {
+func (p *Purchase) commands() []catalog.Imported {
 	id := "cdnow-" + strconv.Itoa(p.N)
-	command := func(name string, body proto.Message, duplicateCode string) program.Imported {
-		return program.Imported{
+	command := func(name string, body proto.Message, duplicateCode string) catalog.Imported {
+		return catalog.Imported{
 			ID:            id + "-" + name,
 			Stream:        event.StreamID(id),
 			Time:          p.Date,
@@ -43,7 +43,7 @@ func (p *Purchase) commands() []program.Imported {
 			DuplicateCode: duplicateCode,
 		}
 	}
-	return []program.Imported{
+	return []catalog.Imported{
 		command("place", &orderv1.PlaceOrder{
 			Customer: "cdnow-" + p.Customer,
 			Lines: []*orderv1.Line{{

@@ -14,7 +14,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
@@ -84,7 +83,7 @@ func serve(process *app.Process) error {
 		Kafka:      process.Kafka,
 		Prefix:     process.Settings.General.Prefix,
 		Experiment: aggregate,
-		Types:      program.ByName(process.Program.Types),
+		Types:      aggregates.ByName(process.Program.Types),
 		Logger:     process.Log,
 	})
 	if err != nil {

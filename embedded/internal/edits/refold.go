@@ -12,10 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -103,12 +102,7 @@ func (d *dev) invalidateSnapshots(ctx context.Context) error {
 
 // discardReadModels empties the projections and search indexes, and deletes all progress in the pending logs.
 func (d *dev) discardReadModels(ctx context.Context) error {
-	database := deployment.StoreConfig(d.Settings, d.Log)
-	if err := pgstore.Migrate(ctx, database); err != nil {
-		return err
-	}
-
-	store, err := pgstore.Open(ctx, database)
+	store, err := consumerserver.OpenMigratedStore(ctx, d.Settings, d.Log)
 	if err != nil {
 		return err
 	}

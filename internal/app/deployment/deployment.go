@@ -3,11 +3,9 @@
 package deployment
 
 import (
-	"log/slog"
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 )
 
 // HasRole reports whether the settings select at least one of the roles.
@@ -25,15 +23,4 @@ func NeedsSetting(settings *config.Settings, key string) bool {
 // PublishesCommands reports whether a selected role publishes the commands of its callers.
 func PublishesCommands(settings *config.Settings) bool {
 	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Public && r.Signs })
-}
-
-// StoreConfig returns the configuration of the database that contains the read models.
-func StoreConfig(settings *config.Settings, log *slog.Logger) pgstore.Config {
-	return pgstore.Config{
-		URL:         settings.Postgres.URL,
-		PoolConfig:  settings.Postgres.CustomPool,
-		Connections: settings.Postgres.Connections,
-		Prefix:      settings.General.Prefix,
-		Logger:      log,
-	}
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/deadmembers"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -69,6 +68,14 @@ func CheckPrefix(ctx context.Context, settings *config.Settings, admin *kadm.Cli
 	return nil
 }
 
+// ReadModels is the database with the read models.
+type ReadModels interface {
+	// Topics returns the IDs of the topics from which the read models were built, by the name of the log.
+	Topics(context.Context) (map[string][][16]byte, error)
+	// Of returns the name of a schema of the system.
+	Of(suffix string) string
+}
+
 // DatabaseCheck verifies that a database belongs to the same system as a Kafka cluster.
 type DatabaseCheck struct {
 	Settings *config.Settings
@@ -80,7 +87,7 @@ type DatabaseCheck struct {
 // Run returns an error if the read models in store were built from the topics of another Kafka cluster. Without this
 // check, a second system with the same prefix would serve the rows of the first system. After a recovery of the log,
 // the topic IDs are expected to differ.
-func (c DatabaseCheck) Run(ctx context.Context, store *pgstore.Store) error {
+func (c DatabaseCheck) Run(ctx context.Context, store ReadModels) error {
 	sourceIDs, err := store.Topics(ctx)
 	if err != nil {
 		return err

@@ -12,30 +12,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
-
-// TopologyConfig returns the configuration of a program's topics.
-func TopologyConfig(settings *config.Settings, prog *program.Set) topology.Config {
-	logPartitions := map[string]int32{}
-	for log, count := range settings.Topology.LogPartitions {
-		logPartitions[log] = int32(count)
-	}
-
-	return topology.Config{
-		Prefix:           settings.General.Prefix,
-		Partitions:       int32(settings.Topology.Partitions),
-		LogPartitions:    logPartitions,
-		Replication:      int16(settings.Topology.Replication),
-		CommandRetention: settings.Topology.CommandRetention,
-		BuiltIn:          prog.BuiltIn,
-		Layouts:          prog.Layouts(),
-		Personal:         prog.PersonalLogs(),
-	}
-}
 
 // PlanTopology returns the changes that the topics need, and the changes in the schema registry if there is one.
 func PlanTopology(
@@ -90,9 +70,11 @@ func ApplyTopology(
 // TopicCheck verifies the topics when a process starts.
 type TopicCheck struct {
 	Settings *config.Settings
-	Program  *program.Set
-	Topics   *topology.Topology
-	Admin    *kadm.Client
+	// Logs are the logs of the program, and Config is the configuration of their topics.
+	Logs   []*aggregates.Type
+	Config topology.Config
+	Topics *topology.Topology
+	Admin  *kadm.Client
 	// Local is true if Kafka is embedded in the process.
 	Local bool
 	Log   *slog.Logger
@@ -140,7 +122,7 @@ func (c TopicCheck) Run(ctx context.Context) (map[string][16]byte, error) {
 
 // createTopics creates the topics in the embedded Kafka, and logs the problems that remain.
 func (c TopicCheck) createTopics(ctx context.Context) error {
-	plan, err := ApplyTopology(ctx, c.Settings, c.Topics, c.Program.Logs)
+	plan, err := ApplyTopology(ctx, c.Settings, c.Topics, c.Logs)
 	if err != nil {
 		return err
 	}
@@ -163,7 +145,7 @@ func (c TopicCheck) createTopics(ctx context.Context) error {
 // verify checks the topics. It logs warnings about differences that do not prevent the start, even if the check fails.
 func (c TopicCheck) verify(ctx context.Context) error {
 	found, err := c.Topics.Check(ctx)
-	names := c.Program.Names()
+	names := aggregates.Names(c.Logs)
 	c.warnAboutPartitions(found)
 
 	for _, name := range names {
@@ -193,7 +175,7 @@ func (c TopicCheck) checkOpen(found map[string]topology.Actual) error {
 		return nil
 	}
 
-	for _, name := range c.Program.Names() {
+	for _, name := range aggregates.Names(c.Logs) {
 		if found[name].IsClosed {
 			return fmt.Errorf("%w: %s", event.ErrConfig, topology.DescribeClosed(found[name].Topics.Commands))
 		}
@@ -204,12 +186,12 @@ func (c TopicCheck) checkOpen(found map[string]topology.Actual) error {
 
 // warnAboutPartitions logs the settings for partitions that have no effect.
 func (c TopicCheck) warnAboutPartitions(found map[string]topology.Actual) {
-	cfg := TopologyConfig(c.Settings, c.Program)
-	if err := cfg.CheckLogPartitions(c.Program.Names()); err != nil {
+	cfg := c.Config
+	if err := cfg.CheckLogPartitions(aggregates.Names(c.Logs)); err != nil {
 		c.Log.Warn("a number of partitions is ignored", "error", err)
 	}
 
-	for _, name := range c.Program.Names() {
+	for _, name := range aggregates.Names(c.Logs) {
 		if actual := found[name].Partitions; actual != 0 && actual != cfg.PartitionsOf(name) {
 			c.Log.Warn("the topics have another number of partitions than configured; the topics are not changed, "+
 				"and their number of partitions limits how many processes of a role can work",

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/logtail"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
@@ -25,7 +25,7 @@ type Config struct {
 	Prefix   string
 	// Logs are the names of the aggregate types and boundaries, and Projections those of the read models.
 	Logs, Projections []string
-	Store             *pgstore.Store
+	Store             *consumerserver.Store
 	Backup            []backup.PartitionCopy
 	// Previous contains the partitions of an earlier report, whose digests must still be right.
 	Previous []Partition

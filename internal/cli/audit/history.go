@@ -3,14 +3,13 @@ package audit
 import (
 	"context"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
 // HistoryName is the name of the read model that is a copy of all events.
-var HistoryName = history.Model{}.Name()
+var HistoryName = consumerserver.HistoryProjection().Model.Name()
 
 // historyCopy is a snapshot of the history of one log.
 type historyCopy struct {
@@ -21,8 +20,8 @@ type historyCopy struct {
 }
 
 // openHistory takes the snapshot, whose function close must be called.
-func openHistory(ctx context.Context, store *pgstore.Store, log string) (*historyCopy, error) {
-	snapshot, err := store.OpenSnapshot(ctx, history.Model{})
+func openHistory(ctx context.Context, store *consumerserver.Store, log string) (*historyCopy, error) {
+	snapshot, err := store.OpenSnapshot(ctx, consumerserver.HistoryProjection().Model)
 	if err != nil {
 		return nil, err
 	}

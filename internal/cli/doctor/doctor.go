@@ -16,11 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -68,7 +68,7 @@ type checker struct {
 	topicIDs     map[string][16]byte
 
 	// checkPostgres sets these fields.
-	store    *pgstore.Store
+	store    *consumerserver.Store
 	database *Diagnosis // Run adds the result of checkDatabaseOwner to it.
 }
 
@@ -311,7 +311,7 @@ func (c *checker) checkPostgres(ctx context.Context, diagnosis *Diagnosis) error
 	}
 
 	if len(diagnosis.Findings) == 0 {
-		c.store, err = pgstore.Open(ctx, deployment.StoreConfig(c.settings, c.log))
+		c.store, err = consumerserver.OpenStore(ctx, c.settings, c.log)
 		diagnosis.addProblem(err)
 	}
 

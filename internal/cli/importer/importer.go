@@ -12,7 +12,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
@@ -88,7 +88,7 @@ func Run(
 	ctx context.Context,
 	publisher Publisher,
 	types []*aggregates.Type,
-	commands []program.Imported,
+	commands []catalog.Imported,
 	onProgress func(n int),
 ) (Report, error) {
 	im := &importer{
@@ -122,7 +122,7 @@ type importer struct {
 	// aggregates are the aggregate types, by the types of their commands.
 	aggregates map[string]*aggregates.Type
 	onProgress func(int)
-	commands   []program.Imported
+	commands   []catalog.Imported
 	// results contains one element per command. Each is written by the command's callback, and read after the attempt.
 	results []result
 
@@ -194,7 +194,7 @@ func (im *importer) check() error {
 
 // orderingKey returns a key that is equal for commands that may depend on each other. These are the commands of one
 // stream or, within a boundary, all commands of one tenant and partition key.
-func (im *importer) orderingKey(command *program.Imported) string {
+func (im *importer) orderingKey(command *catalog.Imported) string {
 	if t := im.aggregates[codec.Name(command.Body)]; t != nil {
 		return t.RecordKey(t.At(command.Tenant, command.Stream))
 	}

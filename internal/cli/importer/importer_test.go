@@ -15,7 +15,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
@@ -105,18 +105,18 @@ func (o *shop) decide(c wire.Command, body []byte) (wire.Outcome, error) {
 }
 
 // orders returns the commands that place and pay n orders.
-func orders(n int) (all []program.Imported) {
+func orders(n int) (all []catalog.Imported) {
 	for i := range n {
 		id := event.StreamID(fmt.Sprint("o-", i+1))
 		at := time.Date(1997, 1, 1+i, 0, 0, 0, 0, time.UTC)
-		all = append(all, program.Imported{
+		all = append(all, catalog.Imported{
 			ID:            string(id) + "-place",
 			Stream:        id,
 			Time:          at,
 			Body:          &orderv1.PlaceOrder{Customer: "ada"},
 			DuplicateCode: "order_already_placed",
 		},
-			program.Imported{
+			catalog.Imported{
 				ID:            string(id) + "-pay",
 				Stream:        id,
 				Time:          at,
@@ -183,7 +183,7 @@ func TestSecondImportChangesNothing(t *testing.T) {
 
 // A command that no aggregate of the program accepts is a mistake of the program.
 func TestImportOfAnUnknownCommand(t *testing.T) {
-	all := []program.Imported{{ID: "x", Stream: "x", Body: &orderv1.OrderPaid{}}}
+	all := []catalog.Imported{{ID: "x", Stream: "x", Body: &orderv1.OrderPaid{}}}
 	if _, err := Run(t.Context(), newShop(t), shoptest.Types(), all, nil); !errors.Is(err, event.ErrConfig) ||
 		!strings.Contains(err.Error(), "order.v1.OrderPaid") {
 		t.Errorf("%v", err)

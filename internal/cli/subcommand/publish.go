@@ -13,12 +13,11 @@ import (
 	"strings"
 	"time"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
@@ -213,7 +212,7 @@ func (e *Env) historyLookup(
 			return nil, err
 		}
 
-		store, err := pgstore.Open(ctx, deployment.StoreConfig(settings, slog.New(slog.DiscardHandler)))
+		store, err := consumerserver.OpenStore(ctx, settings, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return nil, err
 		}

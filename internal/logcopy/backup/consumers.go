@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"slices"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
@@ -54,7 +54,7 @@ func (t *incrementWriter) readPending(ctx context.Context, isTransactional bool)
 	all := t.Program.Effects()
 	for _, name := range unknown {
 		if _, isRecorded := t.Others[name]; !isRecorded {
-			all = append(all, app.UnknownEffects(name)...)
+			all = append(all, consumerserver.UnknownEffects(name)...)
 		}
 	}
 

@@ -17,10 +17,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue/jobtest"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
@@ -118,8 +118,8 @@ func newMailFixture(
 
 func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
 	ctx, s := m.t.Context(), m.Program.Subscribers[0]
-	m.must(pgstore.Migrate(ctx, deployment.StoreConfig(m.Settings, m.Logger), s.Projection.Model))
-	store, err := pgstore.Open(ctx, deployment.StoreConfig(m.Settings, m.Logger))
+	m.must(consumerserver.MigrateStore(ctx, m.Settings, m.Logger, s.Projection.Model))
+	store, err := consumerserver.OpenStore(ctx, m.Settings, m.Logger)
 	m.must(err)
 	m.t.Cleanup(store.Close)
 	versions, err := store.Versions(s.Projection.Model)

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
 )
@@ -119,7 +118,7 @@ type Restorer struct {
 
 // NewRestorer returns a Restorer, which must be closed.
 func NewRestorer(s System, o Options) *Restorer {
-	topics := deployment.TopologyConfig(s.Settings, s.Program.Set)
+	topics := s.Program.TopologyConfig(s.Settings)
 	partitions := map[string]int32{}
 	for _, log := range s.Program.Names() {
 		partitions[log] = topics.PartitionsOf(log)
@@ -129,7 +128,7 @@ func NewRestorer(s System, o Options) *Restorer {
 		system:  &system{System: s},
 		Options: o,
 		layout: layout{
-			types:      program.ByName(s.Program.Types),
+			types:      aggregates.ByName(s.Program.Types),
 			partitions: partitions,
 			eventBytes: int(s.Settings.Processor.EventBytes),
 			tenant:     o.Tenant,
@@ -156,7 +155,7 @@ func (r *Restorer) Check(ctx context.Context) error {
 		return err
 	}
 
-	if err := deployment.TopologyConfig(r.Settings, r.Program.Set).CheckLogPartitions(r.Program.Names()); err != nil {
+	if err := r.Program.TopologyConfig(r.Settings).CheckLogPartitions(r.Program.Names()); err != nil {
 		return err
 	}
 
@@ -296,11 +295,7 @@ func (r *Restorer) checkEmpty(ctx context.Context) error {
 		return nil
 	}
 
-	if err := pgstore.Migrate(ctx, deployment.StoreConfig(r.Settings, r.Logger)); err != nil {
-		return err
-	}
-
-	store, err := pgstore.Open(ctx, deployment.StoreConfig(r.Settings, r.Logger))
+	store, err := consumerserver.OpenMigratedStore(ctx, r.Settings, r.Logger)
 	if err != nil {
 		return err
 	}

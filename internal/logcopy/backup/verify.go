@@ -13,7 +13,6 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -53,7 +52,7 @@ type verifier struct {
 // If the application does not define the type of an event, only the event's envelope is checked.
 func verify(ctx context.Context, s System, manifests []*manifest) error {
 	checker := &verifier{
-		types:      program.ByName(s.Program.Types),
+		types:      aggregates.ByName(s.Program.Types),
 		eventBytes: int(s.Settings.Processor.EventBytes),
 		logs:       map[string]string{},
 		mergeLimit: max(minMergeLimit, mergeLimitInEvents*int64(s.Settings.Processor.EventBytes)),

@@ -10,10 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -167,12 +166,7 @@ func EmptyReadModels(
 	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
 		return c.Off || !c.Kind.IsReadModel()
 	})
-	database := deployment.StoreConfig(settings, log)
-	if err := pgstore.Migrate(ctx, database, app.ModelsOf(consumers)...); err != nil {
-		return nil, err
-	}
-
-	store, err := pgstore.Open(ctx, database)
+	store, err := consumerserver.OpenMigratedStore(ctx, settings, log, app.ModelsOf(consumers)...)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
@@ -42,7 +41,7 @@ type unmarkedSource struct {
 
 func newMigration(system app.BackupSystem) *migration {
 	return &migration{
-		types:      program.ByName(system.Program.Types),
+		types:      aggregates.ByName(system.Program.Types),
 		eventBytes: int(system.Settings.Processor.EventBytes),
 		unmarked:   map[unmarkedSource]int64{},
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -50,7 +50,7 @@ func Spec(names pgschema.Names) projection.Spec {
 // Projection returns [Spec] together with the events that it reads.
 func Projection(names pgschema.Names) pgmodel.Projection {
 	return pgmodel.Projection{
-		Model:      custom.FromSpec(Spec(names)),
+		Model:      consumerserver.CustomModel(Spec(names)),
 		Aggregates: []string{"user"},
 		Wants:      map[string][]string{"user": {codec.NameOf[*userv1.UserErased]()}},
 	}

@@ -1,6 +1,6 @@
-// Package program validates and connects the parts of an application: the built-in parts of cqrsflow, and the aggregate
+// Package catalog validates and connects the parts of an application: the built-in parts of cqrsflow, and the aggregate
 // types, lists, projections, reactors, subscribers and queries that the application adds.
-package program
+package catalog
 
 import (
 	"io/fs"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
@@ -25,8 +26,8 @@ type Deadline struct {
 	Command proto.Message
 }
 
-// Part is one addition to an application. Only the fields for that kind of addition are set.
-type Part struct {
+// Entry is one addition to an application: the content of a cqrsflow.Part, apart from a feature. Only the fields for that kind of addition are set.
+type Entry struct {
 	// Type is an aggregate type.
 	Type *aggregates.Type
 	// Err is the error that prevented the creation of Type. New returns it.
@@ -38,7 +39,7 @@ type Part struct {
 
 	Projection *projection.Spec
 	Reactor    *reactor.Spec
-	Outbound   *Outbound
+	Outbound   *consumerserver.Outbound
 	Subscriber *subscriber.Spec
 	Query      *queryserver.Operation
 	Composite  *compose.Route

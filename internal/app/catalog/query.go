@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"cmp"
@@ -17,13 +17,13 @@ var (
 	pathParameter = regexp.MustCompile(`^\{[a-z][A-Za-z0-9]*\}$`)
 )
 
-// addQuery checks and adds the part's custom query, if there is one. It must run after all read models were added.
-func (r *resolver) addQuery(part Part) error {
-	if part.Query == nil {
+// addQuery checks and adds the entry's custom query, if there is one. It must run after all read models were added.
+func (r *resolver) addQuery(entry Entry) error {
+	if entry.Query == nil {
 		return nil
 	}
 
-	resolved := queryserver.Query{Operation: *part.Query}
+	resolved := queryserver.Query{Operation: *entry.Query}
 	segments, err := splitPath(resolved.Path, "query")
 	if err != nil {
 		return err
@@ -31,13 +31,13 @@ func (r *resolver) addQuery(part Part) error {
 
 	// The segments of "/v1/word" are "", "v1" and "word".
 	firstWord := segments[2]
-	isPlural := slices.ContainsFunc(r.set.Types, func(t *aggregates.Type) bool { return t.Plural == firstWord })
+	isPlural := slices.ContainsFunc(r.catalog.Types, func(t *aggregates.Type) bool { return t.Plural == firstWord })
 	if isPlural || anyPathStartsWith(r.builtinPaths, firstWord) {
 		return configErrorf("the path %q of a query needs another first word: cqrsflow already uses /v1/%s",
 			resolved.Path, firstWord)
 	}
 
-	for _, other := range r.set.Queries {
+	for _, other := range r.catalog.Queries {
 		if overlap(strings.Split(other.Path, "/"), segments) {
 			return configErrorf("the queries %s and %s could both match the same request: change one of the paths",
 				other.Path, resolved.Path)
@@ -49,7 +49,7 @@ func (r *resolver) addQuery(part Part) error {
 	}
 
 	var modelNames []string
-	for _, model := range slices.Concat(r.set.Models(), r.set.IndexModels()) {
+	for _, model := range slices.Concat(r.catalog.Models(), r.catalog.IndexModels()) {
 		if model.Name == resolved.Model {
 			resolved.Reads = model
 			resolved.Action = model.Name + ".read"
@@ -73,7 +73,7 @@ func (r *resolver) addQuery(part Part) error {
 	}
 
 	resolved.SchemaVersions = map[string]int{}
-	for _, projection := range r.set.ReadModels() {
+	for _, projection := range r.catalog.ReadModels() {
 		resolved.SchemaVersions[projection.Model.Name()] = projection.Model.SchemaVersion()
 	}
 
@@ -81,7 +81,7 @@ func (r *resolver) addQuery(part Part) error {
 		return err
 	}
 
-	for _, list := range r.set.Lists {
+	for _, list := range r.catalog.Lists {
 		if list.Name() != resolved.Model {
 			continue
 		}
@@ -95,7 +95,7 @@ func (r *resolver) addQuery(part Part) error {
 		}
 	}
 
-	r.set.Queries = append(r.set.Queries, resolved)
+	r.catalog.Queries = append(r.catalog.Queries, resolved)
 	return nil
 }
 

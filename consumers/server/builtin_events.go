@@ -1,4 +1,4 @@
-package program
+package server
 
 import (
 	"slices"
@@ -50,7 +50,7 @@ func filterBuiltInEvents(
 	sources := map[string][]string{} // the names of aggregate types, by built-in event
 	for _, name := range eventTypes {
 		if isBuiltInEvent(name) {
-			sources[name] = namesOf(builtInSources(types, eventTypes, name))
+			sources[name] = aggregates.Names(builtInSources(types, eventTypes, name))
 		}
 	}
 

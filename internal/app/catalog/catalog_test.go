@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"context"
@@ -25,7 +25,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -59,8 +58,8 @@ func newQuery(path, model string) queryserver.Operation {
 	})
 }
 
-func withList(t *aggregates.Type, fields ...string) Part {
-	return Part{Type: t, Options: listing.Options{List: fields}}
+func withList(t *aggregates.Type, fields ...string) Entry {
+	return Entry{Type: t, Options: listing.Options{List: fields}}
 }
 
 func TestResolve(t *testing.T) {
@@ -69,7 +68,7 @@ func TestResolve(t *testing.T) {
 	react := shipping()
 	q := newQuery("/v1/notes/{order}", "notes")
 	listed := newQuery("/v1/latest", "orders")
-	s, err := resolve(Builtins{}, shoptest.Types(), []Part{
+	s, err := resolve(Builtins{}, shoptest.Types(), []Entry{
 		{Query: &q},
 		{Query: &listed},
 		{Projection: &model},
@@ -86,9 +85,9 @@ func TestResolve(t *testing.T) {
 		t.Errorf("the read model reads %v, want both versions of OrderAnnotated, and customers", p.Wants)
 	}
 
-	if r := s.Reactors[0].Configure(reactors.Config{}); !slices.Equal(r.Targets, []string{"order"}) ||
+	if r := s.Reactors[0]; !slices.Equal(r.TargetLogs(), []string{"order"}) ||
 		!slices.Equal(r.Wants["order"], []string{"order.v1.OrderPaid"}) {
-		t.Errorf("the reactor reads %v and sends to %v, want OrderPaid and order", r.Wants, r.Targets)
+		t.Errorf("the reactor reads %v and sends to %v, want OrderPaid and order", r.Wants, r.TargetLogs())
 	}
 
 	if a := s.Queries[0]; a.Action != "notes.read" || !slices.Equal(a.Reads.Aggregates, []string{"customer", "order"}) {
@@ -105,13 +104,13 @@ func TestResolve(t *testing.T) {
 }
 
 func TestASchemaWithASyntaxErrorIsRefused(t *testing.T) {
-	_, err := New(Builtins{}, Part{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}})
+	_, err := New(Builtins{}, Entry{Schema: fstest.MapFS{"b.proto": {Data: []byte("message {")}}})
 	require.ErrorIs(t, err, event.ErrConfig)
 	require.ErrorContains(t, err, "cqrsflow.ProtoFiles: b.proto:1")
 }
 
 func TestCommentsAreRead(t *testing.T) {
-	s, err := New(Builtins{Types: shoptest.Types()}, Part{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}})
+	s, err := New(Builtins{Types: shoptest.Types()}, Entry{Schema: fstest.MapFS{"a/a.proto": {Data: []byte(schema)}}})
 	require.NoError(t, err)
 
 	if diff := cmp.Diff(map[string]string{
@@ -133,7 +132,7 @@ import "elsewhere.proto";
 message Open {
   // Why.
   string why = 1 [(rule).max = 3];
-  message Part {
+  message Entry {
     /* A number. */
     int32 n = 1;
   }
@@ -150,21 +149,21 @@ enum Kind { KIND_UNSPECIFIED = 0; }
 // The error for every mistake names the part and explains what to do.
 func TestMistakes(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
-	model := func(change func(*projection.Spec)) Part {
+	model := func(change func(*projection.Spec)) Entry {
 		m := notes()
 		change(&m)
-		return Part{Projection: &m}
+		return Entry{Projection: &m}
 	}
-	react := func(change func(*reactor.Spec)) Part {
+	react := func(change func(*reactor.Spec)) Entry {
 		r := shipping()
 		change(&r)
-		return Part{Reactor: &r}
+		return Entry{Reactor: &r}
 	}
-	queryPart := func(path, model string) Part {
+	queryPart := func(path, model string) Entry {
 		q := newQuery(path, model)
-		return Part{Query: &q}
+		return Entry{Query: &q}
 	}
-	related := func(model string, owned bool, relation, condition string) Part {
+	related := func(model string, owned bool, relation, condition string) Entry {
 		part := queryPart("/v1/notes", model)
 		part.Query.Owned = owned
 		part.Query.Relations = map[string]string{relation: condition}
@@ -173,7 +172,7 @@ func TestMistakes(t *testing.T) {
 	fine := model(func(*projection.Spec) {})
 	misspelled := *applyProjection("daily_sales", "tikcet")
 	empty := queryserver.OperationOf(query.Spec[int]{Path: "/v1/notes", Model: "notes"})
-	for want, parts := range map[string][]Part{
+	for want, parts := range map[string][]Entry{
 		`the list of orders: order.v1.OrderState has no field "colour"`: {withList(order,
 			"colour")},
 		`add cqrsflow.List()`: {
@@ -310,7 +309,7 @@ func TestMistakes(t *testing.T) {
 // Without a check at the start, these mistakes would appear only when a command is sent or an event arrives.
 func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 	order, _ := shoptest.Lookup("order")
-	withDeadlines := func(commands ...proto.Message) Part {
+	withDeadlines := func(commands ...proto.Message) Entry {
 		part := withList(order, "placedAt")
 		for _, command := range commands {
 			part.Deadlines = append(part.Deadlines, Deadline{Field: "placedAt", Command: command})
@@ -330,7 +329,7 @@ func TestPartsThatCannotWorkFailAtTheStart(t *testing.T) {
 		Name: "mails", BeginAt: consumers.End, On: []subscriber.Handler{subscriber.On[*orderv1.OrderPaid](nil)},
 	}
 
-	for want, parts := range map[string][]Part{
+	for want, parts := range map[string][]Entry{
 		"reactor shipping has no function": {{Type: order}, {Reactor: &nilReactor}},
 		"read model notes has no function": {{Type: order}, {Projection: &nilModel}},
 		"subscriber mails has no function": {{Type: order}, {Subscriber: &nilSubscriber}},
@@ -373,9 +372,9 @@ func TestTypesAreAdded(t *testing.T) {
 		{named("ticket", "tickets"), named("voucher", "tickets")},
 		{named("event", "events")},
 	} {
-		var parts []Part
+		var parts []Entry
 		for _, typ := range types {
-			parts = append(parts, Part{Type: typ})
+			parts = append(parts, Entry{Type: typ})
 		}
 
 		if _, err := New(b, parts...); !errors.Is(err, event.ErrConfig) {
@@ -389,7 +388,7 @@ func TestTypesAreAdded(t *testing.T) {
 	}
 
 	ticket := named("ticket", "tickets")
-	s, err := New(b, Part{Type: ticket}, Part{Type: named("fish", "fish")})
+	s, err := New(b, Entry{Type: ticket}, Entry{Type: named("fish", "fish")})
 	if err != nil {
 		t.Fatal(err)
 	}

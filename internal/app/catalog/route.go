@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"net/http"
@@ -26,13 +26,13 @@ var (
 	routeSegment = regexp.MustCompile(`^\.?[A-Za-z0-9_-][A-Za-z0-9._-]*$`)
 )
 
-// addRoute checks and adds the part's custom route, if there is one. It must run after all other paths were added.
-func (r *resolver) addRoute(part Part) error {
-	if part.Route == nil {
+// addRoute checks and adds the entry's custom route, if there is one. It must run after all other paths were added.
+func (r *resolver) addRoute(entry Entry) error {
+	if entry.Route == nil {
 		return nil
 	}
 
-	route := *part.Route
+	route := *entry.Route
 	if err := checkPattern(route); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (r *resolver) addRoute(part Part) error {
 		return err
 	}
 
-	r.set.Routes = append(r.set.Routes, route)
+	r.catalog.Routes = append(r.catalog.Routes, route)
 	return nil
 }
 
@@ -146,7 +146,7 @@ func checkRouteTypes(route routeapi.Route) error {
 func (r *resolver) checkRouteUnused(route routeapi.Route) error {
 	segments := strings.Split(route.Path, "/")
 	reserved := slices.Clone(r.builtinPaths)
-	for _, aggregateType := range r.set.Types {
+	for _, aggregateType := range r.catalog.Types {
 		reserved = append(reserved, "/v1/"+aggregateType.Plural)
 	}
 
@@ -158,12 +158,12 @@ func (r *resolver) checkRouteUnused(route routeapi.Route) error {
 		}
 	}
 
-	others := slices.Clone(r.set.Routes)
-	for _, query := range r.set.Queries {
+	others := slices.Clone(r.catalog.Routes)
+	for _, query := range r.catalog.Queries {
 		others = append(others, routeapi.Route{Method: http.MethodGet, Path: query.Path})
 	}
 
-	for _, composite := range r.set.Composites {
+	for _, composite := range r.catalog.Composites {
 		others = append(others, routeapi.Route{Method: http.MethodGet, Path: composite.Path})
 	}
 

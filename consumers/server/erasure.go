@@ -1,12 +1,10 @@
-package program
+package server
 
 import (
 	"context"
 	"errors"
 	"maps"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
@@ -91,30 +89,4 @@ func findPersonalField(source *aggregates.Type, eventType string) string {
 	}
 
 	return ""
-}
-
-// checkMarks returns an error if an event handler or an upcaster copies a text between fields whose marks disagree. An
-// erasure would then be reported as complete, although the state or the log still has the text.
-func checkMarks(aggregateType *aggregates.Type) error {
-	if !aggregateType.Personal {
-		return nil
-	}
-
-	apply := func(e proto.Message) proto.Message {
-		return aggregateType.Update(aggregateType.Initial(), e).(proto.Message)
-	}
-	for _, name := range aggregateType.Events {
-		var err error
-		if slices.Contains(aggregateType.Appended, name) {
-			err = personal.CheckHandler(aggregateType.Messages[name], apply)
-		} else {
-			err = aggregateType.CheckUpcaster(name)
-		}
-
-		if err != nil {
-			return configErrorf("the aggregate %s: %w", aggregateType.Name, err)
-		}
-	}
-
-	return nil
 }

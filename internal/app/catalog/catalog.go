@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"slices"
@@ -6,15 +6,10 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/cqrsflow/cqrsflow/consumers/reactor"
-	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
-	"github.com/cqrsflow/cqrsflow/event"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
-	"github.com/cqrsflow/cqrsflow/internal/engine/deadline"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -24,8 +19,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Set is a complete application: the built-in parts and the added parts. It is immutable.
-type Set struct {
+// Catalog contains the definitions of an application: the built-in ones and the added entries. It is immutable.
+type Catalog struct {
 	// Types are all aggregate types. Closed are the aggregate types that the HTTP API does not serve.
 	Types, Closed []*aggregates.Type
 	// BuiltIn contains the names of the aggregate types that features have added.
@@ -41,9 +36,9 @@ type Set struct {
 	// Indexes are the custom search indexes.
 	Indexes []pgmodel.Projection
 	// Reactors also contains the outbound topics.
-	Reactors    []Reactor
-	Subscribers []Subscriber
-	Deadlines   []deadline.Deadline
+	Reactors    []consumerserver.Reactor
+	Subscribers []consumerserver.Subscriber
+	Deadlines   []consumerserver.Deadline
 	Queries     []queryserver.Query
 	Composites  []compose.Route
 	Routes      []routeapi.Route
@@ -58,39 +53,20 @@ type Set struct {
 	Comments map[string]string
 }
 
-// Reactor is a reactor, together with the event types that it reads and the aggregate types that receive its commands.
-type Reactor struct {
-	reactor.Spec
-	// Wants contains the event types that the reactor reads, by the name of their log.
-	Wants map[string][]string
-	// Filter, if set, selects among the events of these types.
-	Filter func(*event.Envelope) bool
-	// Targets contains the aggregate type that handles each of the reactor's commands, by command type.
-	Targets map[string]*aggregates.Type
-	// Outbound is set if the reactor publishes to an outbound topic. It then has neither Targets nor handlers in On.
-	Outbound *reactors.Outbound
-}
-
-// Subscriber is a subscriber with the projection that delivers its events.
-type Subscriber struct {
-	subscriber.Spec
-	Projection pgmodel.Projection
-}
-
 // Models returns the read models in PostgreSQL, including those of lists, with the aggregate types that they read.
-func (s *Set) Models() []readstore.Model { return s.modelsOf(s.ReadModels()) }
+func (c *Catalog) Models() []readstore.Model { return c.modelsOf(c.ReadModels()) }
 
 // IndexModels is like Models, but returns the custom search indexes.
-func (s *Set) IndexModels() []readstore.Model { return s.modelsOf(s.Indexes) }
+func (c *Catalog) IndexModels() []readstore.Model { return c.modelsOf(c.Indexes) }
 
-func (s *Set) modelsOf(projections []pgmodel.Projection) []readstore.Model {
+func (c *Catalog) modelsOf(projections []pgmodel.Projection) []readstore.Model {
 	var out []readstore.Model
 	for _, p := range projections {
-		m := readstore.Model{Name: p.Model.Name(), Tenanted: s.hasTenants(p.Aggregates)}
+		m := readstore.Model{Name: p.Model.Name(), Tenanted: aggregates.HasTenants(c.Logs, p.Aggregates)}
 		_, m.IsIndex = p.Model.(pgmodel.Mirror)
 
 		for _, name := range p.Aggregates {
-			m.Aggregates = append(m.Aggregates, aggregates.LogOf(s.Logs, name).Name)
+			m.Aggregates = append(m.Aggregates, aggregates.LogOf(c.Logs, name).Name)
 		}
 
 		out = append(out, m)
@@ -99,27 +75,19 @@ func (s *Set) modelsOf(projections []pgmodel.Projection) []readstore.Model {
 	return out
 }
 
-// hasTenants reports whether any of these aggregate types or boundaries has tenants. An empty list means all logs.
-func (s *Set) hasTenants(names []string) bool {
-	return slices.ContainsFunc(s.Logs, func(log *aggregates.Type) bool {
-		isThisLog := func(name string) bool { return aggregates.LogOf(s.Logs, name) == log }
-		return log.Tenanted && (len(names) == 0 || slices.ContainsFunc(names, isThisLog))
-	})
-}
-
 // Layouts returns how the streams are laid out in each log, for the topology.
-func (s *Set) Layouts() map[string]topology.Layout {
+func (c *Catalog) Layouts() map[string]topology.Layout {
 	out := map[string]topology.Layout{}
-	for _, log := range s.Logs {
-		out[log.Name] = topology.Layout{Tenants: log.Tenanted, Keyed: log.Keyed, Members: namesOf(log.Members)}
+	for _, log := range c.Logs {
+		out[log.Name] = topology.Layout{Tenants: log.Tenanted, Keyed: log.Keyed, Members: aggregates.Names(log.Members)}
 	}
 
 	return out
 }
 
 // PersonalLogs returns the names of the logs that have personal fields.
-func (s *Set) PersonalLogs() (names []string) {
-	for _, log := range s.Logs {
+func (c *Catalog) PersonalLogs() (names []string) {
+	for _, log := range c.Logs {
 		if log.Personal {
 			names = append(names, log.Name)
 		}
@@ -129,23 +97,23 @@ func (s *Set) PersonalLogs() (names []string) {
 }
 
 // ReadModels returns the projections of all read models, including those of lists.
-func (s *Set) ReadModels() []pgmodel.Projection {
+func (c *Catalog) ReadModels() []pgmodel.Projection {
 	var out []pgmodel.Projection
-	for _, l := range s.Lists {
-		out = append(out, lists.Projection(l))
+	for _, l := range c.Lists {
+		out = append(out, consumerserver.ListProjection(l))
 	}
 
-	return append(out, s.Projections...)
+	return append(out, c.Projections...)
 }
 
 // Paths returns the paths of the program's lists and queries.
-func (s *Set) Paths() []string {
+func (c *Catalog) Paths() []string {
 	var out []string
-	for _, l := range s.Lists {
+	for _, l := range c.Lists {
 		out = append(out, "/v1/"+l.Type.Plural, "/v1/"+l.Type.Plural+"/{id}")
 	}
 
-	for _, q := range s.Queries {
+	for _, q := range c.Queries {
 		out = append(out, q.Path)
 	}
 
@@ -153,22 +121,22 @@ func (s *Set) Paths() []string {
 }
 
 // Open returns the aggregate types that the HTTP API serves: all Types that are not Closed.
-func (s *Set) Open() []*aggregates.Type {
-	return slices.DeleteFunc(slices.Clone(s.Types), func(t *aggregates.Type) bool {
-		return slices.Contains(s.Closed, t)
+func (c *Catalog) Open() []*aggregates.Type {
+	return slices.DeleteFunc(slices.Clone(c.Types), func(t *aggregates.Type) bool {
+		return slices.Contains(c.Closed, t)
 	})
 }
 
 // Names returns the names of the logs, which are the argument for topology.New.
-func (s *Set) Names() []string { return namesOf(s.Logs) }
+func (c *Catalog) Names() []string { return aggregates.Names(c.Logs) }
 
 // CheckRules compiles the validation rules of all commands. A rule that does not compile would reject every command of
 // its type. New does not call CheckRules, because the compilation takes time, and only a process that runs roles needs
 // it. Errors wrap event.ErrConfig.
-func (s *Set) CheckRules() error {
-	for _, t := range s.Types {
-		for _, c := range t.Commands {
-			if err := codec.CheckRules(t.Messages[c.Type].New().Interface()); err != nil {
+func (c *Catalog) CheckRules() error {
+	for _, t := range c.Types {
+		for _, command := range t.Commands {
+			if err := codec.CheckRules(t.Messages[command.Type].New().Interface()); err != nil {
 				return configErrorf("aggregate %q: %v", t.Name, err)
 			}
 		}
@@ -178,32 +146,14 @@ func (s *Set) CheckRules() error {
 }
 
 // TypeNames returns the names of the aggregate types.
-func (s *Set) TypeNames() []string { return namesOf(s.Types) }
-
-func namesOf(types []*aggregates.Type) (names []string) {
-	for _, t := range types {
-		names = append(names, t.Name)
-	}
-
-	return names
-}
+func (c *Catalog) TypeNames() []string { return aggregates.Names(c.Types) }
 
 // ByName returns the logs by their names.
-func (s *Set) ByName() map[string]*aggregates.Type { return ByName(s.Logs) }
-
-// ByName returns types by their names.
-func ByName(types []*aggregates.Type) map[string]*aggregates.Type {
-	out := make(map[string]*aggregates.Type, len(types))
-	for _, t := range types {
-		out[t.Name] = t
-	}
-
-	return out
-}
+func (c *Catalog) ByName() map[string]*aggregates.Type { return aggregates.ByName(c.Logs) }
 
 // Lookup returns the aggregate type with that name, singular or plural.
-func (s *Set) Lookup(name string) (*aggregates.Type, bool) {
-	for _, t := range s.Types {
+func (c *Catalog) Lookup(name string) (*aggregates.Type, bool) {
+	for _, t := range c.Types {
 		if t.Name == name || t.Plural == name {
 			return t, true
 		}
@@ -224,46 +174,46 @@ type Builtins struct {
 
 // New combines the built-in parts with the added parts, whose order does not matter. Errors wrap event.ErrConfig, and
 // explain which part is wrong and how to correct it.
-func New(builtins Builtins, parts ...Part) (*Set, error) {
+func New(builtins Builtins, entries ...Entry) (*Catalog, error) {
 	// The schemas come first, because generated code that is out of date can be the cause of any other error.
-	comments, err := commentsOf(parts)
+	comments, err := commentsOf(entries)
 	if err != nil {
 		return nil, err
 	}
 
 	types := slices.Clone(builtins.Types)
-	parts = slices.Clone(parts)
-	hasTenants := slices.ContainsFunc(parts, func(part Part) bool { return part.Tenants })
-	for i, part := range parts {
-		if part.Err != nil {
-			return nil, part.Err
+	entries = slices.Clone(entries)
+	hasTenants := slices.ContainsFunc(entries, func(entry Entry) bool { return entry.Tenants })
+	for i, entry := range entries {
+		if entry.Err != nil {
+			return nil, entry.Err
 		}
-		if part.Type == nil {
+		if entry.Type == nil {
 			continue
 		}
 
-		if err := checkNamesUnused(types, part.Type); err != nil {
+		if err := checkNamesUnused(types, entry.Type); err != nil {
 			return nil, err
 		}
 
-		if anyPathStartsWith(builtins.Paths, part.Type.Plural) {
+		if anyPathStartsWith(builtins.Paths, entry.Type.Plural) {
 			return nil, configErrorf("the aggregate type %s needs another plural than %q: cqrsflow already uses /v1/%s",
-				part.Type.Name, part.Type.Plural, part.Type.Plural)
+				entry.Type.Name, entry.Type.Plural, entry.Type.Plural)
 		}
 
-		if err := checkFields(part.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
+		if err := checkFields(entry.Type.Viewed().ProtoReflect().Descriptor()); err != nil {
 			return nil, err
 		}
 
-		if hasTenants && !part.Type.Shared { // copy the type, because another application may use it, too
-			parts[i].Type = new(*part.Type)
-			parts[i].Type.Tenanted = true
+		if hasTenants && !entry.Type.Shared { // copy the type, because another application may use it, too
+			entries[i].Type = new(*entry.Type)
+			entries[i].Type.Tenanted = true
 		}
 
-		types = append(types, parts[i].Type)
+		types = append(types, entries[i].Type)
 	}
 
-	set, err := resolve(builtins, types, parts)
+	set, err := resolve(builtins, types, entries)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"context"
@@ -14,9 +14,9 @@ type Worker struct {
 	Run  func(context.Context) error
 }
 
-// addWorker checks and adds the part's worker, if there is one.
-func (r *resolver) addWorker(part Part) error {
-	worker := part.Worker
+// addWorker checks and adds the entry's worker, if there is one.
+func (r *resolver) addWorker(entry Entry) error {
+	worker := entry.Worker
 	switch {
 	case worker == nil:
 		return nil
@@ -25,10 +25,10 @@ func (r *resolver) addWorker(part Part) error {
 			"a letter", worker.Name)
 	case worker.Run == nil:
 		return configErrorf("the worker %s has no function", worker.Name)
-	case slices.ContainsFunc(r.set.Workers, func(other Worker) bool { return other.Name == worker.Name }):
+	case slices.ContainsFunc(r.catalog.Workers, func(other Worker) bool { return other.Name == worker.Name }):
 		return configErrorf("two workers are called %q: rename one", worker.Name)
 	}
 
-	r.set.Workers = append(r.set.Workers, *worker)
+	r.catalog.Workers = append(r.catalog.Workers, *worker)
 	return nil
 }

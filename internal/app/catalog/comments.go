@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"bytes"
@@ -15,14 +15,14 @@ import (
 )
 
 // commentsOf returns the comments in the schemas of all parts, by full name.
-func commentsOf(parts []Part) (map[string]string, error) {
+func commentsOf(entries []Entry) (map[string]string, error) {
 	comments := map[string]string{}
-	for _, part := range parts {
-		if part.Schema == nil {
+	for _, entry := range entries {
+		if entry.Schema == nil {
 			continue
 		}
 
-		if err := readComments(part.Schema, comments); err != nil {
+		if err := readComments(entry.Schema, comments); err != nil {
 			return nil, err
 		}
 	}

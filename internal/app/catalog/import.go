@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"io"
@@ -10,7 +10,7 @@ import (
 )
 
 // Import converts files of one format, such as the export of another system, to commands. Register it with
-// Part.Import.
+// Entry.Import.
 type Import struct {
 	// Name identifies the format. It is in lower case, such as "cdnow".
 	Name string

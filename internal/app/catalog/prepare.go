@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"slices"
@@ -8,20 +8,20 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/schema/prepared"
 )
 
-// addPrepare checks and adds the part's function of cqrsflow.Prepare, if there is one.
-func (r *resolver) addPrepare(part Part) error {
-	if part.Prepare == nil {
+// addPrepare checks and adds the entry's function of cqrsflow.Prepare, if there is one.
+func (r *resolver) addPrepare(entry Entry) error {
+	if entry.Prepare == nil {
 		return nil
 	}
 
-	if part.Prepare.Command == nil {
+	if entry.Prepare.Command == nil {
 		return configErrorf("cqrsflow.Prepare needs a generated type, such as *ticketv1.Open, not proto.Message")
 	}
 
-	name := part.Prepare.Name()
+	name := entry.Prepare.Name()
 	command, known := r.sendableCommand(name)
 	switch {
-	case part.Prepare.Call == nil:
+	case entry.Prepare.Call == nil:
 		return configErrorf("the function of cqrsflow.Prepare for %s is nil", name)
 	case !known:
 		return configErrorf("cqrsflow.Prepare takes %s, which no aggregate registers, or only as a decider.Step; "+
@@ -33,13 +33,13 @@ func (r *resolver) addPrepare(part Part) error {
 		return configErrorf("the program has cqrsflow.Prepare for %s twice", name)
 	}
 
-	r.set.Prepares = append(r.set.Prepares, *part.Prepare)
+	r.catalog.Prepares = append(r.catalog.Prepares, *entry.Prepare)
 	return nil
 }
 
 // sendableCommand returns the command with the given wire name, unless it is only a step of transactions.
 func (r *resolver) sendableCommand(name string) (aggregates.Command, bool) {
-	for _, t := range r.set.Types {
+	for _, t := range r.catalog.Types {
 		if command, ok := t.CommandOf(name); ok && !command.Step {
 			return command, true
 		}
@@ -49,13 +49,13 @@ func (r *resolver) sendableCommand(name string) (aggregates.Command, bool) {
 }
 
 func (r *resolver) hasPrepare(command string) bool {
-	return slices.ContainsFunc(r.set.Prepares, func(f preparer.Func) bool { return f.Name() == command })
+	return slices.ContainsFunc(r.catalog.Prepares, func(f preparer.Func) bool { return f.Name() == command })
 }
 
 // checkPrepared returns an error if a command has prepared fields, but no function that fills them in. A step needs no
 // function, because only the handler of a transaction creates it.
 func (r *resolver) checkPrepared() error {
-	for _, t := range r.set.Types {
+	for _, t := range r.catalog.Types {
 		for _, command := range t.Commands {
 			if command.Prepared == "" || command.Step || r.hasPrepare(command.Type) {
 				continue

@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"errors"
@@ -36,6 +36,6 @@ func TestStaleGeneratedCodeIsReportedBeforeItsConsequences(t *testing.T) {
 
 	edited := strings.Replace(string(text), "customer =", "buyer =", 1)
 	schema := fstest.MapFS{"v1/commands.proto": {Data: []byte(edited)}}
-	_, err = New(Builtins{}, Part{Err: errors.New("mark the field")}, Part{Schema: schema})
+	_, err = New(Builtins{}, Entry{Err: errors.New("mark the field")}, Entry{Schema: schema})
 	require.ErrorContains(t, err, "go generate")
 }

@@ -1,4 +1,4 @@
-package program_test
+package catalog_test
 
 import (
 	"context"
@@ -17,12 +17,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app/program"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -37,21 +37,21 @@ var visitors = decider.New[*hotelv1.Guest]("visitor", decider.Boundary("receptio
 	decider.Upcast(func(*hotelv1.Arrived, time.Time) (*hotelv1.Commented, error) { return &hotelv1.Commented{}, nil }))
 
 // hotelWith returns a program with tenants, in which the bookings are shared.
-func hotelWith(part program.Part) (*program.Set, error) {
-	return program.New(program.Builtins{}, part, program.Part{Tenants: true},
-		program.Part{Type: aggregates.MustTypeOf(hotel.Guests)},
-		program.Part{Type: aggregates.MustTypeOf(visitors)},
-		program.Part{Type: aggregates.MustTypeOf(hotel.Bookings.With(decider.Shared()))})
+func hotelWith(part catalog.Entry) (*catalog.Catalog, error) {
+	return catalog.New(catalog.Builtins{}, part, catalog.Entry{Tenants: true},
+		catalog.Entry{Type: aggregates.MustTypeOf(hotel.Guests)},
+		catalog.Entry{Type: aggregates.MustTypeOf(visitors)},
+		catalog.Entry{Type: aggregates.MustTypeOf(hotel.Bookings.With(decider.Shared()))})
 }
 
 func project[E proto.Message]() projection.Handler {
 	return projection.On(func(*pgx.Batch, *event.Recorded, E) {})
 }
 
-func projectionOf(handlers ...projection.Handler) program.Part {
+func projectionOf(handlers ...projection.Handler) catalog.Entry {
 	tables := fstest.MapFS{"00001_notes.sql": {Data: []byte("-- +goose Up\nCREATE TABLE notes ();")}}
 	spec := projection.Spec{Name: "notes", SchemaVersion: 1, Migrations: tables, On: handlers}
-	return program.Part{Projection: &spec}
+	return catalog.Entry{Projection: &spec}
 }
 
 func subscribeTo[E proto.Message]() subscriber.Handler {
@@ -95,26 +95,25 @@ func TestProjectionsMustHandleErasures(t *testing.T) {
 }
 
 // selectionOf returns the event types and the filter of a program's only consumer.
-func selectionOf(set *program.Set) (wants map[string][]string, filter func(*event.Envelope) bool) {
+func selectionOf(set *catalog.Catalog) (wants map[string][]string, filter func(*event.Envelope) bool) {
 	switch {
 	case len(set.Projections) > 0:
 		return set.Projections[0].Wants, set.Projections[0].Filter
 	case len(set.Subscribers) > 0:
 		return set.Subscribers[0].Projection.Wants, set.Subscribers[0].Projection.Filter
 	default:
-		configured := set.Reactors[0].Configure(reactors.Config{})
-		return configured.Wants, configured.Filter
+		return set.Reactors[0].Wants, set.Reactors[0].Filter
 	}
 }
 
 func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 	const registered = "hotel.v1.Registered"
 	ofGuests := map[string][]string{"reception": {registered, personal.ForgottenType}}
-	outbound := &program.Outbound{Name: "public", BeginAt: consumers.Start, Events: ofGuests["reception"]}
+	outbound := &consumerserver.Outbound{Name: "public", BeginAt: consumers.Start, Events: ofGuests["reception"]}
 	outbound.Topic = "public.guests"
 	outbound.Records = func(*event.Recorded) ([]*kgo.Record, error) { return nil, nil }
 	tests := map[string]struct {
-		part        program.Part
+		part        catalog.Entry
 		wantTypes   map[string][]string
 		wantSources []string
 	}{
@@ -122,20 +121,20 @@ func TestErasuresComeFromTheConsumersAggregates(t *testing.T) {
 			projectionOf(project[*hotelv1.Registered](), project[*decider.Forgotten]()), ofGuests, []string{"guest"},
 		},
 		"subscriber": {
-			program.Part{Subscriber: &subscriber.Spec{Name: "mail", BeginAt: consumers.End, On: []subscriber.Handler{
+			catalog.Entry{Subscriber: &subscriber.Spec{Name: "mail", BeginAt: consumers.End, On: []subscriber.Handler{
 				subscribeTo[*hotelv1.Registered](), subscribeTo[*decider.Forgotten](),
 			}}},
 			ofGuests,
 			[]string{"guest"},
 		},
 		"reactor": {
-			program.Part{Reactor: &reactor.Spec{Name: "notes", BeginAt: consumers.Start, On: []reactor.Handler{
+			catalog.Entry{Reactor: &reactor.Spec{Name: "notes", BeginAt: consumers.Start, On: []reactor.Handler{
 				reactTo[*hotelv1.Registered](), reactTo[*decider.Forgotten](),
 			}}},
 			ofGuests,
 			[]string{"guest"},
 		},
-		"outbound topic": {program.Part{Outbound: outbound}, ofGuests, []string{"guest"}},
+		"outbound topic": {catalog.Entry{Outbound: outbound}, ofGuests, []string{"guest"}},
 		"only erasures": {
 			projectionOf(project[*decider.Forgotten]()),
 			map[string][]string{"reception": {personal.ForgottenType}, "booking": {personal.ForgottenType}},
@@ -186,7 +185,7 @@ func TestFilterOfProjectionCannotSkipErasures(t *testing.T) {
 
 func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
 	spec := reactor.Spec{Name: "notes", BeginAt: consumers.Start, On: []reactor.Handler{reactTo[*decider.Forgotten]()}}
-	_, err := hotelWith(program.Part{Reactor: &spec})
+	_, err := hotelWith(catalog.Entry{Reactor: &spec})
 	if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), "but bookings do not") {
 		t.Errorf("got %v, want a configuration error that names the bookings", err)
 	}
@@ -194,7 +193,7 @@ func TestSharedErasuresCannotCauseCommandsOfTenants(t *testing.T) {
 
 func TestMarksOfEventAndStateMustAgree(t *testing.T) {
 	guests := hotel.Guests.With(decider.Apply(func(s *hotelv1.Guest, e *hotelv1.Registered) { s.Country = e.Name }))
-	_, err := program.New(program.Builtins{}, program.Part{Type: aggregates.MustTypeOf(guests)})
+	_, err := catalog.New(catalog.Builtins{}, catalog.Entry{Type: aggregates.MustTypeOf(guests)})
 	for _, want := range []string{"aggregate guest", "hotel.v1.Registered.name", "hotel.v1.Guest.country"} {
 		if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want a configuration error with %q", err, want)
@@ -208,7 +207,7 @@ func TestHandlersWithoutMarksAreNotCalled(t *testing.T) {
 			return nil, nil
 		}),
 		decider.Apply(func(_, _ *hotelv1.Commented) { t.Error("the event handler was called") }))
-	if _, err := program.New(program.Builtins{}, program.Part{Type: aggregates.MustTypeOf(board)}); err != nil {
+	if _, err := catalog.New(catalog.Builtins{}, catalog.Entry{Type: aggregates.MustTypeOf(board)}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -242,7 +241,7 @@ func TestUpcastersMustKeepMarks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			upcast := func(old *hotelv1.Companion, _ time.Time) (*booked, error) { return test.upcast(old), nil }
 			bookings := aggregates.MustTypeOf(hotel.Bookings.With(decider.Upcast(upcast)))
-			_, err := program.New(program.Builtins{}, program.Part{Type: bookings})
+			_, err := catalog.New(catalog.Builtins{}, catalog.Entry{Type: bookings})
 			if test.wantField == "" {
 				require.NoError(t, err)
 				return

@@ -1,17 +1,17 @@
-package program
+package catalog
 
 import (
 	"strings"
 )
 
-// addComposite adds the part's composite route, if there is one. Such a route combines the responses of several other
+// addComposite adds the entry's composite route, if there is one. Such a route combines the responses of several other
 // routes. addComposite must run after the lists and queries were added, because the route must not use their paths.
-func (r *resolver) addComposite(part Part) error {
-	if part.Composite == nil {
+func (r *resolver) addComposite(entry Entry) error {
+	if entry.Composite == nil {
 		return nil
 	}
 
-	route := *part.Composite
+	route := *entry.Composite
 	segments, err := splitPath(route.Path, "composite route")
 	if err != nil {
 		return err
@@ -21,7 +21,7 @@ func (r *resolver) addComposite(part Part) error {
 		return configErrorf("%w", err)
 	}
 
-	for _, taken := range append(r.set.Paths(), r.builtinPaths...) {
+	for _, taken := range append(r.catalog.Paths(), r.builtinPaths...) {
 		isCommandPath := strings.HasSuffix(taken, "{command}") // commands use POST, so their paths cannot conflict
 		if !isCommandPath && overlap(strings.Split(taken, "/"), segments) {
 			return configErrorf("the composite route %s needs another path: %s could match the same request",
@@ -29,7 +29,7 @@ func (r *resolver) addComposite(part Part) error {
 		}
 	}
 
-	for _, other := range r.set.Composites {
+	for _, other := range r.catalog.Composites {
 		if overlap(strings.Split(other.Path, "/"), segments) {
 			return configErrorf(
 				"the composite routes %s and %s could both match the same request: change one of the paths",
@@ -37,6 +37,6 @@ func (r *resolver) addComposite(part Part) error {
 		}
 	}
 
-	r.set.Composites = append(r.set.Composites, route)
+	r.catalog.Composites = append(r.catalog.Composites, route)
 	return nil
 }

@@ -1,4 +1,4 @@
-package program
+package catalog
 
 import (
 	"github.com/cqrsflow/cqrsflow/internal/reads"
@@ -7,9 +7,9 @@ import (
 )
 
 // PublicQueries maps the path of each public list, list item and custom query to its action in policies.
-func (s *Set) PublicQueries() map[string]string {
+func (c *Catalog) PublicQueries() map[string]string {
 	actions := map[string]string{}
-	for _, list := range s.Lists {
+	for _, list := range c.Lists {
 		if list.Public {
 			plural := list.Type.Plural
 			actions["/v1/"+plural] = plural + ".read"
@@ -17,7 +17,7 @@ func (s *Set) PublicQueries() map[string]string {
 		}
 	}
 
-	for _, custom := range s.Queries {
+	for _, custom := range c.Queries {
 		if custom.Public {
 			actions[custom.Path] = custom.Action
 		}

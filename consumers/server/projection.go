@@ -1,0 +1,93 @@
+package server
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/cqrsflow/cqrsflow/consumers/projection"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
+	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
+	"github.com/cqrsflow/cqrsflow/internal/engine/history"
+	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/tenancy"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+)
+
+// ResolveProjection checks a custom projection, and finds the events that it reads. types are the program's aggregate
+// types, and logs are their logs. Errors wrap event.ErrConfig.
+func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pgmodel.Projection, error) {
+	if err := custom.CheckSpec(spec); err != nil {
+		return pgmodel.Projection{}, err
+	}
+
+	resolved := custom.ProjectionOf(spec)
+	if err := pgmodel.CheckModel(resolved.Model); err != nil {
+		return pgmodel.Projection{}, err
+	}
+
+	name := resolved.Model.Name()
+	if spec.Apply == nil {
+		var events []string
+		for _, handler := range spec.On {
+			if hidden.Get(handler) == nil {
+				return pgmodel.Projection{}, configErrorf("the read model %s has no function for %s: pass one to projection.On",
+					name, handler.Event)
+			}
+
+			events = append(events, handler.Event)
+		}
+
+		if len(events) == 0 {
+			return pgmodel.Projection{}, configErrorf("the read model %s reads no events: On is empty", name)
+		}
+
+		var missing string
+		resolved.Wants, missing = recordedEventTypes(types, events)
+		if missing != "" {
+			return pgmodel.Projection{}, configErrorf("the read model %s reads events of the type %s", name, missing)
+		}
+
+		if err := checkErasure(name, types, events); err != nil {
+			return pgmodel.Projection{}, err
+		}
+		if err := checkDeletion(name, types, events); err != nil {
+			return pgmodel.Projection{}, err
+		}
+
+		resolved.Aggregates = slices.Sorted(maps.Keys(resolved.Wants))
+		resolved.Filter = filterBuiltInEvents(types, events, resolved.Filter)
+	}
+
+	for _, aggregate := range resolved.Aggregates {
+		if aggregates.LogOf(logs, aggregate) == nil {
+			return pgmodel.Projection{}, configErrorf(
+				"the read model %s reads the aggregate type %q, which is not registered; registered are %s",
+				name, aggregate, strings.Join(aggregates.Names(types), ", "))
+		}
+	}
+
+	if aggregates.HasTenants(logs, resolved.Aggregates) {
+		resolved.Model = tenancy.Model(resolved.Model)
+	}
+
+	return resolved, nil
+}
+
+// CustomModel returns the read model of a projection that a feature defines. It does not check the spec.
+func CustomModel(spec projection.Spec) pgmodel.ReadModel { return custom.FromSpec(spec) }
+
+// ListProjection returns the projection that fills a list.
+func ListProjection(list *listing.List) pgmodel.Projection { return lists.Projection(list) }
+
+// HistoryProjection returns the built-in projection that stores all events and outcomes as rows.
+func HistoryProjection() pgmodel.Projection { return history.Projection() }
+
+// configErrorf is like fmt.Errorf, but the error wraps event.ErrConfig.
+func configErrorf(format string, args ...any) error {
+	return fmt.Errorf("%w: "+format, append([]any{event.ErrConfig}, args...)...)
+}

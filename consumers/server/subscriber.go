@@ -1,0 +1,100 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+)
+
+// Subscriber is a subscriber with the projection that delivers its events.
+type Subscriber struct {
+	subscriber.Spec
+	Projection pgmodel.Projection
+}
+
+// ResolveSubscriber checks a subscriber, and finds its events among those of the program's aggregate types. Errors
+// wrap event.ErrConfig.
+func ResolveSubscriber(spec subscriber.Spec, types []*aggregates.Type) (Subscriber, error) {
+	resolved := Subscriber{
+		Spec:       spec,
+		Projection: pgmodel.Projection{Model: subscribers.Model(spec)},
+	}
+	if err := pgmodel.CheckModel(resolved.Projection.Model); err != nil {
+		return Subscriber{}, err
+	}
+
+	var events []string
+	for _, handler := range resolved.On {
+		if handler.Call == nil {
+			return Subscriber{}, configErrorf("the subscriber %s has no function for %s: pass one to subscriber.On",
+				resolved.Name, handler.Event)
+		}
+
+		events = append(events, handler.Event)
+	}
+
+	if err := checkSubscriber(resolved.Spec, events); err != nil {
+		return Subscriber{}, configErrorf("the subscriber %s: %w", resolved.Name, err)
+	}
+
+	if len(events) == 0 {
+		return Subscriber{}, configErrorf("the subscriber %s gets no events: On is empty", resolved.Name)
+	}
+
+	var missing string
+	resolved.Projection.Wants, missing = recordedEventTypes(types, events)
+	if missing != "" {
+		return Subscriber{}, configErrorf("the subscriber %s gets events of the type %s", resolved.Name, missing)
+	}
+
+	resolved.Projection.Aggregates = slices.Sorted(maps.Keys(resolved.Projection.Wants))
+	resolved.Projection.Filter = filterBuiltInEvents(types, events, nil)
+	return resolved, nil
+}
+
+// Effects describes the subscriber for backups, restores and erasures.
+func (s Subscriber) Effects() contract.Effects {
+	return subscribers.Effects{Spec: s.Spec, Reads: s.Projection.Wants}
+}
+
+// maxConcurrency limits the calls of a subscriber in one partition, because each search for due events lists them all.
+const maxConcurrency = 1000
+
+// checkSubscriber checks the settings of a subscriber that handles the given types of events.
+func checkSubscriber(spec subscriber.Spec, events []string) error {
+	switch {
+	case spec.Timeout < 0:
+		return fmt.Errorf("its Timeout is %v; it must be positive, or 0 for the default", spec.Timeout)
+	case spec.RetryFor != 0 && spec.RetryFor < time.Second:
+		return fmt.Errorf("its RetryFor is %v; it must be at least 1s, such as 48 * time.Hour, or 0", spec.RetryFor)
+	case spec.RetryFor == 0 && spec.RetryKey != nil:
+		return errors.New("it sets RetryKey, which needs RetryFor")
+	case spec.MaxWaiting < 0:
+		return fmt.Errorf("its MaxWaiting is %d; it must be positive, or 0 for the default", spec.MaxWaiting)
+	case spec.Concurrency < 0 || spec.Concurrency > maxConcurrency:
+		return fmt.Errorf("its Concurrency is %d; it must be from 1 to %d, or 0 for the default",
+			spec.Concurrency, maxConcurrency)
+	case spec.KeyConcurrency < 0 || spec.KeyConcurrency > maxConcurrency:
+		return fmt.Errorf("its KeyConcurrency is %d; it must be from 1 to %d, or 0 for the default",
+			spec.KeyConcurrency, maxConcurrency)
+	case spec.KeyConcurrency > 0 && spec.RetryKey == nil:
+		return errors.New("it sets KeyConcurrency, which needs RetryKey")
+	case spec.Concurrency > 0 && spec.KeyConcurrency > spec.Concurrency:
+		return fmt.Errorf("its KeyConcurrency is %d, which exceeds its Concurrency of %d",
+			spec.KeyConcurrency, spec.Concurrency)
+	case spec.StoresPersonalData && !slices.Contains(events, personal.ForgottenType):
+		return errors.New("it sets StoresPersonalData, but would not notice an erasure: add a handler for " +
+			"*decider.Forgotten")
+	}
+
+	return contract.CheckBeginAt(spec.BeginAt)
+}
