@@ -18,15 +18,8 @@ import (
 // application is an App that runs on topics of its own.
 type application struct {
 	*cqrsflow.App
-	env *environment
 	// halt ends the application, but keeps its topics.
 	halt func()
-}
-
-// stop ends the application and removes its topics.
-func (a *application) stop() {
-	a.halt()
-	a.env.close()
 }
 
 // tuning returns the settings that the benchmark's flags select.
@@ -89,7 +82,7 @@ func runApplication(
 		return nil, errors.Join(err, context.Cause(runCtx))
 	}
 
-	return &application{App: created.Privileged(), env: env, halt: halt}, nil
+	return &application{App: created.Privileged(), halt: halt}, nil
 }
 
 // applyTopology creates the topics as `cqrsflow topology apply` does, so that they have the product's defaults.
