@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow-bench/internal/bench"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
@@ -147,6 +148,10 @@ func TestBench(t *testing.T) {
 }
 
 func TestBenchUsage(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+
 	nowhere := t.TempDir()
 	for name, c := range map[string]struct {
 		args []string
@@ -159,17 +164,26 @@ func TestBenchUsage(t *testing.T) {
 			code: 2,
 			err:  "CQRSFLOW_POSTGRES_URL",
 		},
-		"no Elasticsearch": {args: []string{"search", "--data", nowhere}, code: 2, err: "CQRSFLOW_ELASTICSEARCH_URL"},
+		"no Elasticsearch": {
+			args: []string{
+				"pipeline", "--search", "--kafka-brokers", "a:1", "--postgres-url", "postgres://a:1/d",
+				"--data", nowhere,
+			},
+			code: 2,
+			err:  "CQRSFLOW_ELASTICSEARCH_URL",
+		},
 		"Postgres is away": {
 			args: []string{
-				"search", "--orders", "10", "--elasticsearch-url", "http://a:1",
-				"--postgres-url", "postgres://127.0.0.1:1/d",
+				"queries", "--kafka-brokers", cluster.ListenAddrs()[0], "--postgres-url", "postgres://127.0.0.1:1/d",
 			},
 			code: 1,
 			err:  "127.0.0.1",
 		},
 		"search, no rows": {
-			args: []string{"search", "--orders", "10", "--elasticsearch-url", "http://127.0.0.1:1", "--data", nowhere},
+			args: []string{
+				"pipeline", "--search", "--kafka-brokers", "a:1", "--elasticsearch-url", "http://127.0.0.1:1",
+				"--data", nowhere,
+			},
 			code: 2,
 			err:  "CQRSFLOW_POSTGRES_URL",
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -41,8 +42,28 @@ func OpenStore(t testing.TB, url string, models ...pgmodel.ReadModel) *Store {
 	return store
 }
 
+// OpenSession prepares the first version of a read model, and opens a session for one partition.
+func OpenSession(t testing.TB, versions rebuild.Store, partition pgmodel.Partition) Session {
+	t.Helper()
+	sink, err := versions.Prepare(t.Context(), 1)
+	require.NoError(t, err)
+
+	session, err := sink.Open(t.Context(), partition)
+	require.NoError(t, err)
+	return session
+}
+
 // HistoryProjection returns the built-in projection that stores all events and outcomes.
 func HistoryProjection() pgmodel.Projection { return history.Projection() }
+
+// OrderedHistory returns an ordered projection that needs little time for each event. It has the history's tables.
+func OrderedHistory() pgmodel.Projection {
+	return pgmodel.Projection{Model: orderedHistory{}, Raw: true}
+}
+
+type orderedHistory struct{ history.Model }
+
+func (orderedHistory) Parallel() bool { return false }
 
 // ListProjection returns the built-in projection that stores the rows of a list.
 func ListProjection(list *listing.List) pgmodel.Projection { return lists.Projection(list) }

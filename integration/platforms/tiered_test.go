@@ -17,15 +17,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/containers"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -130,26 +125,18 @@ func moveToRemoteStorage(t *testing.T, s *harness.System) {
 	})
 }
 
-// orderedHistory is an ordered projection that needs little time for each event.
-type orderedHistory struct{ history.Model }
-
-func (orderedHistory) Parallel() bool { return false }
-
 // projectInOrder fills an ordered projection in a new database.
 func projectInOrder(t *testing.T, s *harness.System) {
-	log := slog.New(slog.DiscardHandler)
-	database := pgstore.Config{URL: harness.Database(t, s.Servers.Postgres, s.Prefix+"_ordered"), Logger: log}
-	require.NoError(t, pgstore.Migrate(t.Context(), database, orderedHistory{}))
-	store, err := pgstore.Open(t.Context(), database)
-	require.NoError(t, err)
-	defer store.Close()
+	url := harness.Database(t, s.Servers.Postgres, s.Prefix+"_ordered")
+	history := enginetest.OrderedHistory()
+	store := enginetest.OpenStore(t, url, history.Model)
 
 	var fetches fetchCounter
-	ordered, err := enginetest.NewRunner(store, pgmodel.Projection{Model: orderedHistory{}, Raw: true}, 1, runner.Config{
+	ordered, err := enginetest.NewRunner(store, history, 1, enginetest.RunnerConfig{
 		Prefix:     s.Prefix,
 		Client:     []kgo.Opt{kgo.SeedBrokers(s.Seeds()...), kgo.WithHooks(&fetches)},
 		Aggregates: logtest.Types(t, "order"),
-		Logger:     log,
+		Logger:     slog.New(slog.DiscardHandler),
 	})
 	require.NoError(t, err)
 
@@ -157,7 +144,7 @@ func projectInOrder(t *testing.T, s *harness.System) {
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- ordered.Run(ctx) }()
-	awaitCount(t, database.URL, "cqrsflow_views.history_events", 2*tieredOrders)
+	awaitCount(t, url, "cqrsflow_views.history_events", 2*tieredOrders)
 	stop()
 	require.NoError(t, <-ended)
 

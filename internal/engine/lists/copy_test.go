@@ -42,8 +42,8 @@ func TestCopiedRowsEqualUpsertedRows(t *testing.T) {
 		return s
 	}))
 	options := listing.Options{Search: []string{"tags", "note", "owner"}}
-	copied := searchtest.New(t, pgtest.URL(t), nil, typ, options)
-	upserted := searchtest.New(t, pgtest.URL(t), nil, typ, options)
+	copied := searchtest.New(t, pgtest.URL(t), typ, options)
+	upserted := searchtest.New(t, pgtest.URL(t), typ, options)
 
 	events := plainStreams(copied)
 	for id, state := range map[string]sample{
@@ -94,7 +94,7 @@ func TestAFailureDuringCopyRejectsOnlyItsEvent(t *testing.T) {
 
 		return s
 	}))
-	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{})
+	side := searchtest.New(t, pgtest.URL(t), typ, listing.Options{})
 	_, err := side.Store.Pool().Exec(t.Context(), `ALTER TABLE cqrsflow_lab_tests_v1.states ADD CHECK (owner <> 'eve')`)
 	require.NoError(t, err)
 

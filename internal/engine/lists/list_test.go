@@ -28,7 +28,7 @@ import (
 // A stream has a row only while its View is not nil.
 func TestStreamWithoutViewHasNoRow(t *testing.T) {
 	t.Parallel()
-	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
+	b := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{
 		List:   []string{"total"},
 		Search: []string{},
 	})
@@ -55,7 +55,7 @@ func TestTypedColumns(t *testing.T) {
 	t.Parallel()
 	typ := searchtest.Sales(t)
 	url := pgtest.URL(t)
-	b := searchtest.New(t, url, nil, typ, listing.Options{List: []string{"total"}})
+	b := searchtest.New(t, url, typ, listing.Options{List: []string{"total"}})
 	b.Put("a", searchtest.Sale("ada", "9.50", "USD", "", ""))
 	l, err := listing.New(typ, listing.Options{List: []string{"total", "paid_at", "status"}})
 	must(t, err)
@@ -75,7 +75,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 	t.Parallel()
 	typ := new(*searchtest.Sales(t))
 	typ.Unique = []aggregates.Unique{{Field: "customer", IgnoreCase: true}, {Field: "lines.name", IgnoreCase: true}}
-	b := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{List: []string{"customer", "lines.name"}})
+	b := searchtest.New(t, pgtest.URL(t), typ, listing.Options{List: []string{"customer", "lines.name"}})
 	wanted := map[string]string{
 		"Bea": "bEA", "A\u200bda": "\uff21DA", "Straße": "STRASSE", "MASSE": "maße", "ÉMILE": "e\u0301mile",
 		"Emile": "emile", "ΟΔΟΣ": "οδος", "İz": "i\u0307Z", "Иван": "иВАН",
@@ -146,7 +146,7 @@ func TestFiltersIgnoreCaseLikeUniqueValues(t *testing.T) {
 
 func TestUnchangedFieldsCanBeUsedDuringARebuild(t *testing.T) {
 	t.Parallel()
-	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
+	old := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	typ := new(*searchtest.Sales(t))
 	typ.Version++

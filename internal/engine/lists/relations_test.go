@@ -36,7 +36,7 @@ type sample = *samplev1.Sample
 func TestColumnsOfRelations(t *testing.T) {
 	t.Parallel()
 	typ := searchtest.Trials(t, decider.Relation("user", sample.GetNote)) // "user" is a keyword of SQL
-	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{})
+	side := searchtest.New(t, pgtest.URL(t), typ, listing.Options{})
 
 	t.Run("invalid, empty and repeated IDs are left out", func(t *testing.T) {
 		side.Put("a", searchtest.Trial(1, strings.Repeat("x", 9000), "cleo", "", "eve,bea", "nul\x00", "ada", "cleo"))
@@ -65,7 +65,7 @@ func TestColumnsOfRelations(t *testing.T) {
 func TestAPanickingRelationRejectsTheEvent(t *testing.T) {
 	t.Parallel()
 	typ := searchtest.Trials(t, decider.Relation("lead", func(s sample) string { return s.Tags[0] }))
-	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{})
+	side := searchtest.New(t, pgtest.URL(t), typ, listing.Options{})
 
 	err := apply(side, side.Event("a", 1, searchtest.Trial(1, "", "ada")), side.Event("b", 1, searchtest.Trial(2, "")))
 
@@ -89,7 +89,7 @@ func TestChangedRelationsNeedANewVersion(t *testing.T) {
 	}
 
 	author := decider.Relation("author", sample.GetNote)
-	side := searchtest.New(t, url, nil, listWith(author).Type, listing.Options{})
+	side := searchtest.New(t, url, listWith(author).Type, listing.Options{})
 	side.Put("a", &samplev1.Sample{Note: "ada"})
 	must(t, migrate(listWith(author)))
 
@@ -192,7 +192,7 @@ func TestPagesOfRelationsUseIndexes(t *testing.T) {
 // checkPlans fills a list with rows, of which ada owns three and tests three, and explains her queries.
 func checkPlans(t *testing.T, typ *aggregates.Type, tenant string, total int) {
 	url := pgtest.URL(t)
-	side := searchtest.New(t, url, nil, typ, listing.Options{List: []string{"number"}})
+	side := searchtest.New(t, url, typ, listing.Options{List: []string{"number"}})
 	db := side.Store.Pool()
 	_, err := db.Exec(t.Context(), fmt.Sprintf(`INSERT INTO cqrsflow_lab_tests_v1.states
 			(id, tenant, version, owner, testers, state, created_at, updated_at, snapshot, bytes, words)

@@ -40,7 +40,7 @@ func countRequests(t *testing.T, db pgschema.DB) (pgschema.DB, *atomic.Int64) {
 
 func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 	t.Parallel()
-	b := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
+	b := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	b.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	db, requests := countRequests(t, b.Store.Pool())
 	list := readstore.NewStates(db, b.List)
@@ -65,7 +65,7 @@ func TestFilteredListTakesOneRoundTrip(t *testing.T) {
 
 func TestFirstListOfARebuildDetectsAChangedField(t *testing.T) {
 	t.Parallel()
-	old := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
+	old := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	old.Put("a", searchtest.Sale("ada", "1.00", "USD", "x", ""))
 	typ := new(*searchtest.Sales(t))
 	typ.Version++

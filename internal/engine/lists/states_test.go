@@ -37,7 +37,7 @@ func sampleType(t testing.TB) *aggregates.Type {
 
 func open(t testing.TB, fields ...string) *searchtest.Side {
 	t.Helper()
-	return searchtest.New(t, pgtest.URL(t), nil, sampleType(t), listing.Options{List: fields, Search: []string{}})
+	return searchtest.New(t, pgtest.URL(t), sampleType(t), listing.Options{List: fields, Search: []string{}})
 }
 
 var began = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -158,7 +158,7 @@ func TestIndexesAreUsed(t *testing.T) {
 // A connection caches plans that it makes while a table is nearly empty. If such a plan scans the whole table for a
 // batch's keys, a batch takes minutes once the table has grown.
 func TestPlanForAnEmptyTableIsNotCached(t *testing.T) {
-	b := searchtest.New(t, pgtest.URL(t)+"&pool_max_conns=1", nil, sampleType(t), listing.Options{})
+	b := searchtest.New(t, pgtest.URL(t)+"&pool_max_conns=1", sampleType(t), listing.Options{})
 	scans := func() (n int) {
 		t.Helper()
 		// The only connection publishes its counts at the end of the next transaction.

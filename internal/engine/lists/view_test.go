@@ -21,7 +21,7 @@ import (
 func TestConditionsOnTheViewUseIndexes(t *testing.T) {
 	t.Parallel()
 	fields := []string{"customer", "status", "total", "paid_at", "lines.sku"}
-	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: fields})
+	s := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{List: fields})
 	var long strings.Builder // too large for a B-tree, even with compression
 	for range 1000 {
 		long.WriteString(rand.Text())
@@ -60,7 +60,7 @@ func TestObjectsOnTheViewSurviveChangesOfTheList(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t)
 	typ := sampleType(t)
-	db := searchtest.New(t, url, nil, typ, listing.Options{List: []string{"number", "flag"}}).Store.Pool()
+	db := searchtest.New(t, url, typ, listing.Options{List: []string{"number", "flag"}}).Store.Pool()
 	deploy := func(fields ...string) error {
 		list, err := listing.New(typ, listing.Options{List: fields})
 		require.NoError(t, err)

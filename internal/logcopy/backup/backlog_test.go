@@ -3,7 +3,6 @@
 package backup
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -12,7 +11,6 @@ import (
 
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -40,8 +38,7 @@ func testMergedPartitions(t *testing.T, server *postgres.Server, db *pgx.Conn) {
 	poll.Until(t, "the mails are sent", func() bool { return len(live.sent) == 4 })
 	poll.Until(t, "the checkpoints are stored", func() bool {
 		checkpoints, _ := store.EventCheckpoints(ctx, "mails", 1)
-		behind := func(c pgstore.EventCheckpoint) bool { return c.Next < 4 }
-		return len(checkpoints) == 2 && !slices.ContainsFunc(checkpoints, behind)
+		return len(checkpoints) == 2 && min(checkpoints[0].Next, checkpoints[1].Next) >= 4
 	})
 	live.awaitNoLag()
 	stop()

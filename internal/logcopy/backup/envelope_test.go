@@ -12,14 +12,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -193,13 +192,9 @@ func throughHistory(t *testing.T, e event.Envelope) event.Envelope {
 	l.must(err)
 	t.Cleanup(func() { l.must(server.Close()) })
 
-	database := pgstore.Config{URL: server.URL(), Logger: l.Logger}
-	l.must(pgstore.Migrate(t.Context(), database, history.Model{}))
-	store, err := pgstore.Open(t.Context(), database)
-	l.must(err)
-	defer store.Close()
-
-	sink, err := store.Sink(history.Model{}, 1)
+	model := enginetest.HistoryProjection().Model
+	store := enginetest.OpenStore(t, server.URL(), model)
+	sink, err := store.Sink(model, 1)
 	l.must(err)
 	partition := pgmodel.Partition{
 		Aggregate: e.Boundary,

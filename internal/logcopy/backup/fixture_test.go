@@ -19,13 +19,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow"
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -152,9 +152,9 @@ func (l *fixture) startProcessor(dir string) (stop func()) {
 }
 
 // startReactor runs the program's reactor.
-func (l *fixture) startReactor() (r *reactors.Reactor, stop func()) {
+func (l *fixture) startReactor() (r *enginetest.Reactor, stop func()) {
 	l.t.Helper()
-	r, err := reactors.New(l.Program.Reactors[0].Configure(reactors.Config{
+	r, err := enginetest.NewReactor(l.Program.Reactors[0].Configure(enginetest.ReactorConfig{
 		Client:                 l.kafka,
 		Admin:                  l.client,
 		Aggregates:             l.Program.ByName(),
@@ -166,7 +166,7 @@ func (l *fixture) startReactor() (r *reactors.Reactor, stop func()) {
 }
 
 // jobsOf returns the jobs of a reactor, or none if they cannot be read.
-func (l *fixture) jobsOf(r *reactors.Reactor) (all []jobs.Job) {
+func (l *fixture) jobsOf(r *enginetest.Reactor) (all []jobs.Job) {
 	if err := r.EachJob(l.t.Context(), func(job jobs.Job) { all = append(all, job) }); err != nil {
 		return nil
 	}

@@ -17,10 +17,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/stretchr/testify/require"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
 
@@ -175,17 +174,7 @@ func TestImportAcceptsTimesOfPostgreSQL(t *testing.T) {
 func (l *fixture) projectionOrder() (streams []string) {
 	events := l.events()
 	slices.SortFunc(events, func(a, b event.Envelope) int { return int(a.Offset - b.Offset) })
-	steps := make([]runner.Step, l.Settings.Topology.Partitions)
-	for i := range steps {
-		steps[i].Batch = &pgmodel.Batch{}
-	}
-
-	for _, e := range events {
-		batch := steps[e.Partition].Batch
-		batch.Events = append(batch.Events, event.Recorded{Envelope: e})
-	}
-
-	for _, e := range runner.Merge(steps).Events {
+	for _, e := range enginetest.Merge(events, l.Settings.Topology.Partitions) {
 		streams = append(streams, string(e.Stream))
 	}
 

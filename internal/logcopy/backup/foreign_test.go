@@ -17,15 +17,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/consumers"
-	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
-	"github.com/cqrsflow/cqrsflow/internal/engine/jobqueue/jobtest"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
@@ -88,7 +84,7 @@ type mailFixture struct {
 	*fixture
 	sent chan int32
 	// queue is set by subscribe.
-	queue jobtest.Queue
+	queue enginetest.Queue
 }
 
 func newMailFixture(
@@ -116,32 +112,13 @@ func newMailFixture(
 	return m
 }
 
-func (m *mailFixture) subscribe() (store *pgstore.Store, stop func()) {
-	ctx, s := m.t.Context(), m.Program.Subscribers[0]
-	m.must(consumerserver.MigrateStore(ctx, m.Settings, m.Logger, s.Projection.Model))
-	store, err := consumerserver.OpenStore(ctx, m.Settings, m.Logger)
-	m.must(err)
-	m.t.Cleanup(store.Close)
-	versions, err := store.Versions(s.Projection.Model)
-	m.must(err)
-	cfg, err := runner.ConfigOf(s.Projection, runner.Config{
-		Client:     m.kafka,
-		Aggregates: m.Program.ByName(),
-		Once:       true,
-		Logger:     m.Logger,
-	})
-	m.must(err)
-	m.queue = jobtest.New(m.t, store.Pool(), m.kafka, func(t time.Time) time.Time { return t })
-	cfg.Sink, err = subscribers.NewVersions(versions, subscribers.Subscriber{
-		Spec:           s.Spec,
-		HandlerContext: func(ctx context.Context) context.Context { return ctx },
-		Aggregates:     m.Program.ByName(),
-		Queue:          m.queue.Queue,
-		Client:         m.client,
-		Log:            m.Logger,
-	}).Prepare(ctx, 1)
-	m.must(err)
-	return store, m.run(runner.New(cfg))
+func (m *mailFixture) subscribe() (store *enginetest.Store, stop func()) {
+	s := m.Program.Subscribers[0]
+	store = enginetest.OpenStore(m.t, m.Settings.Postgres.URL, s.Projection.Model)
+	base := enginetest.RunnerConfig{Client: m.kafka, Aggregates: m.Program.ByName(), Logger: m.Logger}
+	runner, queue := enginetest.NewSubscriber(m.t, store, s.Projection, s.Spec, base)
+	m.queue = queue
+	return store, m.run(runner, nil)
 }
 
 func (m *mailFixture) expect(amounts ...int32) {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
@@ -75,7 +75,7 @@ func TestDeadLetteredCommandIsRestoredForANewRelease(t *testing.T) {
 	t.Parallel()
 	live := newFixture(t, 1, saga.Parts(true))
 	live.startProcessor(t.TempDir())
-	awaitLetter := func(r *reactors.Reactor, reason string) {
+	awaitLetter := func(r *enginetest.Reactor, reason string) {
 		poll.Until(t, "there is a dead letter about "+reason, func() bool {
 			letters := live.jobsOf(r)
 			return len(letters) == 1 && strings.Contains(letters[0].Error, reason)

@@ -22,7 +22,7 @@ import (
 // One release hides the personal data of a list and makes the list public. The old rows still have that data.
 func TestAPublicListDoesNotShowThePersonalDataOfOldRows(t *testing.T) {
 	t.Parallel()
-	old := searchtest.New(t, pgtest.URL(t), nil, aggregates.MustTypeOf(hotel.Bookings),
+	old := searchtest.New(t, pgtest.URL(t), aggregates.MustTypeOf(hotel.Bookings),
 		listing.Options{List: []string{"contact.name"}, Search: []string{}})
 	_, err := old.Store.Pool().Exec(t.Context(), `INSERT INTO `+old.Store.Pool().Version("bookings", 1)+`.states
 		(id, snapshot, version, state, words, bytes, created_at, updated_at)

@@ -102,7 +102,7 @@ const (
 func newFixture(t *testing.T, policies string, options ...decider.Option) *fixture {
 	t.Helper()
 	typ := searchtest.Trials(t, options...)
-	side := searchtest.New(t, pgtest.URL(t), nil, typ, listing.Options{List: []string{"number"}, Search: []string{}})
+	side := searchtest.New(t, pgtest.URL(t), typ, listing.Options{List: []string{"number"}, Search: []string{}})
 	words, err := policy.NewVocabulary([]*aggregates.Type{typ})
 	if err != nil {
 		t.Fatal(err)

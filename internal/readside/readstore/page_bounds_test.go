@@ -18,7 +18,7 @@ import (
 func TestABroadSearchIsBounded(t *testing.T) {
 	t.Parallel()
 	options := listing.Options{List: []string{"customer"}, Search: []string{"lines.name", "notes.text"}}
-	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), options)
+	s := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), options)
 	s.Put("a-oldest", searchtest.Sale("ada", "1.00", "USD", "blue", ""))
 	var events []event.Recorded
 	for i := range readstore.MaxExamined - 1 {

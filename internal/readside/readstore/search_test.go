@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -16,10 +16,12 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/testkit/searchtest"
 )
 
-// Elasticsearch runs the same searches in integration.
+// Elasticsearch runs the same searches in TestElasticsearch.
 func TestSearchInPostgres(t *testing.T) {
 	t.Parallel()
-	searchtest.Run(t, pgtest.URL, func(testing.TB) *elastic.Client { return nil })
+	searchtest.Run(t, func(t testing.TB, typ *aggregates.Type, options listing.Options) *searchtest.Side {
+		return searchtest.New(t, pgtest.URL(t), typ, options)
+	})
 }
 
 // leaving is a context whose caller leaves once the rows have been read: after that many checks.
@@ -39,7 +41,7 @@ func (c leaving) Err() error {
 // Highlighting large states takes long, and ends with the request.
 func TestSearchEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
-	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{
+	s := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{
 		List:   []string{},
 		Search: []string{"lines.name"},
 	})

@@ -16,7 +16,7 @@ import (
 
 func TestCountsAndRowsHaveOneSnapshot(t *testing.T) {
 	t.Parallel()
-	s := searchtest.New(t, pgtest.URL(t), nil, searchtest.Sales(t), listing.Options{List: []string{"customer"}})
+	s := searchtest.New(t, pgtest.URL(t), searchtest.Sales(t), listing.Options{List: []string{"customer"}})
 	s.Put("a", searchtest.Sale("ada", "1.00", "USD", "Kind of Blue", ""))
 	s.Put("b", searchtest.Sale("bea", "1.00", "USD", "Blue Train", ""))
 	ctx := t.Context()

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 )
 
 // Server is a fake Elasticsearch. It is safe for concurrent use.
@@ -59,18 +57,6 @@ func New(t testing.TB) *Server {
 
 // Stop makes the server unreachable.
 func (s *Server) Stop() { s.http.Close() }
-
-// Client returns a client for the server.
-func (s *Server) Client() *elastic.Client {
-	s.t.Helper()
-	c, err := elastic.Connect(elastic.Config{URLs: []string{s.URL}})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-
-	s.t.Cleanup(c.Close)
-	return c
-}
 
 // Reject sets the function that chooses the result for each document in a bulk request. The function returns an HTTP
 // status, or 0 to accept the document. Tombstones are always accepted.
@@ -283,6 +269,7 @@ func (s *Server) bulk(idx *index, body []byte) (int, any) {
 	return http.StatusOK, object{"items": items}
 }
 
+// isTombstone reports whether a document takes the place of a deleted or a rejected one.
 func isTombstone(document string) bool {
-	return document == elastic.Tombstone || document == elastic.Rejected
+	return document == `{"cqrsflow":{"hidden":true}}` || document == `{"cqrsflow":{"hidden":true,"rejected":true}}`
 }

@@ -22,7 +22,6 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/fulltext"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -31,24 +30,26 @@ import (
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
-// Run runs all search tests. The function "url" returns the URL of an empty database. The function "client" returns an
-// Elasticsearch client with a unique prefix, or nil to test full-text search in PostgreSQL.
-func Run(t *testing.T, url func(testing.TB) string, client func(testing.TB) *elastic.Client) {
-	t.Run("words", func(t *testing.T) { findWords(t, articles(t, url(t), client(t))) })
-	t.Run("phrases", func(t *testing.T) { findPhrases(t, articles(t, url(t), client(t))) })
-	t.Run("unset times", func(t *testing.T) { sortUnsetTimes(t, articles(t, url(t), client(t))) })
-	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, url(t), client(t))) })
+// NewSide returns a Side in a new database.
+type NewSide func(t testing.TB, typ *aggregates.Type, options listing.Options) *Side
+
+// Run runs all search tests.
+func Run(t *testing.T, newSide NewSide) {
+	t.Run("words", func(t *testing.T) { findWords(t, articles(t, newSide)) })
+	t.Run("phrases", func(t *testing.T) { findPhrases(t, articles(t, newSide)) })
+	t.Run("unset times", func(t *testing.T) { sortUnsetTimes(t, articles(t, newSide)) })
+	t.Run("matches", func(t *testing.T) { describeMatches(t, articles(t, newSide)) })
 	t.Run("pages", func(t *testing.T) {
-		s := articles(t, url(t), client(t))
+		s := articles(t, newSide)
 		sortEnums(t, s)
 		limitBytes(t, s)
 	})
-	t.Run("tenants", func(t *testing.T) { separateTenants(t, url(t), client(t)) })
-	t.Run("relations", func(t *testing.T) { restrictToRelations(t, url(t), client(t)) })
-	t.Run("several values", func(t *testing.T) { filterBySeveral(t, url(t), client(t)) })
+	t.Run("tenants", func(t *testing.T) { separateTenants(t, newSide) })
+	t.Run("relations", func(t *testing.T) { restrictToRelations(t, newSide) })
+	t.Run("several values", func(t *testing.T) { filterBySeveral(t, newSide) })
 	t.Run("fields", func(t *testing.T) {
 		typ := enginetest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner)
-		compareFields(t, New(t, url(t), client(t), typ, listing.Options{
+		compareFields(t, newSide(t, typ, listing.Options{
 			List:   []string{"number", "owner", "value", "flag", "measuredAt"},
 			Search: []string{"note"},
 		}))
@@ -84,9 +85,9 @@ func Sale(customer, amount, currency, article, note string) *orderv1.OrderState 
 }
 
 // articles returns a list with five visible sales, and one that is hidden because it was cancelled.
-func articles(t testing.TB, url string, client *elastic.Client) *Side {
+func articles(t testing.TB, newSide NewSide) *Side {
 	t.Helper()
-	s := New(t, url, client, Sales(t), listing.Options{
+	s := newSide(t, Sales(t), listing.Options{
 		List:   []string{"customer", "status", "total", "total.currency", "paid_at"},
 		Search: []string{"lines.name", "notes.text"},
 	})
@@ -109,10 +110,8 @@ func (s *Side) find(filter readstore.StateFilter, searchText string) (readstore.
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if s.Mirror != nil {
-		s.Refresh()
-	}
 
+	s.Refresh()
 	filter.Words = query
 	filter.Limit = cmp.Or(filter.Limit, 10)
 	page, err := s.States.List(principal.WithTenant(s.t.Context(), s.tenant), filter)
@@ -254,10 +253,10 @@ func findPhrases(t *testing.T, side *Side) {
 
 // separateTenants verifies that matches, totals, facets and pages belong to one tenant, although both tenants use the
 // same IDs.
-func separateTenants(t *testing.T, url string, client *elastic.Client) {
+func separateTenants(t *testing.T, newSide NewSide) {
 	typ := new(*Sales(t))
 	typ.Tenanted = true
-	s := New(t, url, client, typ, listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
+	s := newSide(t, typ, listing.Options{List: []string{"customer"}, Search: []string{"lines.name"}})
 	for _, row := range [][3]string{
 		{"one", "a", "Blue"},
 		{"two", "a", "Blue secret"},

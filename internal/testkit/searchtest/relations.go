@@ -11,7 +11,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
@@ -33,8 +32,8 @@ func Trial(number int32, owner string, testers ...string) *samplev1.Sample {
 
 // restrictToRelations verifies that rows, pages, totals and facets are those of a scope, and that they follow the rows
 // even if the search index does not.
-func restrictToRelations(t *testing.T, url string, client *elastic.Client) {
-	side := New(t, url, client, Trials(t), listing.Options{List: []string{"number"}, Search: []string{"note"}})
+func restrictToRelations(t *testing.T, newSide NewSide) {
+	side := newSide(t, Trials(t), listing.Options{List: []string{"number"}, Search: []string{"note"}})
 	side.Put("a", Trial(1, "ada"))
 	side.Put("b", Trial(2, "bea", "ada", "cleo"))
 	side.Put("c", Trial(3, "ada", "ada"))

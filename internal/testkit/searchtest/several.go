@@ -7,15 +7,14 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	samplev1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/sample/v1"
 )
 
 // filterBySeveral tests filters with several values and filters on repeated fields, with and without search terms.
-func filterBySeveral(t *testing.T, url string, client *elastic.Client) {
-	side := New(t, url, client, enginetest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
+func filterBySeveral(t *testing.T, newSide NewSide) {
+	side := newSide(t, enginetest.Latest(t, "lab-test", &samplev1.Sample{}, (*samplev1.Sample).GetOwner),
 		listing.Options{
 			Search: []string{"note"},
 			List: []string{

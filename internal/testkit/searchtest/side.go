@@ -3,112 +3,60 @@
 package searchtest
 
 import (
-	"errors"
-	"log/slog"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
 
-// Side is a list in PostgreSQL and, if there is an Elasticsearch client, its search index. The aggregate type must use
-// its states as events, as enginetest.Latest does.
+// Side is a list in PostgreSQL. The aggregate type must use its states as events, as enginetest.Latest does. The tests
+// of the search engine add an index, by setting States, Mirror and Refresh.
 type Side struct {
 	t     testing.TB
 	List  *listing.List
-	Store *pgstore.Store
-	// Index is the read model of the search index. Versions is nil without a client.
-	Index    mirror.Index
-	Versions *mirror.Versions
+	Store *enginetest.Store
 	// States runs the searches.
 	States reads.States
-	// Rows and Mirror apply events. Mirror is nil without a client.
-	Rows, Mirror runner.Session
+	// Rows applies events to the list, and Mirror to the index. Mirror is nil without an index.
+	Rows, Mirror enginetest.Session
+	// Refresh makes the applied events visible to searches.
+	Refresh func()
 	// offset is the offset of the next event.
 	offset int64
 	// tenant is the tenant that runs the searches.
 	tenant string
 }
 
-// New creates the tables in an empty database. If client is nil, full-text search uses PostgreSQL.
-func New(t testing.TB, url string, client *elastic.Client, typ *aggregates.Type, options listing.Options) *Side {
+// New creates the tables in an empty database. Full-text search uses PostgreSQL.
+func New(t testing.TB, url string, typ *aggregates.Type, options listing.Options) *Side {
 	t.Helper()
-	definition, err := listing.New(typ, options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	list, err := listing.New(typ, options)
+	require.NoError(t, err)
 
-	side := &Side{t: t, List: definition, Index: mirror.Index{List: definition, Client: client}}
-	models := []pgmodel.ReadModel{lists.Model{List: definition}}
-	if client != nil {
-		models = append(models, side.Index)
-	}
+	model := enginetest.ListProjection(list).Model
+	store := enginetest.OpenStore(t, url, model)
+	versions, err := store.Versions(model)
+	require.NoError(t, err)
 
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, models...); err != nil {
-		t.Fatal(err)
-	}
+	rows := enginetest.OpenSession(t, versions, Partition(typ.Name))
+	require.NoError(t, versions.Index(t.Context(), 1))
 
-	if side.Store, err = pgstore.Open(t.Context(), pgstore.Config{URL: url}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(side.Store.Close)
-	list := readstore.NewStates(side.Store.Pool(), definition)
-	side.States = list
-	rows, err := side.Store.Versions(models[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	side.Rows = side.Open(rows)
-	if err := rows.Index(t.Context(), 1); err != nil {
-		t.Fatal(err)
-	}
-
-	if client != nil {
-		recorded, err := side.Store.Versions(side.Index)
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		side.Versions = mirror.NewVersions(side.Store, recorded, side.Index, slog.New(slog.DiscardHandler))
-		side.States = mirror.NewStates(list, client)
-		side.Mirror = side.Open(side.Versions)
-	}
-
-	return side
+	states := readstore.NewStates(store.Pool(), list)
+	return &Side{t: t, List: list, Store: store, States: states, Rows: rows, Refresh: func() {}}
 }
 
-// Open prepares the first version of a read model, and opens a session for it.
-func (s *Side) Open(versions rebuild.Store) runner.Session {
-	s.t.Helper()
-	sink, err := versions.Prepare(s.t.Context(), 1)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-
-	session, err := sink.Open(s.t.Context(), pgmodel.Partition{
-		Aggregate: s.List.Type.Name,
-		Source:    pgmodel.Events,
-		TopicID:   [16]byte{7},
-	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-
-	return session
+// Partition returns the partition of all events of an aggregate type.
+func Partition(aggregate string) pgmodel.Partition {
+	return pgmodel.Partition{Aggregate: aggregate, Source: pgmodel.Events, TopicID: [16]byte{7}}
 }
 
 // began is when the first event was recorded. Each further event is recorded a second later.
@@ -128,11 +76,11 @@ func (s *Side) Event(stream string, version event.Version, state proto.Message) 
 }
 
 // Batch returns events as the next batch of a session.
-func Batch(session runner.Session, events ...event.Recorded) *pgmodel.Batch {
+func Batch(session enginetest.Session, events ...event.Recorded) *pgmodel.Batch {
 	last := events[len(events)-1]
 	from, _ := session.Checkpoint()
 	return &pgmodel.Batch{
-		Partition: pgmodel.Partition{Aggregate: last.Aggregate, Source: pgmodel.Events, TopicID: [16]byte{7}},
+		Partition: Partition(last.Aggregate),
 		From:      from,
 		To:        pgmodel.Checkpoint{TopicID: [16]byte{7}, Next: last.Offset + 1, CommandOffset: last.CommandOffset},
 		Events:    events,
@@ -142,7 +90,7 @@ func Batch(session runner.Session, events ...event.Recorded) *pgmodel.Batch {
 // Apply applies events to the rows and to the index.
 func (s *Side) Apply(events ...event.Recorded) {
 	s.t.Helper()
-	for _, session := range []runner.Session{s.Rows, s.Mirror} {
+	for _, session := range []enginetest.Session{s.Rows, s.Mirror} {
 		if session == nil {
 			continue
 		}
@@ -150,20 +98,6 @@ func (s *Side) Apply(events ...event.Recorded) {
 		if err := session.Apply(s.t.Context(), Batch(session, events...)); err != nil {
 			s.t.Fatal(err)
 		}
-	}
-}
-
-// Refresh makes the documents visible, and lets searches use the index.
-func (s *Side) Refresh() {
-	s.t.Helper()
-	names, err := s.Index.Client.List(s.t.Context(), s.Index.Name()+"-")
-	err = errors.Join(err, s.Versions.Index(s.t.Context(), 1))
-	for _, name := range names {
-		err = errors.Join(err, s.Index.Client.Refresh(s.t.Context(), name))
-	}
-
-	if err != nil {
-		s.t.Fatal(err)
 	}
 }
 

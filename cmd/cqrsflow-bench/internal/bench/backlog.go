@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -82,7 +82,7 @@ func (b *backlog) commands() int { return 2 * b.orders }
 
 // source returns a function that generates the commands. Each order has one line and no note.
 func (b *backlog) source() func() (wire.Command, proto.Message) {
-	generator := orderGenerator{rand.New(rand.NewPCG(1, 2))}
+	generator := shoptest.OrderGenerator{Rand: rand.New(rand.NewPCG(1, 2))}
 	commandFor := func(order int, body proto.Message) (wire.Command, proto.Message) {
 		stream := event.StreamID("order-" + strconv.Itoa(order))
 		b.lastOrders[topology.PartitionOf(stream, int32(len(b.lastOrders)))] = string(stream)
@@ -97,7 +97,7 @@ func (b *backlog) source() func() (wire.Command, proto.Message) {
 		}
 
 		placed++
-		order := generator.place()
+		order := generator.Place()
 		return commandFor(placed, &orderv1.PlaceOrder{Customer: order.Customer, Lines: order.Lines[:1]})
 	}
 }
@@ -264,16 +264,4 @@ func (b *backlog) await(ctx context.Context, query string, args ...any) error {
 			return err
 		}
 	}
-}
-
-// removeIndexes removes the backlog's indexes from Elasticsearch.
-func (b *backlog) removeIndexes(ctx context.Context, server elastic.Config) {
-	server.Prefix = b.env.prefix
-	client, err := elastic.Connect(server)
-	if err != nil {
-		return // the role project has failed for the same reason
-	}
-	defer client.Close()
-
-	b.RemoveIndexes(ctx, client)
 }

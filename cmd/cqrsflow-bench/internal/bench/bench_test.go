@@ -182,34 +182,6 @@ func TestUnreachableKafka(t *testing.T) {
 	}
 }
 
-func TestTurnsAreTaken(t *testing.T) {
-	var steps atomic.Int64
-	var order []string
-	turn := func(name string, took time.Duration) *side {
-		return &side{name: name, run: func(context.Context) (time.Duration, error) {
-			order = append(order, name)
-			return took, nil
-		}}
-	}
-	a := turn("a", time.Second)
-	b := turn("b", 2*time.Second)
-	if err := quiet(&steps).alternate(t.Context(), 3, time.Hour, 100, a, b); err != nil {
-		t.Fatal(err)
-	}
-
-	if got := strings.Join(order, ""); got != "abbaab" {
-		t.Errorf("turns %s", got)
-	}
-	if median(a.rates) != 100 || median(b.rates) != 50 {
-		t.Errorf("rates %v and %v", a.rates, b.rates)
-	}
-
-	if err := quiet(&steps).alternate(t.Context(), 3, 0, 100, a, b); err != nil || len(a.rates) != 4 ||
-		len(b.rates) != 4 {
-		t.Errorf("no round must begin after the limit: %v and %v, %v", a.rates, b.rates, err)
-	}
-}
-
 func TestMedian(t *testing.T) {
 	for _, c := range []struct {
 		rates []float64

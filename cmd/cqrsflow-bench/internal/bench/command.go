@@ -22,20 +22,17 @@ type benchCmd struct {
 	Queries  benchQueriesCmd  `cmd:"" help:"Measure queries of a list over HTTP, against a pgx handler on the same rows."`
 	YCSB     benchYCSBCmd     `cmd:"" name:"ycsb" help:"Measure YCSB-T: transfers between two accounts, from Kafka to Kafka, with one kill."`
 	Chart    benchChartCmd    `cmd:"" help:"Draw cqrsflow beside the table of events as SVG, from the output of shop --json."`
-	Search   benchSearchCmd   `cmd:"" help:"Measure how fast orders are projected into Elasticsearch, against bulk requests with the same documents."`
 }
 
 // Grammar returns the kong grammar of cqrsflow-bench.
 func Grammar(program *app.Program) any {
 	allServers := subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch")
-	searchServers := subcommand.SettingsOf(program.Schema, "General", "elasticsearch", "Postgres")
 	return &benchCmd{
 		Pipeline: benchPipelineCmd{Settings: allServers},
 		Queries:  benchQueriesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		YCSB:     benchYCSBCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
 		Commands: benchCommandsCmd{Settings: subcommand.NewSettings("General", "Kafka")},
 		Shop:     benchShopCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
-		Search:   benchSearchCmd{Settings: searchServers},
 	}
 }
 
@@ -157,22 +154,6 @@ func (c *benchCommandsCmd) Run(env *subcommand.Env) error {
 	})
 }
 
-// OrdersFlags are the flags of benchmarks that project orders.
-type OrdersFlags struct {
-	benchFlags
-	Orders     int           `default:"100000" help:"Number of orders, each of which is placed and then paid."`
-	Partitions int           `default:"8" help:"Number of partitions, each with its own worker."`
-	Rounds     int           `default:"5" help:"How often each side is measured; the figures are medians."`
-	Limit      time.Duration `default:"3m" help:"Time after which no further iteration starts."`
-}
-
-// Parse validates the flags and returns them as Orders.
-func (f *OrdersFlags) Parse() (Orders, error) {
-	orders := Orders{Count: f.Orders, Partitions: f.Partitions, Rounds: f.Rounds, Limit: f.Limit}
-	err := checkNotNegative(map[string]int{"--orders": f.Orders, "--partitions": f.Partitions, "--rounds": f.Rounds})
-	return orders, err
-}
-
 // benchShopCmd is the subcommand "shop".
 type benchShopCmd struct {
 	benchFlags
@@ -236,7 +217,8 @@ func (c *benchShopCmd) Run(env *subcommand.Env) error {
 		return f.Name != "experiments"
 	})
 	return c.Measure(env, func(run Run) (Result, error) {
-		shop.SQL = SQL{Run: run, Orders: Orders{Rounds: c.Rounds}, URL: settings.Postgres.URL}
+		shop.SQL = SQL{Run: run, URL: settings.Postgres.URL}
+		shop.Rounds = c.Rounds
 		return RunShop(env.Ctx, shop)
 	})
 }

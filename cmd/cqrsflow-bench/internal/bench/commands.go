@@ -18,6 +18,7 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
@@ -92,7 +93,8 @@ func RunCommands(ctx context.Context, cfg Commands) (*Report, error) {
 		return nil, err
 	}
 	defer env.close()
-	t := &traffic{environment: env, Commands: cfg, customers: orderGenerator{rand.New(rand.NewPCG(1, 2))}}
+	customers := shoptest.OrderGenerator{Rand: rand.New(rand.NewPCG(1, 2))}
+	t := &traffic{environment: env, Commands: cfg, customers: customers}
 	t.source = t.order
 	if cfg.Guarded {
 		if err := t.enableGuard(); err != nil {
@@ -121,7 +123,7 @@ type traffic struct {
 	// unsuccessful counts the commands that were not accepted.
 	unsuccessful atomic.Int64
 
-	customers orderGenerator
+	customers shoptest.OrderGenerator
 	orders    int           // number of orders placed so far
 	unpaid    []int         // numbers of the unpaid orders
 	published int           // number of commands published so far
@@ -254,7 +256,7 @@ func (t *traffic) order() (c wire.Command, body proto.Message) {
 	order := t.orders
 	// The number of unpaid orders grows slowly to unpaidOrders, so that a short benchmark also contains payments.
 	if len(t.unpaid) <= min(unpaidOrders, t.published/10) {
-		body = t.customers.place()
+		body = t.customers.Place()
 		t.unpaid = append(t.unpaid, order)
 		t.orders++
 	} else {

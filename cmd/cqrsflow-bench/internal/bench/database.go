@@ -19,52 +19,26 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
 
-// SQL configures the database of a benchmark. A zero field selects its default.
+// SQL configures the database of a benchmark.
 type SQL struct {
 	Run
-	Orders
 	// URL is the connection URL of a PostgreSQL user who may create databases. The benchmark creates a database and
 	// removes it afterwards. Required.
 	URL string
 }
 
-// Compare measures a projection and a bare loop in turns. Each handles all orders once, and returns how long that took.
-func (d *Database) Compare(
-	ctx context.Context,
-	bench string,
-	projection, loop func(context.Context) (time.Duration, error),
-) (*Report, error) {
-	ours := &side{name: "projection", run: projection}
-	bare := &side{name: "bare loop", run: loop}
-	if err := d.alternate(ctx, d.Rounds, d.Limit, d.Count, ours, bare); err != nil {
-		return nil, err
-	}
-
-	r := &Report{
-		Bench:  bench,
-		Inputs: d.inputs(d.log, d.Written),
-		Ours:   Figures{Rate: median(ours.rates)},
-		Bare:   Figures{Rate: median(bare.rates)},
-	}
-	r.Inputs["rounds"] = len(ours.rates)
-	return r.finish(), nil
-}
-
-// Database is the temporary database of a benchmark, with the log of orders to project into it.
+// Database is the temporary database of a benchmark.
 type Database struct {
 	// SQL contains the URL of this database.
 	SQL
 	Store *pgstore.Store
 	List  *listing.List
-	// Written contains the rows that result from the log, by partition and batch.
-	Written [][][]Row
 
-	log   [][]batch // the events, by partition and batch
 	name  string    // the name of the database, once it has been created
 	admin *pgx.Conn // the connection that creates and drops the database
 }
 
-// Open generates the log, and creates a database with an empty list of orders. The caller must close it.
+// Open creates a database with an empty list of orders. The caller must close it.
 func (c SQL) Open(ctx context.Context) (db *Database, err error) {
 	databaseURL, err := url.Parse(c.URL)
 	if err != nil {
@@ -72,16 +46,7 @@ func (c SQL) Open(ctx context.Context) (db *Database, err error) {
 		return nil, fmt.Errorf("%w: the PostgreSQL URL is not valid", event.ErrConfig)
 	}
 
-	db = &Database{SQL: SQL{Run: c.Run.withDefaults(), Orders: c.Orders.withDefaults()}}
-	db.Progress("generating events", 0, db.Count)
-	if db.log, err = db.Orders.log(); err != nil {
-		return nil, err
-	}
-
-	if db.Written, err = rowsByBatch(orderType, db.log); err != nil {
-		return nil, err
-	}
-
+	db = &Database{SQL: SQL{Run: c.Run.withDefaults()}}
 	if db.List, err = listing.New(orderType, listOptions); err != nil {
 		return nil, err
 	}

@@ -32,11 +32,9 @@ func server(t *testing.T) string {
 	return url
 }
 
-var few = Orders{Count: 300, Partitions: 3, Batch: 40, PaymentDelay: 30, Rounds: 2}
-
 func TestUnreachablePostgres(t *testing.T) {
 	var steps atomic.Int64
-	c := SQL{Run: quiet(&steps), Orders: few, URL: "postgres://127.0.0.1:1/none"}
+	c := SQL{Run: quiet(&steps), URL: "postgres://127.0.0.1:1/none"}
 	if _, err := c.Open(t.Context()); err == nil {
 		t.Error("got no error for a server that does not exist")
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -124,7 +125,7 @@ func (t *target) takeUnpaid() (id string, ok bool) {
 
 // place places an order whose contents depend only on the command's number, so that all contenders get the same data.
 func (t *target) place(ctx context.Context, number int64, id string) error {
-	body, err := codec.JSON(orderGenerator{rand.New(rand.NewPCG(1, uint64(number)))}.place())
+	body, err := codec.JSON(shoptest.OrderGenerator{Rand: rand.New(rand.NewPCG(1, uint64(number)))}.Place())
 	if err != nil {
 		return err
 	}

@@ -165,7 +165,7 @@ func (c *benchPipelineCmd) compare(ctx context.Context, on servers) (*PipelineRe
 
 func (c *benchPipelineCmd) measureOurs(ctx context.Context, b *backlog) ([]PipelineRun, error) {
 	if c.Search {
-		server, err := ElasticConfig(b.settings)
+		server, err := newSearchServer(b.settings)
 		if err != nil {
 			return nil, err
 		}

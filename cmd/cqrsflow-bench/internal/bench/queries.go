@@ -14,6 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
 // apiRole is the child that serves queries without a gateway and without policies.
@@ -115,10 +116,12 @@ func (c *benchQueriesCmd) queries() []benchQuery {
 	}
 	return []benchQuery{
 		compared("row", func() string { return fmt.Sprintf("/v1/orders/order-%d", 1+rand.IntN(c.Orders)) }),
-		compared("customer", func() string { return "/v1/orders?customer=" + customerID(rand.IntN(customers)) }),
+		compared("customer", func() string {
+			return "/v1/orders?customer=" + shoptest.CustomerID(rand.IntN(shoptest.Customers))
+		}),
 		compared("page", func() string { return "/v1/orders?status=paid" }),
 		alone("search, all rows", "/v1/orders?q=sku"),
-		alone("search, a tenth", "/v1/orders?q="+words[0]),
+		alone("search, a tenth", "/v1/orders?q="+shoptest.Words[0]),
 		alone("search, few rows", "/v1/orders?q=00042"),
 		alone("facet", "/v1/orders?facets=status"),
 	}

@@ -3,10 +3,8 @@ package bench
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strconv"
 	"time"
@@ -34,43 +32,6 @@ func (r Run) withDefaults() Run {
 // Name returns a unique name, so that benchmarks do not touch anything else on the servers.
 func Name(separator string) string {
 	return "cqrsflow" + separator + "bench" + separator + strconv.FormatUint(rand.Uint64(), 36)
-}
-
-// side is one of the two implementations that a benchmark compares.
-type side struct {
-	name string
-	// run prepares the work, does it once, and returns how long it took without the preparation.
-	run   func(ctx context.Context) (time.Duration, error)
-	rates []float64
-}
-
-// alternate measures every side once per iteration. The order changes, so that caches and a varying disk speed affect
-// all sides alike. It appends each measured rate, which is the number of records divided by the duration, to the side's
-// rates. The first iteration always runs, but no other iteration starts after the limit.
-func (r Run) alternate(ctx context.Context, iterations int, limit time.Duration, records int, sides ...*side) error {
-	began := time.Now()
-	for iteration := range iterations {
-		if iteration > 0 && time.Since(began) > limit {
-			r.Logger.Warn("fewer iterations were measured, because of the time limit",
-				"iterations", iteration, "limit", limit.String())
-			break
-		}
-
-		for i := range sides {
-			s := sides[(i+iteration)%len(sides)]
-			r.Progress("measuring", iteration*len(sides)+i, iterations*len(sides))
-			runtime.GC() // so that the garbage of one side does not slow down the next
-			took, err := s.run(ctx)
-			if err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
-			}
-
-			s.rates = append(s.rates, rate(records, took))
-		}
-	}
-
-	r.Progress("measuring", iterations*len(sides), iterations*len(sides))
-	return nil
 }
 
 // Each calls f concurrently for every number from 0 to n-1. The first error cancels the other calls and is returned.

@@ -44,7 +44,7 @@ func (s servers) inSandbox(ctx context.Context, measure func(context.Context, *s
 		return fmt.Errorf("%w: Kafka: %w", event.ErrUnavailable, err)
 	}
 
-	db, err := SQL{Run: Run{Logger: s.Logger}, Orders: Orders{Count: 1}, URL: s.settings.Postgres.URL}.Open(ctx)
+	db, err := SQL{Run: Run{Logger: s.Logger}, URL: s.settings.Postgres.URL}.Open(ctx)
 	if err != nil {
 		return err
 	}

@@ -26,9 +26,7 @@ type setup struct {
 
 // start runs a contender, and returns when it has executed a command. The caller must call close even after an error.
 func (s *setup) start(ctx context.Context, name string) (err error) {
-	database := s.cfg.SQL
-	database.Progress = nil // There are no events to generate.
-	if s.db, err = database.Open(ctx); err != nil {
+	if s.db, err = s.cfg.Open(ctx); err != nil {
 		return err
 	}
 	s.onClose(s.db.Close)

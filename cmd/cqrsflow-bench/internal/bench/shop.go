@@ -30,8 +30,6 @@ const idleDelay = 2 * time.Second
 
 // Shop configures the benchmark "shop". A zero field selects its default.
 type Shop struct {
-	// SQL contains the URL of the database. Of its Orders, only Rounds is used: how often each contender is set up. The
-	// default is 1.
 	SQL
 	// Kafka contains the options for connecting to Kafka. Required.
 	Kafka []kgo.Opt
@@ -41,6 +39,8 @@ type Shop struct {
 	Contenders []string
 	// Loads are measured one after the other. Required.
 	Loads []Load
+	// Rounds is how often each contender is set up. The default is 1.
+	Rounds int
 	// Turns is how often a contender is measured at each load in each round. The default is 1.
 	Turns int
 	// Turn is the duration of each measurement. The default is 5 seconds.
@@ -117,7 +117,6 @@ func (c *Shop) resolve(ctx context.Context) (ShopInputs, error) {
 	}
 
 	c.Run = c.Run.withDefaults()
-	c.Count = 1 // The databases need no log of orders.
 	c.Rounds = cmp.Or(c.Rounds, 1)
 	c.Turns = cmp.Or(c.Turns, 1)
 	c.Turn = cmp.Or(c.Turn, 5*time.Second)

@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
@@ -33,10 +34,19 @@ import (
 
 func TestMain(m *testing.M) { pgtest.Main(m) }
 
-func open(t *testing.T) (*searchtest.Side, *elastictest.Server) {
+// connect returns a client with the default prefix, which is closed with the test.
+func connect(t testing.TB, url string) *elastic.Client {
+	t.Helper()
+	client, err := elastic.Connect(elastic.Config{URLs: []string{url}})
+	require.NoError(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
+func open(t *testing.T) (*side, *elastictest.Server) {
 	t.Helper()
 	server := elastictest.New(t)
-	return searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t),
+	return newSide(t, pgtest.URL(t), connect(t, server.URL), searchtest.Sales(t),
 		listing.Options{List: []string{"customer", "total"}, Search: []string{"lines.name"}}), server
 }
 
@@ -156,7 +166,7 @@ func TestIndexIsRepairedDuringABatch(t *testing.T) {
 }
 
 // applied applies events to the index, and reports whether it does not have to wait for the rows.
-func applied(t *testing.T, s *searchtest.Side, events ...event.Recorded) bool {
+func applied(t *testing.T, s *side, events ...event.Recorded) bool {
 	t.Helper()
 	err := s.Mirror.Apply(t.Context(), searchtest.Batch(s.Mirror, events...))
 	if err != nil && !errors.Is(err, runner.ErrHeld) {

@@ -27,10 +27,10 @@ const twoHits = `{"_shards":{"failed":0},"hits":{"total":{"value":2},"hits":[{"_
 	"aggregations":{"customer":{"buckets":[{"key":"bea","doc_count":1},{"key":"ada","doc_count":1}]}}}`
 
 // indexed has two orders, and an index that finds both for every search. It returns the latest search.
-func indexed(t *testing.T) (*searchtest.Side, *elastictest.Server, func() string) {
+func indexed(t *testing.T) (*side, *elastictest.Server, func() string) {
 	t.Helper()
 	server := elastictest.New(t)
-	s := searchtest.New(t, pgtest.URL(t), server.Client(), searchtest.Sales(t), listing.Options{
+	s := newSide(t, pgtest.URL(t), connect(t, server.URL), searchtest.Sales(t), listing.Options{
 		List:   []string{"customer"},
 		Search: []string{"lines.name"},
 	})

@@ -77,7 +77,7 @@ func TestLostIndex(t *testing.T) {
 			t.Errorf("replaced %v: the restored version is %+v", replaced, now)
 		}
 
-		s.Mirror = s.Open(v)
+		s.Mirror = s.openSession(t, v)
 		if !applied(t, s, e) {
 			t.Error("it is not filled")
 		}

@@ -19,8 +19,6 @@ import (
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/pgtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
@@ -39,7 +37,7 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 type fixture struct {
 	t     *testing.T
 	log   *logtest.Log
-	store *pgstore.Store
+	store *enginetest.Store
 	query results.Reader
 }
 
@@ -49,23 +47,14 @@ func projection(t *testing.T) pgmodel.Projection {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	url := pgtest.URL(t)
-	if err := pgstore.Migrate(t.Context(), pgstore.Config{URL: url}, projection(t).Model); err != nil {
-		t.Fatal(err)
-	}
-
-	store, err := pgstore.Open(t.Context(), pgstore.Config{URL: url, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(store.Close)
+	store := enginetest.OpenStore(t, pgtest.URL(t), projection(t).Model)
 	return &fixture{t, logtest.New(t, 3, "experiment", "order"), store, results.NewReader(store.Pool())}
 }
 
 // follow runs the projection until it has read the whole log.
 func (f *fixture) follow() {
 	f.t.Helper()
-	r, err := enginetest.NewRunner(f.store, projection(f.t), 1, runner.Config{
+	r, err := enginetest.NewRunner(f.store, projection(f.t), 1, enginetest.RunnerConfig{
 		Client: f.log.Client(),
 		Aggregates: map[string]*aggregates.Type{
 			"experiment": aggregates.MustTypeOf(domain.Aggregate),

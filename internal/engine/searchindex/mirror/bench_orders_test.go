@@ -1,4 +1,6 @@
-package bench
+//go:build integration || full
+
+package mirror_test
 
 import (
 	"cmp"
@@ -8,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
@@ -15,57 +18,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
+	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// Orders configures the log of orders that the benchmarks of projections use. A zero field selects its default.
-type Orders struct {
-	// Count is the number of orders. Each is placed with one to three lines, and then paid. The default is 100,000.
-	Count int
-	// Partitions is the number of partitions. The default is 8.
-	Partitions int
-	// Batch is the maximum number of events that are applied together. The default is 5,000, as in the runner.
-	Batch int
-	// PaymentDelay is the maximum number of orders of a partition that are placed between an order and its payment.
-	// About that many rows and documents are written twice, because their payment is in a later batch. The default is
-	// 1,000.
-	PaymentDelay int
-	// Rounds is how often each side projects the whole log. The default is 5.
-	Rounds int
-	// Limit is the time after which no further iteration starts. The default is 3 minutes.
-	Limit time.Duration
+// orderLog describes the log of orders that the benchmark projects.
+type orderLog struct {
+	// count is the number of orders. Each is placed with one to three lines, and then paid.
+	count      int
+	partitions int
+	// batch is the maximum number of events that are applied together.
+	batch int
+	// paymentDelay is the maximum number of orders of a partition that are placed between an order and its payment.
+	// About that many rows and documents are written twice, because their payment is in a later batch.
+	paymentDelay int
 }
 
-func (o Orders) withDefaults() Orders {
-	o.Count = cmp.Or(o.Count, 100_000)
-	o.Partitions = cmp.Or(o.Partitions, 8)
-	o.Batch = cmp.Or(o.Batch, 5_000)
-	o.PaymentDelay = cmp.Or(o.PaymentDelay, 1_000)
-	o.Rounds = cmp.Or(o.Rounds, 5)
-	o.Limit = cmp.Or(o.Limit, 3*time.Minute)
-	return o
-}
-
-// inputs returns the settings and the sizes that the report lists.
-func (o Orders) inputs(log [][]batch, written [][][]Row) map[string]any {
-	events, writes := 0, 0
-	for p, part := range log {
-		for i := range part {
-			events += len(part[i].events)
-			writes += len(written[p][i])
-		}
-	}
-
-	return map[string]any{
-		"orders":     o.Count,
-		"events":     events,
-		"writes":     writes,
-		"partitions": o.Partitions,
-		"batch":      o.Batch,
-		"apart":      o.PaymentDelay,
-		"rounds":     o.Rounds,
-	}
-}
+var orderType = shoptest.Order
 
 // order is the state of an order while its events are generated.
 type order struct {
@@ -81,25 +50,25 @@ type batch struct {
 	to     pgmodel.Checkpoint // the checkpoint after the events
 }
 
-// Row is an order after a batch.
-type Row struct {
+// orderRow is an order after a batch.
+type orderRow struct {
 	ID event.StreamID
 	aggregates.Snapshot
 	Created time.Time
 }
 
 // rowsByBatch returns the rows that each batch writes, by partition and batch. The rows of a batch are sorted by ID.
-func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
-	rows := make([][][]Row, len(log))
+func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]orderRow, error) {
+	rows := make([][][]orderRow, len(log))
 	for p := range log {
-		current := map[event.StreamID]Row{}
+		current := map[event.StreamID]orderRow{}
 		for i := range log[p] {
 			changed := map[event.StreamID]bool{}
 			for j := range log[p][i].events {
 				envelope := &log[p][i].events[j]
 				row, exists := current[envelope.Stream]
 				if !exists {
-					row = Row{ID: envelope.Stream, Snapshot: typ.EmptySnapshot(), Created: envelope.RecordedTime}
+					row = orderRow{ID: envelope.Stream, Snapshot: typ.EmptySnapshot(), Created: envelope.RecordedTime}
 				}
 
 				var err error
@@ -111,12 +80,12 @@ func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 				changed[envelope.Stream] = true
 			}
 
-			written := make([]Row, 0, len(changed))
+			written := make([]orderRow, 0, len(changed))
 			for id := range changed {
 				written = append(written, current[id])
 			}
 
-			slices.SortFunc(written, func(a, b Row) int { return cmp.Compare(a.ID, b.ID) })
+			slices.SortFunc(written, func(a, b orderRow) int { return cmp.Compare(a.ID, b.ID) })
 			rows[p] = append(rows[p], written)
 		}
 	}
@@ -127,9 +96,9 @@ func rowsByBatch(typ *aggregates.Type, log [][]batch) ([][][]Row, error) {
 // start is the time of the first order.
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// log generates the batches of each partition. The result is deterministic.
-func (o Orders) log() ([][]batch, error) {
-	parts := make([][]batch, o.Partitions)
+// generate returns the batches of each partition. The result is deterministic.
+func (o orderLog) generate() ([][]batch, error) {
+	parts := make([][]batch, o.partitions)
 	for p := range parts {
 		part, err := o.part(p)
 		if err != nil {
@@ -143,16 +112,16 @@ func (o Orders) log() ([][]batch, error) {
 }
 
 // part generates the batches of partition p. Each step places one order, and pays the orders that are due.
-func (o Orders) part(p int) ([]batch, error) {
+func (o orderLog) part(p int) ([]batch, error) {
 	writer := partitionWriter{
 		p:              p,
-		batchSize:      o.Batch,
-		orderGenerator: orderGenerator{rand.New(rand.NewPCG(uint64(p), 3))},
+		batchSize:      o.batch,
+		OrderGenerator: shoptest.OrderGenerator{Rand: rand.New(rand.NewPCG(uint64(p), 3))},
 	}
 	due := map[int][]int{} // orders to be paid, by step
-	orderCount := (o.Count + o.Partitions - 1 - p) / o.Partitions
+	orderCount := (o.count + o.partitions - 1 - p) / o.partitions
 	writer.orders = make([]order, 0, orderCount)
-	for step := 0; step < orderCount+o.PaymentDelay; step++ {
+	for step := 0; step < orderCount+o.paymentDelay; step++ {
 		if step < orderCount {
 			placed := start.Add(time.Duration(step) * time.Second)
 			writer.orders = append(writer.orders, order{
@@ -160,11 +129,11 @@ func (o Orders) part(p int) ([]batch, error) {
 				state:  orderType.Initial(),
 				placed: placed,
 			})
-			if err := writer.decide(step, placed, writer.place()); err != nil {
+			if err := writer.decide(step, placed, writer.Place()); err != nil {
 				return nil, err
 			}
 
-			paymentStep := step + writer.IntN(o.PaymentDelay)
+			paymentStep := step + writer.IntN(o.paymentDelay)
 			due[paymentStep] = append(due[paymentStep], step)
 		}
 
@@ -183,7 +152,7 @@ func (o Orders) part(p int) ([]batch, error) {
 
 // partitionWriter generates the batches of one partition.
 type partitionWriter struct {
-	orderGenerator
+	shoptest.OrderGenerator
 	p         int // the number of the partition
 	batchSize int
 	orders    []order
@@ -258,11 +227,11 @@ func partition(p int) pgmodel.Partition {
 	}
 }
 
-// Project applies the log to a sink as the runner does, with one concurrent session per partition. It decodes the
+// project applies the log to a sink as the runner does, with one concurrent session per partition. It decodes the
 // events of each batch just before applying it, unless raw is true.
-func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (time.Duration, error) {
-	sessions := make([]runner.Session, len(d.log))
-	for p := range d.log {
+func project(ctx context.Context, log [][]batch, sink runner.Sink, raw bool) (time.Duration, error) {
+	sessions := make([]runner.Session, len(log))
+	for p := range log {
 		s, err := sink.Open(ctx, partition(p))
 		if err != nil {
 			return 0, err
@@ -272,8 +241,8 @@ func (d *Database) Project(ctx context.Context, sink runner.Sink, raw bool) (tim
 	}
 
 	began := time.Now()
-	err := Each(ctx, len(d.log), func(ctx context.Context, p int) error {
-		return projectPartition(ctx, sessions[p], p, d.log[p], raw)
+	err := each(ctx, len(log), func(ctx context.Context, p int) error {
+		return projectPartition(ctx, sessions[p], p, log[p], raw)
 	})
 	return time.Since(began), err
 }
@@ -303,4 +272,14 @@ func projectPartition(ctx context.Context, session runner.Session, p int, batche
 	}
 
 	return nil
+}
+
+// each calls f concurrently for every number from 0 to n-1. The first error cancels the other calls and is returned.
+func each(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
+	all, ctx := errgroup.WithContext(ctx)
+	for i := range n {
+		all.Go(func() error { return f(ctx, i) })
+	}
+
+	return all.Wait()
 }
