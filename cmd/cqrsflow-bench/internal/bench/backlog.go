@@ -14,13 +14,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/engine/history"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -121,7 +119,7 @@ func (b *backlog) stopProcesses() {
 }
 
 func (b *backlog) models() []pgmodel.Indexed {
-	return []pgmodel.Indexed{lists.Model{List: b.db.List}, history.Model{}}
+	return []pgmodel.Indexed{b.db.listModel(), consumerserver.HistoryProjection().Model.(pgmodel.Indexed)}
 }
 
 func (b *backlog) tablesOf(version int) resultTables {
@@ -162,7 +160,7 @@ func (b *backlog) measureLive(ctx context.Context, hasSearch bool) (PipelineRun,
 func (b *backlog) measureRebuild(ctx context.Context) (PipelineRun, error) {
 	b.processes["command"].close()
 	delete(b.processes, "command")
-	store, err := pgstore.Open(ctx, pgstore.Config{URL: b.db.URL, Prefix: b.env.prefix, Logger: b.Logger})
+	store, err := consumerserver.OpenStore(ctx, b.db.settings(b.env.prefix), b.Logger)
 	if err != nil {
 		return PipelineRun{}, err
 	}

@@ -11,10 +11,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"google.golang.org/protobuf/proto"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
-	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 )
@@ -31,7 +32,7 @@ type SQL struct {
 type Database struct {
 	// SQL contains the URL of this database.
 	SQL
-	Store *pgstore.Store
+	Store *consumerserver.Store
 	List  *listing.List
 
 	name  string    // the name of the database, once it has been created
@@ -69,17 +70,26 @@ func (c SQL) Open(ctx context.Context) (db *Database, err error) {
 	db.name = database
 	databaseURL.Path = "/" + database
 	db.URL = databaseURL.String()
-	if err := pgstore.Migrate(ctx, pgstore.Config{URL: db.URL}, lists.Model{List: db.List}); err != nil {
-		db.Close()
-		return nil, err
-	}
-
-	if db.Store, err = pgstore.Open(ctx, pgstore.Config{URL: db.URL, Logger: db.Logger}); err != nil {
+	db.Store, err = consumerserver.OpenMigratedStore(ctx, db.settings(""), db.Logger, db.listModel())
+	if err != nil {
 		db.Close()
 		return nil, err
 	}
 
 	return db, nil
+}
+
+// settings returns the settings of a store in this database. An empty prefix selects the default.
+func (d *Database) settings(prefix string) *config.Settings {
+	var settings config.Settings
+	settings.Postgres.URL = d.URL
+	settings.General.Prefix = prefix
+	return &settings
+}
+
+// listModel returns the read model of the list of orders.
+func (d *Database) listModel() pgmodel.Indexed {
+	return consumerserver.ListProjection(d.List).Model.(pgmodel.Indexed)
 }
 
 // Close removes the database, even if the benchmark was interrupted.

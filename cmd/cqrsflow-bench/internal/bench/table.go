@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/engine/lists"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -92,7 +91,7 @@ func startTable(ctx context.Context, s *setup) (http.Handler, error) {
 func (d *Database) createStates(ctx context.Context, schema string) error {
 	sql := "CREATE SCHEMA " + schema
 	sql += "; CREATE TABLE " + schema + ".states (LIKE cqrsflow_orders_v1.states INCLUDING ALL)"
-	for _, index := range (lists.Model{List: d.List}).Indexes() {
+	for _, index := range d.listModel().Indexes() {
 		sql += "; CREATE INDEX ON " + schema + "." + index
 	}
 
