@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -34,7 +34,7 @@ func TestAcceptedOnceKafkaHasIt(t *testing.T) {
 }
 
 // publisher runs a Publisher whose commands are never decided. While the partition has no leader, Kafka accepts none.
-func publisher(t *testing.T, leaderless *atomic.Bool) *publish.Publisher {
+func publisher(t *testing.T, leaderless *atomic.Bool) *producerserver.Publisher {
 	t.Helper()
 	names := topology.TopicsOf(topology.DefaultPrefix, "order")
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, names.Commands, names.Outcomes))
@@ -50,7 +50,7 @@ func publisher(t *testing.T, leaderless *atomic.Bool) *publish.Publisher {
 
 		return leaderGone(r.(*kmsg.ProduceRequest)), nil, true
 	})
-	p, err := publish.New(t.Context(), publish.Config{
+	p, err := producerserver.NewPublisher(t.Context(), producerserver.PublisherConfig{
 		Kafka:      []kgo.Opt{kgo.SeedBrokers(cluster.ListenAddrs()...)},
 		Aggregates: []string{"order"},
 		Logger:     slog.New(slog.DiscardHandler),
