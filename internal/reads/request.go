@@ -1,5 +1,5 @@
-// Package reads contains the words in which callers talk to the query service: requests, their limits, and errors. The
-// service itself is hidden in the folder query, so the other stages and the features use these types instead.
+// Package reads contains the requests, limits and errors of the query service, and the interfaces that others implement
+// for it. The service itself is internal to the folder query, so the other stages and the features import this package.
 package reads
 
 import (
@@ -45,8 +45,7 @@ type Observer interface {
 
 // LiveRun is one run of a live query.
 type LiveRun interface {
-	// WaitForTurn is called before the run accesses a read model. A run that holds a turn is exempt from the
-	// quotas.
+	// WaitForTurn is called before the run accesses a read model. A run that holds a turn is exempt from the quotas.
 	WaitForTurn(ctx context.Context, model readstore.Model) (holdsTurn bool, err error)
 }
 

@@ -2,14 +2,16 @@
 // /openapi.json. The page /docs shows the same information to people.
 //
 // The operations of an aggregate follow from its registration and from the descriptors of its messages. Features add
-// other operations through Extensions. routes.go lists all operations, and these packages implement them:
+// other operations through Extensions. Each stage lists its own routes, in the file http.go of its package server, and
+// routes.go puts them in order:
 //
-//   - apicore: the router, authentication, request parsing and problems.
-//   - commandapi: commands and their outcomes.
-//   - queryapi: queries and live queries.
-//   - pipelineapi: the status and repair of the pipeline (the command processors and the consumers of events).
-//   - documents: OpenAPI, AsyncAPI and /docs.
+//   - producer/server: commands and their outcomes.
+//   - query/server: queries and live queries.
+//   - consumers/server: the status and repair of the pipeline (the command processors and the consumers of events).
 //
-// Package queryservice checks all permissions. JSON responses have dedicated types, so the formats of Kafka records
-// and of database rows are never exposed.
+// Package apicore has the router, authentication, request parsing, problems and the types of responses. Package
+// documents builds OpenAPI, AsyncAPI and /docs.
+//
+// The query service checks all permissions. JSON responses have dedicated types, so the formats of Kafka records and
+// of database rows are never exposed.
 package api

@@ -66,8 +66,8 @@ func latestVersion(outcomes []wire.Outcome) (version event.Version) {
 	return version
 }
 
-// ReadOutcome passes the outcome of one command to the callback, or returns ErrNoOutcome. The callback's context holds
-// the query's quota, so the callback can read further data. ReadOutcome needs the permission Read.
+// ReadOutcome passes the outcome of one command to the callback, or returns reads.ErrNoOutcome. The callback's context
+// holds the query's quota, so the callback can read further data. ReadOutcome needs the permission Read.
 func (s *Service) ReadOutcome(
 	ctx context.Context,
 	req reads.Request,
@@ -214,8 +214,8 @@ func hasState(outcome wire.Outcome) bool {
 }
 
 // StateOfOutcome returns the state that arrived with an outcome. If the state was too large for that, it is read from
-// the history. The result is nil if there is no state, if the history does not contain the state within LookupTimeout,
-// or if the caller may not read the stream in that state.
+// the history. The result is nil if there is no state, if the history does not contain the state within
+// reads.LookupTimeout, or if the caller may not read the stream in that state.
 func (s *Service) StateOfOutcome(ctx context.Context, typ *aggregates.Type, outcome wire.Outcome) (any, error) {
 	state, err := s.loadState(ctx, typ, outcome)
 	if err != nil || state == nil {
@@ -262,7 +262,7 @@ func (s *Service) loadState(ctx context.Context, typ *aggregates.Type, outcome w
 	return snapshot.State, nil
 }
 
-// lookUpState reads the state at the outcome's version from the history, within LookupTimeout.
+// lookUpState reads the state at the outcome's version from the history, within reads.LookupTimeout.
 func (s *Service) lookUpState(
 	ctx context.Context, typ *aggregates.Type, outcome wire.Outcome,
 ) (aggregates.Snapshot, error) {

@@ -133,7 +133,7 @@ func (s *Service) EnterTenant(
 	return principal.WithTenant(ctx, requestedTenant), nil
 }
 
-// EnterPublicTenant returns a context in the tenant that a request for a public query selects with TenantParam.
+// EnterPublicTenant returns a context in the tenant that a request for a public query selects with reads.TenantParam.
 // requested is empty if the parameter is absent. Users cannot select another tenant, because their IDs and roles would
 // then count in that tenant.
 func (s *Service) EnterPublicTenant(
@@ -143,7 +143,8 @@ func (s *Service) EnterPublicTenant(
 	current := principal.Tenant(ctx)
 	mustSelect := caller.Kind == principal.Anonymous && current == ""
 	if requested == "" && mustSelect {
-		return nil, invalidArgument(reads.TenantParam, "it is required without a login; add ?%s=NAME", reads.TenantParam)
+		return nil, invalidArgument(reads.TenantParam, "it is required without a login; add ?%s=NAME",
+			reads.TenantParam)
 	}
 	if requested == "" || requested == current {
 		return ctx, nil
@@ -181,7 +182,8 @@ func (s *Service) CheckCommand(ctx context.Context, origin reads.Origin, command
 	return nil
 }
 
-// requireScope returns the rows that the caller may see with an action. It returns a *DeniedError if there are none.
+// requireScope returns the rows that the caller may see with an action. It returns a *reads.DeniedError if there are
+// none.
 func (s *Service) requireScope(ctx context.Context, origin reads.Origin, action string) (policy.Scope, error) {
 	scope := s.Scope(s.callerFor(ctx, action), action)
 	if scope.IsNone() {
@@ -261,7 +263,7 @@ func (s *Service) ReadableAggregates(ctx context.Context) []*aggregates.Type {
 }
 
 // visibleHistories returns the names of the aggregate types whose whole history the caller may see. It returns a
-// *DeniedError if there is none, even if the caller may see the history of some streams.
+// *reads.DeniedError if there is none, even if the caller may see the history of some streams.
 func (s *Service) visibleHistories(ctx context.Context, origin reads.Origin) ([]string, error) {
 	var names []string
 	for _, typ := range s.cfg.Aggregates {

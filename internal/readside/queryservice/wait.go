@@ -22,7 +22,8 @@ const (
 	// maxPositions limits the positions of one query.
 	maxPositions = 1024
 	// maxTenantWaits limits the queries of one tenant that are waiting for positions. Each of these queries is woken
-	// whenever a checkpoint is read, and a position that is never reached keeps a query waiting for up to MaxWait.
+	// whenever a checkpoint is read, and a position that is never reached keeps a query waiting for up to
+	// reads.MaxWait.
 	maxTenantWaits = 1000
 )
 
@@ -149,9 +150,9 @@ func positionsOf(model readstore.Model, positions []event.Position) []event.Posi
 
 // waitForPositions waits until a read model has reached the request's positions, and returns its current positions.
 //
-// If the tenant has too many waiting queries, the query waits only for MinWait. The query is not rejected, because one
-// user with many waiting queries could then make the reads of a whole tenant fail. Live queries have separate limits,
-// and the application's reads have no limits.
+// If the tenant has too many waiting queries, the query waits only for reads.MinWait. The query is not rejected,
+// because one user with many waiting queries could then make the reads of a whole tenant fail. Live queries have
+// separate limits, and the application's reads have no limits.
 func (s *Service) waitForPositions(
 	ctx context.Context, req reads.Request, model readstore.Model,
 ) ([]event.Position, error) {

@@ -1,5 +1,5 @@
 // Package apicore contains the code that all operations of the HTTP API share: the router, authentication, the parsing
-// of requests, problems (error responses as in RFC 9457), and the response types that problems refer to.
+// of requests, problems (error responses as in RFC 9457), and the types of requests and responses.
 //
 // Handlers return errors. Only ProblemOf decides how much of an error a caller sees.
 package apicore
