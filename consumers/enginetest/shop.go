@@ -4,7 +4,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/customer"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
-	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
@@ -21,14 +20,4 @@ var Sales = pgmodel.Projection{
 	Model:      custom.FromSpec(sales.Daily),
 	Aggregates: []string{"order"},
 	Wants:      map[string][]string{"order": {"order.v1.OrderPaid"}},
-}
-
-// Comments returns the comments of the shop's schemas.
-func Comments() map[string]string {
-	s, err := catalog.New(catalog.Builtins{}, catalog.Entry{Schema: order.Schema}, catalog.Entry{Schema: customer.Schema})
-	if err != nil {
-		panic(err) // the schemas are compiled in, so this is a programming error
-	}
-
-	return s.Comments
 }

@@ -125,7 +125,8 @@ func (s *system) start(ctx context.Context) {
 	running.Go(func() { _ = proc.Run(ctx) }) // Run returns nil
 	s.t.Cleanup(running.Wait)
 
-	s.publisher, err = producerserver.NewPublisher(ctx, producerserver.PublisherConfig{Kafka: s.kafka, Aggregates: logs})
+	publisherConfig := producerserver.PublisherConfig{Kafka: s.kafka, Aggregates: logs}
+	s.publisher, err = producerserver.NewPublisher(ctx, publisherConfig)
 	s.check(err)
 	s.t.Cleanup(s.publisher.Close)
 }

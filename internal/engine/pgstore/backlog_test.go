@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
@@ -84,13 +83,17 @@ func (b *backlog) handle(q *pgx.Batch, e *event.Recorded, placed *orderv1.OrderP
 // run runs the projection until stop is called.
 func (b *backlog) run(t *testing.T, log *logtest.Log) (stop func()) {
 	t.Helper()
-	r, err := enginetest.NewRunner(b.store, pgmodel.Projection{Model: b.model}, 1, runner.Config{
+	cfg, err := runner.ConfigOf(pgmodel.Projection{Model: b.model}, runner.Config{
 		Client: log.Client(), Aggregates: logtest.Types(t, "order"),
 		DeadLetterPollInterval: 20 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+
+	cfg.Version = 1
+	cfg.Sink, err = b.store.Sink(b.model, 1)
+	require.NoError(t, err)
+	r, err := runner.New(cfg)
+	require.NoError(t, err)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)

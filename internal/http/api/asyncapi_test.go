@@ -17,7 +17,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
@@ -39,7 +38,7 @@ func Described(prefix string) (out []documents.Topics) {
 // TestAsyncAPI checks what readers of the document rely on: it has every topic with every message, and its references
 // resolve.
 func TestAsyncAPI(t *testing.T) {
-	data, err := documents.AsyncAPI(Described("mine"), nil, enginetest.Comments())
+	data, err := documents.AsyncAPI(Described("mine"), nil, shopComments())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +101,7 @@ func TestAsyncAPI(t *testing.T) {
 // TestAsyncAPIProtoFilesCompile reads an event with nothing but the document: it compiles the .proto files in it, and
 // decodes an event that this program encoded.
 func TestAsyncAPIProtoFilesCompile(t *testing.T) {
-	data, err := documents.AsyncAPI(Described(""), nil, enginetest.Comments())
+	data, err := documents.AsyncAPI(Described(""), nil, shopComments())
 	if err != nil {
 		t.Fatal(err)
 	}

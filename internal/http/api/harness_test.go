@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -509,7 +510,7 @@ func newFixture(t testing.TB, changes ...func(*setup)) *fixture {
 		},
 	}
 	s := setup{
-		Config:     Config{Commands: f.processor, Comments: enginetest.Comments()},
+		Config:     Config{Commands: f.processor, Comments: shopComments()},
 		Sources:    sources,
 		Aggregates: all,
 		Logger:     slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -644,3 +645,14 @@ func (r reply) want(status int) reply {
 const placeBody = `{"customer":"c1","lines":[{"sku":"cd","name":"A CD","quantity":2,"price":{"amount":"5.5","currency":"USD"}}],"notes":"Wrap it."}`
 
 var update = flag.Bool("update", false, "rewrite golden responses")
+
+// shopComments returns the comments of the shop's schemas.
+func shopComments() map[string]string {
+	entries := []catalog.Entry{{Schema: order.Schema}, {Schema: customer.Schema}}
+	resolved, err := catalog.New(catalog.Builtins{}, entries...)
+	if err != nil {
+		panic(err) // the schemas are compiled in, so this is a programming error
+	}
+
+	return resolved.Comments
+}

@@ -38,8 +38,11 @@ var docker struct {
 func Require(t testing.TB) {
 	t.Helper()
 	testmode.RequireServers(t)
-	_, err := connect()
+	dockerClient, err := connect()
 	skipOrFail(t, err, os.Getenv("CQRSFLOW_INTEGRATION"))
+
+	// Close only ends idle connections, which a check for leaked goroutines would report. The client remains usable.
+	t.Cleanup(func() { _ = dockerClient.Close() })
 }
 
 // reporter contains the methods of testing.TB that skipOrFail uses.

@@ -15,15 +15,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"github.com/cqrsflow/cqrsflow/auth/accounts"
-	"github.com/cqrsflow/cqrsflow/examples/shop"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
-	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
-	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
 
 var update = flag.Bool("update", false,
@@ -214,14 +209,4 @@ func TestSamplesAreComplete(t *testing.T) {
 	if files == 0 {
 		t.Error("no schemas are registered")
 	}
-}
-
-// shipped returns the aggregate types of the features and of the shop.
-func shipped() []*aggregates.Type {
-	p, err := app.NewProgram(append(shop.Parts(), accounts.Part(), experiments.Part())...)
-	if err != nil {
-		panic(err)
-	}
-
-	return p.Types
 }

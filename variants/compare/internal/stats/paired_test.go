@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"gonum.org/v1/gonum/stat/distuv"
 
 	"github.com/cqrsflow/cqrsflow/event"
 )
@@ -24,7 +23,8 @@ func TestSingleUnitClustersMatchPairedTTest(t *testing.T) {
 	p := pairs(Pair{4, 5, 1, 1}, Pair{6, 8, 1, 1}, Pair{1, 4, 1, 1}, Pair{9, 11, 1, 1})
 	c, err := p.Absolute()
 	require.NoError(t, err)
-	width := distuv.StudentsT{Sigma: 1, Nu: 3}.Quantile(0.975) * math.Sqrt(2.0/3/4)
+	const quantile = 3.182446305284263 // the 97.5% quantile of Student's t with 3 degrees of freedom
+	width := quantile * math.Sqrt(2.0/3/4)
 	require.InDelta(t, 2, c.Value, 1e-12)
 	require.InDelta(t, 2-width, c.Low, 1e-9)
 	require.InDelta(t, 2+width, c.High, 1e-9)
