@@ -3,13 +3,12 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -46,63 +45,21 @@ type consumerFlags struct {
 	Name string `arg:"" help:"Name of the consumer, as 'consumer list' shows it."`
 }
 
-// post sends a request for an action, such as "pause".
-func (f *consumerFlags) post(env *subcommand.Env, action string, request, result any) error {
-	api, err := f.Pipeline(env, "consumer "+action)
+// change requests a verb, such as "seek".
+func (f *consumerFlags) change(env *subcommand.Env, verb string, query url.Values, result any) error {
+	api, err := f.Pipeline(env, "consumer "+verb)
 	if err != nil {
 		return err
 	}
 
-	return changeConsumer(env.Ctx, api, action, request, result)
-}
-
-// changeConsumer sends a request that has the field "consumer". The operations port takes it as the body. The HTTP API
-// takes that field in the path, and the others as query parameters.
-func changeConsumer(ctx context.Context, api subcommand.Pipeline, action string, request, result any) error {
-	if !api.IsUser {
-		return api.Post(ctx, "/consumers/"+action, request, result)
-	}
-
-	encoded, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
-
-	var fields map[string]any
-	if err := json.Unmarshal(encoded, &fields); err != nil {
-		return err
-	}
-
-	query := url.Values{}
-	for name, value := range fields {
-		query.Set(name, fmt.Sprint(value))
-	}
-
-	path := "/" + url.PathEscape(query.Get("consumer")) + "/" + action
-	query.Del("consumer")
-	return api.Call(ctx, http.MethodPost, path, query, nil, result)
+	return api.Change(env.Ctx, f.Name, verb, query, result)
 }
 
 // fetchConsumers returns the status of one consumer, or of all if the name is empty.
-func fetchConsumers(
-	ctx context.Context, api subcommand.Pipeline, name string,
-) (all []operator.ConsumerStatus, err error) {
-	if !api.IsUser {
-		err = api.Call(ctx, http.MethodGet, "/consumers", url.Values{"consumer": {name}}, nil, &all)
-		return all, err
-	}
-
-	all, err = subcommand.AllPages[operator.ConsumerStatus](ctx, api.Client, "/consumers", url.Values{})
-	if err != nil || name == "" {
-		return all, err
-	}
-
-	all = slices.DeleteFunc(all, func(status operator.ConsumerStatus) bool { return status.Name != name })
-	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: there is no consumer %q; `consumer list` shows the names", event.ErrNotFound, name)
-	}
-
-	return all, nil
+func fetchConsumers(ctx context.Context, api subcommand.Pipeline, name string) ([]operator.ConsumerStatus, error) {
+	var list operator.ConsumerList
+	err := api.Call(ctx, http.MethodGet, "/consumers", queryOf(map[string]string{"consumer": name}), nil, &list)
+	return list.Items, err
 }
 
 type consumerListCmd struct {
@@ -205,8 +162,8 @@ func (c *consumerPauseCmd) Run(env *subcommand.Env) error {
 		return err
 	}
 
-	request := operator.PauseRequest{Consumer: c.Name, Reason: c.Reason}
-	if err := changeConsumer(env.Ctx, api, "pause", request, nil); err != nil {
+	query := queryOf(map[string]string{"reason": c.Reason})
+	if err := api.Change(env.Ctx, c.Name, "pause", query, nil); err != nil {
 		return err
 	}
 
@@ -267,8 +224,8 @@ func (c *consumerResumeCmd) Run(env *subcommand.Env) error {
 
 	for _, name := range names {
 		var resumed operator.Changed
-		request := operator.ResumeRequest{Consumer: name, Yes: c.Yes}
-		if err := changeConsumer(env.Ctx, api, "resume", request, &resumed); err != nil {
+		query := url.Values{"yes": {strconv.FormatBool(c.Yes)}}
+		if err := api.Change(env.Ctx, name, "resume", query, &resumed); err != nil {
 			return err
 		}
 
@@ -315,8 +272,8 @@ type consumerForgetCmd struct {
 
 func (c *consumerForgetCmd) Run(env *subcommand.Env) error {
 	var forgotten operator.Changed
-	request := operator.ForgetRequest{Consumer: c.Name, Yes: c.Yes}
-	if err := c.post(env, "forget", request, &forgotten); err != nil {
+	query := url.Values{"yes": {strconv.FormatBool(c.Yes)}}
+	if err := c.change(env, "forget", query, &forgotten); err != nil {
 		return err
 	}
 
@@ -339,9 +296,13 @@ func (*consumerSeekCmd) Help() string {
 
 func (c *consumerSeekCmd) Run(env *subcommand.Env) error {
 	var plan operator.SeekPlan
-	request := operator.SeekRequest{Consumer: c.Name, To: c.To, All: c.All, Yes: c.Yes}
-	request.RepeatRejected = c.RepeatRejected
-	if err := c.post(env, "seek", request, &plan); err != nil {
+	query := queryOf(map[string]string{
+		"to":             c.To,
+		"all":            strconv.FormatBool(c.All),
+		"yes":            strconv.FormatBool(c.Yes),
+		"repeatRejected": c.RepeatRejected,
+	})
+	if err := c.change(env, "seek", query, &plan); err != nil {
 		return err
 	}
 

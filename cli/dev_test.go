@@ -355,9 +355,9 @@ func TestDev(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{
-		"/metrics": `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
-		"/readyz":  `"ready":true`,
-		"/jobs":    `"unauthenticated"`,
+		"/metrics":          `cqrsflow_command_outcomes_total{aggregate="order",kind="rejected",replayed="false"} 1`,
+		"/readyz":           `"ready":true`,
+		"/v1/pipeline/jobs": `"unauthenticated"`,
 	} {
 		resp, err := http.Get(d.file().Ops + path)
 		if err != nil {

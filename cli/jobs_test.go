@@ -2,9 +2,8 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
+	"log/slog"
 	"net/http/httptest"
 	"path/filepath"
 	"regexp"
@@ -16,15 +15,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
+	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // jobServer is an operations port whose jobs never change.
 type jobServer struct {
+	operator.Admin   // nil, for the methods that these tests do not call
+	operator.Monitor // likewise
+
 	jobs []jobs.Job
 	// received contains the jobs of all retries and drops.
 	received []jobs.Ref
@@ -46,13 +47,11 @@ func (s *jobServer) add(count int, state jobs.State, failure string) {
 	}
 }
 
-func (s *jobServer) list(t *testing.T, query string) jobs.Page {
-	params, err := apicore.ParseParams(query, pipelineapi.JobsParams)
-	assert.NoError(t, err)
-	request, err := pipelineapi.ListRequestOf(params)
-	assert.NoError(t, err)
+func (s *jobServer) Jobs(_ context.Context, request jobs.ListRequest) (jobs.Page, error) {
 	pager, err := jobs.NewPager(request)
-	assert.NoError(t, err)
+	if err != nil {
+		return jobs.Page{}, err
+	}
 
 	matches := request.Matcher()
 	for _, job := range s.jobs {
@@ -61,10 +60,16 @@ func (s *jobServer) list(t *testing.T, query string) jobs.Page {
 		}
 	}
 
-	return pager.Page()
+	return pager.Page(), nil
 }
 
-func (s *jobServer) change(_ context.Context, request jobs.ChangeRequest) (_ jobs.ChangeResult, err error) {
+func (*jobServer) ClearCache() {}
+
+func (s *jobServer) DropJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
+	return s.RetryJobs(ctx, request)
+}
+
+func (s *jobServer) RetryJobs(_ context.Context, request jobs.ChangeRequest) (_ jobs.ChangeResult, err error) {
 	s.received = append(s.received, request.Jobs...)
 	if s.onChange != nil {
 		err = s.onChange()
@@ -76,18 +81,15 @@ func (s *jobServer) change(_ context.Context, request jobs.ChangeRequest) (_ job
 // run runs a subcommand of `jobs`, checks its exit code, and returns all its output.
 func (s *jobServer) run(ctx context.Context, t *testing.T, wantCode int, line string) string {
 	t.Helper()
-	mux := http.NewServeMux()
-	mux.Handle("POST /jobs/", consumeradmin.ActionHandler(s.change))
-	mux.HandleFunc("GET /jobs", func(w http.ResponseWriter, r *http.Request) {
-		assert.NoError(t, json.NewEncoder(w).Encode(s.list(t, r.URL.RawQuery)))
-	})
-	server := httptest.NewServer(mux)
-	defer server.Close()
+	port := ops.New(ops.Config{Token: "t"})
+	consumerserver.MountOnOperationsPort(port, consumerserver.HTTPConfig{Admin: s, Monitor: s}, slog.New(slog.DiscardHandler))
+	listener := httptest.NewServer(port)
+	defer listener.Close()
 
 	var out strings.Builder
 	code := commandLine.Run(ctx, &subcommand.Env{
 		Program: shop(),
-		Args:    strings.Fields("jobs " + line + " --token t --ops-url " + server.URL),
+		Args:    strings.Fields("jobs " + line + " --token t --ops-url " + listener.URL),
 		Stdin:   strings.NewReader(""),
 		Stdout:  &out,
 		Stderr:  &out,

@@ -65,7 +65,7 @@ func TestLogin(t *testing.T) {
 		other, otherRequests := loginServer(t)
 		run(t, "operations --ops-url "+other)
 		run(t, "operations --ops-url "+other+" --server "+other)
-		assert.Equal(t, strings.Repeat("/operations Bearer shared\n", 2), otherRequests.String())
+		assert.Equal(t, strings.Repeat("/v1/pipeline/operations Bearer shared\n", 2), otherRequests.String())
 	})
 	t.Run("a given token comes first", func(t *testing.T) {
 		run(t, "consumer resume payouts", "CQRSFLOW_USER_TOKEN=jwt")

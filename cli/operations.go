@@ -29,12 +29,12 @@ func (c *operationsCmd) Run(env *subcommand.Env) error {
 	var page jobs.ActionPage
 	query := queryOf(map[string]string{"consumer": c.Consumer, "limit": strconv.Itoa(c.Limit), "cursor": c.Cursor})
 	if c.Stream != "" {
-		_, address, err := env.Target(c.Stream)
+		stream, err := streamName(env, c.Stream)
 		if err != nil {
 			return err
 		}
 
-		query.Set("stream", address.String())
+		query.Set("stream", stream)
 	}
 
 	if err := api.Call(env.Ctx, http.MethodGet, "/operations", query, nil, &page); err != nil {

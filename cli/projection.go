@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
@@ -34,7 +36,7 @@ type projectionListCmd struct {
 }
 
 func (c *projectionListCmd) Run(env *subcommand.Env) error {
-	api, err := c.Ops(env, "projection list")
+	api, err := c.Pipeline(env, "projection list")
 	if err != nil {
 		return err
 	}
@@ -66,10 +68,10 @@ func (c *projectionListCmd) Run(env *subcommand.Env) error {
 
 func percentDone(v operator.ProjectionVersion) int64 { return v.Done * 100 / max(v.Total, 1) }
 
-func fetchProjectionVersions(ctx context.Context, api subcommand.Client) ([]operator.ProjectionVersion, error) {
-	var versions []operator.ProjectionVersion
-	err := api.Call(ctx, http.MethodGet, "/projections", nil, nil, &versions)
-	return versions, err
+func fetchProjectionVersions(ctx context.Context, api subcommand.Pipeline) ([]operator.ProjectionVersion, error) {
+	var list operator.VersionList
+	err := api.Call(ctx, http.MethodGet, "/versions", nil, nil, &list)
+	return list.Items, err
 }
 
 type projectionCancelCmd struct {
@@ -78,9 +80,20 @@ type projectionCancelCmd struct {
 }
 
 func (c *projectionCancelCmd) Run(env *subcommand.Env) error {
-	request := operator.VersionRequest{Projection: c.Projection}
-	return postVersionRequest(c.OpsFlags, env, "cancel", request,
-		"%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n")
+	api, err := c.Pipeline(env, "projection cancel")
+	if err != nil {
+		return err
+	}
+
+	var result operator.VersionResult
+	if err := api.Change(env.Ctx, c.Projection, "cancel-rebuild", nil, &result); err != nil {
+		return err
+	}
+
+	return c.Print(env, result, func(w io.Writer) {
+		fmt.Fprintf(w, "%s: the rebuild of version %d is cancelled; readers keep seeing the active version\n",
+			result.Projection, result.Version)
+	})
 }
 
 type projectionDropCmd struct {
@@ -90,28 +103,18 @@ type projectionDropCmd struct {
 }
 
 func (c *projectionDropCmd) Run(env *subcommand.Env) error {
-	request := operator.VersionRequest{Projection: c.Projection, Version: c.Version}
-	return postVersionRequest(c.OpsFlags, env, "drop", request, "%s: version %d is removed\n")
-}
-
-// postVersionRequest sends a request to the operations port, and prints the result. format is a Printf format whose
-// arguments are the projection's name and version.
-func postVersionRequest(
-	flags subcommand.OpsFlags,
-	env *subcommand.Env,
-	action string,
-	request operator.VersionRequest,
-	format string,
-) error {
-	api, err := flags.Ops(env, "projection "+action)
+	api, err := c.Pipeline(env, "projection drop")
 	if err != nil {
 		return err
 	}
 
 	var result operator.VersionResult
-	if err := api.Post(env.Ctx, "/projections/"+action, request, &result); err != nil {
+	query := url.Values{"version": {strconv.Itoa(c.Version)}}
+	if err := api.Change(env.Ctx, c.Projection, "drop-version", query, &result); err != nil {
 		return err
 	}
 
-	return flags.Print(env, result, func(w io.Writer) { fmt.Fprintf(w, format, result.Projection, result.Version) })
+	return c.Print(env, result, func(w io.Writer) {
+		fmt.Fprintf(w, "%s: version %d is removed\n", result.Projection, result.Version)
+	})
 }

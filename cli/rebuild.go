@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -53,7 +54,7 @@ func (c *rebuildCmd) Run(env *subcommand.Env) error {
 		return subcommand.UsageErrorf("name projections, or use --all")
 	}
 
-	api, err := c.Ops(env, "projection rebuild")
+	api, err := c.Pipeline(env, "projection rebuild")
 	if err != nil {
 		return err
 	}
@@ -75,8 +76,7 @@ func (c *rebuildCmd) Run(env *subcommand.Env) error {
 	results := make([]*rebuildResult, len(names))
 	for i, name := range names {
 		var response operator.VersionResult
-		request := operator.VersionRequest{Projection: name}
-		if err := api.Post(env.Ctx, "/projections/rebuild", request, &response); err != nil {
+		if err := api.Change(env.Ctx, name, "rebuild", nil, &response); err != nil {
 			return fmt.Errorf("rebuild %s: %w", name, err)
 		}
 
@@ -95,14 +95,13 @@ type rollbackCmd struct {
 }
 
 func (c *rollbackCmd) Run(env *subcommand.Env) error {
-	api, err := c.Ops(env, "projection rollback")
+	api, err := c.Pipeline(env, "projection rollback")
 	if err != nil {
 		return err
 	}
 
 	var response operator.VersionResult
-	request := operator.VersionRequest{Projection: c.Projection}
-	if err := api.Post(env.Ctx, "/projections/rollback", request, &response); err != nil {
+	if err := api.Change(env.Ctx, c.Projection, "rollback", nil, &response); err != nil {
 		return fmt.Errorf("roll back %s: %w", c.Projection, err)
 	}
 
@@ -115,7 +114,7 @@ func (c *rollbackCmd) Run(env *subcommand.Env) error {
 func reportRebuilds(
 	flags subcommand.OpsFlags,
 	env *subcommand.Env,
-	api subcommand.Client,
+	api subcommand.Pipeline,
 	results []*rebuildResult,
 	wait bool,
 ) error {
@@ -155,9 +154,10 @@ func reportRebuilds(
 
 // addCounts adds the numbers of dead letters and rows to the results. If rows cannot be counted, it only
 // prints a warning.
-func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
+func addCounts(env *subcommand.Env, api subcommand.Pipeline, results []*rebuildResult) error {
 	for _, result := range results {
-		letters, err := fetchAllJobs(env, api, url.Values{"consumer": {result.Projection}, "state": {"dead,blocked"}})
+		query := url.Values{"consumer": {result.Projection}, "state": {"dead,blocked"}}
+		letters, err := fetchAllJobs(env, api.Client, query)
 		if err != nil {
 			return err
 		}
@@ -168,10 +168,13 @@ func addCounts(env *subcommand.Env, api subcommand.Client, results []*rebuildRes
 			}
 		}
 
-		request := operator.VersionRequest{Projection: result.Projection}
-		if err := api.Post(env.Ctx, "/projections/count", request, &result.Tables); err != nil {
+		var counts operator.RowCountList
+		path := operator.ConsumerPath(result.Projection, "row-counts")
+		if err := api.Call(env.Ctx, http.MethodGet, path, nil, nil, &counts); err != nil {
 			fmt.Fprintf(env.Stderr, "%s: its rows could not be counted: %v\n", result.Projection, err)
 		}
+
+		result.Tables = counts.Items
 	}
 
 	return nil
@@ -216,7 +219,7 @@ func printUnfinished(env *subcommand.Env, results []*rebuildResult) {
 
 // awaitRebuilds waits until queries read the new version of every projection in results, and updates the states in
 // results.
-func awaitRebuilds(env *subcommand.Env, api subcommand.Client, results []*rebuildResult) error {
+func awaitRebuilds(env *subcommand.Env, api subcommand.Pipeline, results []*rebuildResult) error {
 	display := progress.New(env.Stderr)
 	bars := make([]*progress.Bar, len(results))
 	for i, result := range results {

@@ -29,22 +29,22 @@ func (o *operations) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	w.Header().Set("Content-Type", "application/json")
-	switch r.URL.Path {
-	case "/projections":
+	path := strings.TrimPrefix(r.URL.Path, operator.Prefix)
+	projection, verb, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	switch {
+	case path == "/versions":
 		o.lists++
 		if o.onList != nil && o.onList(o.lists, w) {
 			return
 		}
 
-		_ = json.NewEncoder(w).Encode(o.versions)
-	case "/projections/rebuild":
-		var in operator.VersionRequest
-		_ = json.NewDecoder(r.Body).Decode(&in)
-		o.requested = append(o.requested, in.Projection)
-		_ = json.NewEncoder(w).Encode(operator.VersionResult{Projection: in.Projection, Version: 2, Began: true})
-	case "/projections/count":
-		_ = json.NewEncoder(w).Encode(o.counts)
-	case "/jobs":
+		_ = json.NewEncoder(w).Encode(operator.VersionList{Items: o.versions})
+	case verb == "rebuild":
+		o.requested = append(o.requested, projection)
+		_ = json.NewEncoder(w).Encode(operator.VersionResult{Projection: projection, Version: 2, Began: true})
+	case verb == "row-counts":
+		_ = json.NewEncoder(w).Encode(operator.RowCountList{Items: o.counts})
+	case path == "/jobs":
 		_ = json.NewEncoder(w).Encode(jobs.Page{Items: []jobs.Job{
 			{Consumer: "orders", Version: 1},
 			{Consumer: "orders", Version: 2},

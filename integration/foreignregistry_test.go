@@ -296,7 +296,7 @@ func (s depotSystem) awaitProblem(consumer, want string) {
 func (s depotSystem) deadLetterKeys() (keys []string) {
 	s.t.Helper()
 	var letters jobs.Page
-	require.NoError(s.t, json.Unmarshal(s.get("/jobs?state=dead"), &letters))
+	require.NoError(s.t, json.Unmarshal(s.get("/v1/pipeline/jobs?state=dead"), &letters))
 	for _, letter := range letters.Items {
 		keys = append(keys, letter.Key)
 	}

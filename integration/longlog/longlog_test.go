@@ -170,16 +170,17 @@ func (l *longLogSystem) served(ctx context.Context, p *harness.Limited) error {
 // applied returns nil if the projections have applied the whole log. The last offset of a partition belongs to a
 // transaction marker, and projections write no checkpoint for a marker alone.
 func (l *longLogSystem) applied(ctx context.Context, projections ...string) error {
-	a, err := harness.Request(ctx, http.MethodGet, l.Ops+"/projections", "")
+	a, err := harness.Request(ctx, http.MethodGet, l.Ops+"/v1/pipeline/versions", "")
 	if err != nil {
 		return err
 	}
 
-	var list []operator.ProjectionVersion
-	if err := json.Unmarshal(a.Body, &list); err != nil {
+	var versions operator.VersionList
+	if err := json.Unmarshal(a.Body, &versions); err != nil {
 		return fmt.Errorf("%w: %s", err, a)
 	}
 
+	list := versions.Items
 	for _, name := range projections {
 		i := slices.IndexFunc(list, func(v operator.ProjectionVersion) bool { return v.Projection == name })
 		if i < 0 || list[i].Total == 0 || list[i].Lag > 2*partitions {

@@ -7,13 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"syscall"
 	"time"
 
 	"github.com/tidwall/gjson"
 
-	"github.com/cqrsflow/cqrsflow/integration/internal/harness"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
 )
 
@@ -22,10 +22,10 @@ var movable = []string{bank.Reactor, bank.Subscriber, bank.Webhooks, bank.Contac
 
 // pauseConsumer pauses a consumer of any kind. If a fault prevents the end of the pause, the operator ends it later.
 func (r *run) pauseConsumer(s step) {
-	request := harness.Object{"consumer": pausedBy(s)}
-	r.post(r.processes[s.process].ops+"/consumers/pause", request)
+	consumer := pausedBy(s)
+	r.change(r.processes[s.process], consumer, "pause")
 	r.pause(s.lasts)
-	r.post(r.processes[(s.process+1)%processCount].ops+"/consumers/resume", request)
+	r.change(r.processes[(s.process+1)%processCount], consumer, "resume")
 }
 
 func pausedBy(s step) string {
@@ -37,7 +37,7 @@ func pausedBy(s step) string {
 func (r *run) resumeAfterLoss(s step) {
 	r.awaitRestore()
 	for _, name := range slices.Concat(movable, []string{"payout.closesAt"}) {
-		r.post(r.processes[s.process].ops+"/consumers/resume", harness.Object{"consumer": name, "yes": true})
+		r.change(r.processes[s.process], name, "resume?yes=true")
 	}
 }
 
@@ -58,7 +58,7 @@ const unknownSkips = 1_000_000
 func (r *run) seek(s step) {
 	p := r.processes[s.process]
 	consumer := movable[s.choice%len(movable)]
-	r.post(p.ops+"/consumers/pause", harness.Object{"consumer": consumer})
+	r.change(p, consumer, "pause")
 	r.pause(s.lasts)
 	r.awaitRestore()
 
@@ -93,15 +93,15 @@ func repeatsRejected(s step) bool { return s.tenant == 0 }
 // move pauses a consumer, moves it, and resumes it. It tries again while a process is starting or still runs the
 // consumer, or if another step has ended the pause. It repeats rejected commands only if repeatsRejected is set.
 func (r *run) move(p *process, consumer, to string, repeatsRejected bool) (got seekPlan) {
-	named := harness.Object{"consumer": consumer}
-	defer r.post(p.ops+"/consumers/resume", harness.Object{"consumer": consumer, "yes": true})
+	defer r.change(p, consumer, "resume?yes=true")
 
 	const attempts = 15
-	request := harness.Object{"consumer": consumer, "to": to, "yes": true}
+	seekURL := p.pipeline("/" + consumer + "/seek?")
+	query := url.Values{"to": {to}, "yes": {"true"}}
 	hiddenSkips := 0
 	for range attempts {
 		r.awaitRestore()
-		isPaused := r.post(p.ops+"/consumers/pause", named)
+		isPaused := r.change(p, consumer, "pause")
 		if !r.pause(time.Second) {
 			break
 		}
@@ -110,7 +110,7 @@ func (r *run) move(p *process, consumer, to string, repeatsRejected bool) (got s
 		}
 
 		asked := time.Now()
-		resp, err := r.postForResponse(p.ops+"/consumers/seek", request)
+		resp, err := r.postForResponse(seekURL+query.Encode(), nil)
 		switch {
 		case resp.Status == http.StatusOK:
 			r.must(json.Unmarshal(resp.Body, &got))
@@ -130,8 +130,11 @@ func (r *run) move(p *process, consumer, to string, repeatsRejected bool) (got s
 			}
 
 			r.journal.record(func(f *facts) { f.performed["repeat-rejected"] = true })
-			listed, _ := r.postForResponse(p.ops+"/consumers/seek", harness.Object{"consumer": consumer, "to": to})
-			request["repeatRejected"] = gjson.GetBytes(listed.Body, "rejected.confirmation").Str
+			listed, _ := r.postForResponse(seekURL+url.Values{"to": {to}}.Encode(), nil)
+			query.Del("repeatRejected") // The API rejects an empty parameter.
+			if confirmation := gjson.GetBytes(listed.Body, "rejected.confirmation").Str; confirmation != "" {
+				query.Set("repeatRejected", confirmation)
+			}
 		case bytes.Contains(resp.Body, []byte("erasure")): // a subscriber with personal data must not skip one
 			return seekPlan{Skips: hiddenSkips}
 		}

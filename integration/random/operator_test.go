@@ -141,7 +141,7 @@ func (r *run) rollForward([]string) { r.deploy(2, 0, 0) }
 func (r *run) rebuildAgain(match []string) { r.requestRebuild(r.processes[0], match[1]) }
 
 func (r *run) cancelRebuild(match []string) {
-	r.post(r.processes[0].ops+"/projections/cancel", harness.Object{"projection": match[1]})
+	r.change(r.processes[0], match[1], "cancel-rebuild")
 }
 
 // resumeInbound also asks the topic's owner for the recent records again, because dead letters may be lost.
@@ -157,7 +157,7 @@ func (r *run) resumeInbound([]string) {
 func (r *run) resumeSubscriber(match []string) { r.move(r.processes[0], match[1], "start", false) }
 
 func (r *run) endPause(match []string) {
-	r.post(r.processes[0].ops+"/consumers/resume", harness.Object{"consumer": match[1], "yes": true})
+	r.change(r.processes[0], match[1], "resume?yes=true")
 }
 
 func (r *run) importKeys([]string) {
@@ -166,16 +166,20 @@ func (r *run) importKeys([]string) {
 }
 
 func (r *run) requestRebuild(p *process, projection string) {
-	r.post(p.ops+"/projections/rebuild", harness.Object{"projection": projection})
+	r.change(p, projection, "rebuild")
 }
 
-// post sends a request to an operations port, logs its result, and reports whether it has succeeded.
-func (r *run) post(url string, request harness.Object) bool {
-	resp, _ := r.postForResponse(url, request) // the error has been logged
+// pipeline returns the URL of a path of the API for operators, on the operations port of the process.
+func (p *process) pipeline(path string) string { return p.ops + "/v1/pipeline" + path }
+
+// change requests a verb for a consumer, logs the result, and reports whether it has succeeded. The verb may be
+// followed by a query.
+func (r *run) change(p *process, consumer, verb string) bool {
+	resp, _ := r.postForResponse(p.pipeline("/"+consumer+"/"+verb), nil) // the error has been logged
 	return resp.Status == http.StatusOK
 }
 
-// postFor is like post, and decodes a successful response.
+// postFor is like postForResponse, but decodes a successful response, and reports whether there was one.
 func (r *run) postFor(url string, request harness.Object, into any) bool {
 	resp, _ := r.postForResponse(url, request) // the error has been logged
 	if resp.Status != http.StatusOK {
@@ -186,7 +190,7 @@ func (r *run) postFor(url string, request harness.Object, into any) bool {
 	return true
 }
 
-// postForResponse is like post, but returns the response.
+// postForResponse sends a request to an operations port, and logs its result.
 func (r *run) postForResponse(url string, request harness.Object) (harness.Response, error) {
 	body, err := json.Marshal(request)
 	r.must(err)

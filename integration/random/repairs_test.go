@@ -82,12 +82,11 @@ func (r *run) dropWaitingJob(s step) {
 
 	r.journal.record(func(f *facts) { f.performed["pause"] = true })
 	chosen := waiting[s.choice%len(waiting)]
-	named := harness.Object{"consumer": chosen.Consumer}
-	r.post(p.ops+"/consumers/pause", named)
+	r.change(p, chosen.Consumer, "pause")
 	r.pause(s.lasts / 2)
 	r.atOnce(s,
 		func(p *process) { r.request(p, jobs.Drop, chosen) },
-		func(p *process) { r.post(p.ops+"/consumers/resume", named) })
+		func(p *process) { r.change(p, chosen.Consumer, "resume") })
 }
 
 // dispute causes dead jobs whose next attempts would succeed. One is dropped, and two operators disagree about the
@@ -142,7 +141,7 @@ func (r *run) awaitJobs(s step, filter string, count int) (found []jobs.Job) {
 // listJobs returns at most as many jobs as one request can change.
 func (r *run) listJobs(p *process, filter string) ([]jobs.Job, error) {
 	var page jobs.Page
-	err := r.get(fmt.Sprintf("%s/jobs?limit=%d&%s", p.ops, jobs.MaxBatch, filter), &page)
+	err := r.get(p.pipeline(fmt.Sprintf("/jobs?limit=%d&%s", jobs.MaxBatch, filter)), &page)
 	return page.Items, err
 }
 
@@ -164,7 +163,7 @@ func (r *run) request(p *process, verb jobs.Verb, selected ...jobs.Job) (changed
 	})
 
 	var result jobs.ChangeResult
-	if !r.postFor(p.ops+pathOf(verb), harness.Object{"jobs": refs, "reason": "a random choice"}, &result) {
+	if !r.postFor(p.pipeline(pathOf(verb)), harness.Object{"jobs": refs, "reason": "a random choice"}, &result) {
 		return nil
 	}
 
@@ -197,7 +196,7 @@ func (r *run) redo(s step, consumer string, since time.Time) {
 	asked := time.Now()
 	var planned jobs.RedoPlan
 	selection := harness.Object{"consumer": consumer, "from": cmp.Or(since, time.Unix(1, 0)), "rejected": rejected}
-	if !r.postFor(r.processes[s.process].ops+"/jobs/plan-redo", selection, &planned) || len(planned.Events) == 0 {
+	if !r.postFor(r.processes[s.process].pipeline("/jobs/plan-redo"), selection, &planned) || len(planned.Events) == 0 {
 		return
 	}
 
@@ -208,7 +207,7 @@ func (r *run) redo(s step, consumer string, since time.Time) {
 		for events := range slices.Chunk(planned.Events, jobs.MaxBatch) {
 			var result jobs.ChangeResult
 			request := harness.Object{"consumer": consumer, "events": events, "rejected": rejected}
-			r.postFor(p.ops+pathOf(jobs.Redo), request, &result)
+			r.postFor(p.pipeline(pathOf(jobs.Redo)), request, &result)
 			repeated.Add(int64(result.Applied))
 		}
 	}

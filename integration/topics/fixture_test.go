@@ -174,14 +174,14 @@ func (s *system) operator() harness.Target {
 
 // status returns the status of an inbound, as the first process reports it.
 func (s *system) status(inbound string) (status operator.ConsumerStatus, err error) {
-	path := "/consumers?consumer=" + inbound
+	path := "/v1/pipeline/consumers?consumer=" + inbound
 	err = harness.Target{API: s.processes[0].ops}.Get(s.t.Context(), path, func(body []byte) error {
-		var all []operator.ConsumerStatus
-		if err := json.Unmarshal(body, &all); err != nil {
+		var list operator.ConsumerList
+		if err := json.Unmarshal(body, &list); err != nil {
 			return err
 		}
 
-		status = all[slices.IndexFunc(all, func(c operator.ConsumerStatus) bool { return c.Name == inbound })]
+		status = list.Items[0]
 		return nil
 	})
 	return status, err

@@ -89,7 +89,8 @@ func (p *Process) startAPI(context.Context) error {
 	}
 
 	cfg.Reactions = p.reactionIDs
-	cfg.Pipeline = p.monitor
+	cfg.Admin = p.consumers
+	cfg.Monitor = p.monitor
 	handler, err := api.New(cfg)
 	if err != nil {
 		return err

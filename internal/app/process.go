@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
@@ -232,7 +233,8 @@ func (p *Process) start(ctx context.Context) error {
 		}
 	}
 
-	p.consumers.AddRoutes(p.Ops)
+	forOperators := consumerserver.HTTPConfig{Admin: p.consumers, Monitor: p.monitor, Aggregates: p.Program.Open()}
+	consumerserver.MountOnOperationsPort(p.Ops, forOperators, p.Log)
 	p.Ops.Started()
 
 	attrs := []any{"roles", strings.Join(p.Settings.Roles.Roles, ",")}

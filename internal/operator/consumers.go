@@ -80,20 +80,20 @@ type Rebuild struct {
 
 // PauseRequest asks to pause a consumer.
 type PauseRequest struct {
-	Consumer string `json:"consumer"`
-	Reason   string `json:"reason,omitempty"`
+	Consumer string
+	Reason   string
 }
 
 // ResumeRequest asks to end a pause. Yes is the confirmation after a loss.
 type ResumeRequest struct {
-	Consumer string `json:"consumer"`
-	Yes      bool   `json:"yes,omitempty"`
+	Consumer string
+	Yes      bool
 }
 
 // ForgetRequest asks to delete the state of a removed consumer. Yes is the confirmation.
 type ForgetRequest struct {
-	Consumer string `json:"consumer"`
-	Yes      bool   `json:"yes,omitempty"`
+	Consumer string
+	Yes      bool
 }
 
 // Changed is the response to a request that has paused, resumed or forgotten a consumer.

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// SeekRequest asks to move a consumer. SeekParams describes the fields.
+// SeekRequest asks to move a consumer. The OpenAPI document describes the fields, as the parameters of seekConsumer.
 type SeekRequest struct {
-	Consumer string `json:"consumer"`
-	To       string `json:"to"`
-	All      bool   `json:"all,omitempty"`
-	Yes      bool   `json:"yes,omitempty"`
+	Consumer string
+	To       string
+	All      bool
+	Yes      bool
 
-	RepeatRejected string `json:"repeatRejected,omitempty"`
+	RepeatRejected string
 }
 
 // SeekPlan describes what a seek repeats and skips.
@@ -34,7 +34,7 @@ type SeekPlan struct {
 // Rejected lists the rejected commands that a seek makes a reactor send again.
 type Rejected struct {
 	Count        int               `json:"count"`
-	Commands     []RejectedCommand `json:"commands,omitempty" doc:"The first 1,000 commands. Only the operations port shows them."`
+	Commands     []RejectedCommand `json:"commands,omitempty" doc:"The first 1,000 commands. Absent unless the caller may read the history of all streams, and has the permission pipeline.repair."`
 	Confirmation string            `json:"confirmation" doc:"The value for repeatRejected."`
 }
 

@@ -22,56 +22,56 @@ const (
 	VersionVerifying VersionState = "verifying"
 )
 
-// ProjectionVersion is a version of a projection in the API of the operations port.
+// VersionList is the response to GET /v1/pipeline/versions.
+type VersionList struct {
+	Items []ProjectionVersion `json:"items" nullable:"false"`
+}
+
+// ProjectionVersion is a version of a projection or a search index.
+//
+// Done comes from the checkpoints in the store, not from the consumer group's committed offsets. Those offsets are from
+// a different moment, and would not match under a high write load.
 type ProjectionVersion struct {
-	Projection string `json:"projection"`
-	Version    int    `json:"version"`
-	// SchemaVersion is the schema version of the program that writes this version.
-	SchemaVersion int          `json:"schemaVersion"`
-	State         VersionState `json:"state"`
-	// Done is the number of records that the version has processed, Total is the number of records in the log, and Lag
-	// is their difference. The numbers include Kafka's transaction markers.
-	//
-	// Done comes from the checkpoints in the store, not from the consumer group's committed offsets. Those offsets are
-	// from a different moment, and would not match under a high write load.
-	Done  int64 `json:"done"`
-	Total int64 `json:"total"`
-	Lag   int64 `json:"lag"`
-	// Group is the consumer group that writes this version. GroupState and Members describe that group.
-	Group      string `json:"group"`
-	GroupState string `json:"groupState"`
-	Members    int    `json:"members"`
-	// NewDeadLetters is the number of dead letters that keep the version from becoming active.
-	NewDeadLetters int `json:"newDeadLetters,omitempty"`
-	// Began is when this version was requested.
-	Began time.Time `json:"beganAt"`
-	// Switched is when this version became active, or nil if it has not.
-	Switched *time.Time `json:"switchedAt,omitempty"`
+	Projection     string       `json:"projection" example:"orders"`
+	Version        int          `json:"version"`
+	SchemaVersion  int          `json:"schemaVersion" doc:"The schema version of the program that writes this version."`
+	State          VersionState `json:"state" enum:"building,active,retired,verifying"`
+	Done           int64        `json:"done" doc:"Number of records that have been processed, including Kafka's transaction markers."`
+	Total          int64        `json:"total" doc:"Number of records in the log."`
+	Lag            int64        `json:"lag" doc:"The difference between total and done."`
+	Group          string       `json:"group" doc:"The consumer group that writes this version."`
+	GroupState     string       `json:"groupState" doc:"The state of that group, as Kafka reports it."`
+	Members        int          `json:"members" doc:"Number of members of that group."`
+	NewDeadLetters int          `json:"newDeadLetters,omitempty" doc:"Number of dead letters that keep the version from becoming active."`
+	Began          time.Time    `json:"beganAt" doc:"When the version was requested."`
+	Switched       *time.Time   `json:"switchedAt,omitempty" doc:"When the version became active. Absent if it has not."`
 }
 
 // VersionRequest names a projection. Version is the version to drop.
 type VersionRequest struct {
-	Projection string `json:"projection"`
-	Version    int    `json:"version,omitempty"`
+	Projection string
+	Version    int
 }
 
 // VersionResult names the version that was requested, cancelled or dropped.
 type VersionResult struct {
-	Projection string `json:"projection"`
+	Projection string `json:"projection" example:"orders"`
 	Version    int    `json:"version"`
-	// Began is false if the version was already being built.
-	Began bool `json:"began,omitempty"`
+	Began      bool   `json:"began,omitempty" doc:"True if this request has started to build the version."`
+}
+
+// RowCountList is the response to GET /v1/pipeline/{consumer}/row-counts.
+type RowCountList struct {
+	Items []RowCount `json:"items" nullable:"false"`
 }
 
 // RowCount is the number of rows of a table in the active version of a read model, and in the version that it has
 // replaced.
 type RowCount struct {
-	Table string `json:"table"`
-	Rows  int64  `json:"rows"`
-	// Former is the number of rows in FormerVersion. That version is no longer updated, so it lacks the rows of later
-	// events.
-	Former        int64 `json:"formerRows"`
-	FormerVersion int   `json:"formerVersion"`
+	Table         string `json:"table"`
+	Rows          int64  `json:"rows" doc:"Number of rows in the active version."`
+	Former        int64  `json:"formerRows" doc:"Number of rows in the former version, which lacks the rows of later events."`
+	FormerVersion int    `json:"formerVersion"`
 }
 
 // ExplainNewDeadLetters returns the reason why a version with NewDeadLetters does not become active.

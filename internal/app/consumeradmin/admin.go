@@ -1,9 +1,9 @@
 // Package consumeradmin shows consumers to operators, and carries out their requests: it lists, pauses, moves and
-// forgets consumers, repairs their jobs, and manages the versions of read models. Every kind of consumer
+// forgets consumers, retries and drops their jobs, and manages the versions of read models. Every kind of consumer
 // implements the interface Consumer (docs/adr/0065).
 //
-// The operations port and the HTTP API offer these functions. The command line calls the operations port instead of
-// using the stores directly, because the running process holds the locks of embedded stores.
+// Package pipelineapi offers these functions over HTTP. The command line calls that API instead of using the stores
+// directly, because the running process holds the locks of embedded stores.
 package consumeradmin
 
 import (

@@ -32,31 +32,54 @@ func (a *Admin) List(ctx context.Context, name string) ([]operator.ConsumerStatu
 	return m.Statuses(ctx)
 }
 
-// Pause records that a consumer must not run, and returns the pause. All processes stop the consumer soon afterwards.
-// It needs only Kafka. A consumer that an operator has paused already keeps its pause.
-func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (consumerstate.Pause, error) {
+// ListForStream returns the statuses of the consumers of a log, with the positions at which the paused ones continue in
+// the partition of a stream.
+func (a *Admin) ListForStream(
+	ctx context.Context, log string, stream event.StreamKey,
+) ([]operator.ConsumerStatus, error) {
+	measurement, err := a.Measure(ctx, Scope{Consumers: a.Consumers})
+	if err != nil {
+		return nil, err
+	}
+
+	statuses, err := measurement.Statuses(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	isLog := func(input operator.ConsumerOf) bool { return input.Aggregate == log }
+	statuses = slices.DeleteFunc(statuses, func(status operator.ConsumerStatus) bool {
+		return !slices.ContainsFunc(status.Reads, isLog)
+	})
+	return statuses, measurement.SetFirstUnread(ctx, statuses, log, stream)
+}
+
+// Pause records that a consumer must not run. All processes stop the consumer soon afterwards. It needs only Kafka.
+// A consumer that an operator has paused already keeps its pause.
+func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (operator.Changed, error) {
+	result := operator.Changed{Consumer: request.Consumer}
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
 	if err != nil {
-		return pause, err
+		return result, err
 	}
 
 	if !slices.Contains(a.Names, request.Consumer) {
 		// During a rolling update, a process of another release may run a consumer that this release lacks.
 		if _, _, err := a.find(ctx, request.Consumer); err != nil {
-			return pause, err
+			return result, err
 		}
 	}
 
 	action := jobs.Action{Verb: "consumer pause", Consumer: request.Consumer, Reason: request.Reason}
 	if err := a.Record(ctx, action); err != nil {
-		return pause, err
+		return result, err
 	}
 
 	// After an interrupted resume or a restore, a pause can be recorded as ended. It permits no drops, so it is
 	// renewed.
 	ledger, err := a.ledger(ctx)
 	if err != nil || (isPaused && !pause.Automatic && !ledger.IsResumed(request.Consumer, pause.Since)) {
-		return pause, err
+		return result, err
 	}
 
 	pause = consumerstate.Pause{
@@ -66,49 +89,50 @@ func (a *Admin) Pause(ctx context.Context, request operator.PauseRequest) (consu
 		Loss:   pause.Loss,
 	}
 	if err := a.States.Pause(ctx, request.Consumer, pause); err != nil {
-		return pause, err
+		return result, err
 	}
 
 	a.Changed(ctx)
-	return pause, nil
+	return result, nil
 }
 
 // Resume removes the pause of a consumer. It does nothing if the consumer is not paused. After a loss, it needs
 // request.Yes. Without that, the error says what may repeat.
-func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (operator.ResumeRequest, error) {
+func (a *Admin) Resume(ctx context.Context, request operator.ResumeRequest) (operator.Changed, error) {
+	result := operator.Changed{Consumer: request.Consumer}
 	pause, isPaused, err := a.pauseOf(ctx, request.Consumer)
 	if err == nil && !isPaused && !slices.Contains(a.Names, request.Consumer) {
 		_, _, err = a.find(ctx, request.Consumer)
 	}
 	if err != nil || !isPaused {
-		return request, err
+		return result, err
 	}
 
 	if pause.Loss != "" && !request.Yes {
 		statuses, err := a.List(ctx, request.Consumer)
 		if err != nil {
-			return request, err
+			return result, err
 		}
 
-		return request, fmt.Errorf("%w: %s To confirm that, add --yes (in the API, yes=true)",
+		return result, fmt.Errorf("%w: %s To confirm that, add --yes (in the API, yes=true)",
 			event.ErrInvalid, statuses[0].MayRepeat)
 	}
 
 	action := jobs.Action{Verb: jobs.Resume, Consumer: request.Consumer}
 	if _, err := a.append(ctx, jobs.Operation{Action: action, PausedSince: pause.Since}); err != nil {
-		return request, err
+		return result, err
 	}
 
 	if err := a.applyDrops(ctx, request.Consumer); err != nil {
-		return request, err
+		return result, err
 	}
 
 	if err := a.States.Resume(ctx, request.Consumer); err != nil {
-		return request, err
+		return result, err
 	}
 
 	a.Changed(ctx)
-	return request, nil
+	return result, nil
 }
 
 // repetitions says what the consumers of each kind may repeat after a loss.

@@ -12,8 +12,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// listVersions returns the versions of all projections and search indexes.
-func (a *Admin) listVersions(ctx context.Context) ([]operator.ProjectionVersion, error) {
+// ListVersions returns the versions of all projections and search indexes.
+func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion, error) {
 	list := []operator.ProjectionVersion{}
 	for _, stored := range a.Stored() {
 		if !stored.Kind().IsReadModel() {
@@ -118,13 +118,13 @@ func (a *Admin) RebuildUnrecorded(
 	return projection.beginRebuild(ctx)
 }
 
-// rollBack requests that queries return to the previous version of a projection.
-func (a *Admin) rollBack(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
+// RollBack requests that queries return to the previous version of a projection.
+func (a *Admin) RollBack(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	return a.changeVersion(ctx, "projection rollback", request, (*Stored).rollBack)
 }
 
-// cancelRebuild cancels the version of a projection that is being built.
-func (a *Admin) cancelRebuild(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
+// CancelRebuild cancels the version of a projection that is being built.
+func (a *Admin) CancelRebuild(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	return a.changeVersion(ctx, "projection cancel", request, (*Stored).cancelRebuild)
 }
 
@@ -163,9 +163,9 @@ func (s *Stored) cancelRebuild(ctx context.Context) (operator.VersionResult, err
 	return operator.VersionResult{Projection: s.Name(), Version: version}, err
 }
 
-// countRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
+// CountRows counts the rows of a projection's tables, in the active version and in the version that it replaced. It
 // returns nil for a search index.
-func (a *Admin) countRows(ctx context.Context, request operator.VersionRequest) ([]operator.RowCount, error) {
+func (a *Admin) CountRows(ctx context.Context, request operator.VersionRequest) ([]operator.RowCount, error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return nil, err
@@ -178,8 +178,8 @@ func (a *Admin) countRows(ctx context.Context, request operator.VersionRequest) 
 	return a.Store.Counts(ctx, request.Projection)
 }
 
-// dropVersion drops one retired version of a projection.
-func (a *Admin) dropVersion(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
+// DropVersion drops one retired version of a projection.
+func (a *Admin) DropVersion(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
 		return operator.VersionResult{}, fmt.Errorf("%w; to delete a consumer that was removed from the program, run "+

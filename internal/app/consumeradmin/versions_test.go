@@ -3,7 +3,7 @@ package consumeradmin
 import "testing"
 
 func TestListVersionsWithoutServers(t *testing.T) {
-	versions, err := new(Admin).listVersions(t.Context())
+	versions, err := new(Admin).ListVersions(t.Context())
 	if err != nil || len(versions) != 0 {
 		t.Errorf("got %v and the error %v, want an empty list", versions, err)
 	}

@@ -23,7 +23,7 @@ const (
 	maxRateInterval = 10 * time.Second
 )
 
-// Monitor implements pipelineapi.Pipeline. It is safe for concurrent use.
+// Monitor implements operator.Monitor. It is safe for concurrent use.
 type Monitor struct {
 	consumers *consumeradmin.Admin
 	// builtInLogs are the logs of cqrsflow's own aggregate types.
@@ -59,7 +59,7 @@ func New(consumers *consumeradmin.Admin, builtInLogs []string) *Monitor {
 	}
 }
 
-// Status implements pipelineapi.Pipeline. Callers share the result, and must not change it.
+// Status implements operator.Monitor. Callers share the result, and must not change it.
 func (m *Monitor) Status(ctx context.Context) (*operator.PipelineStatus, error) {
 	m.lastRequest.Store(time.Now().UnixNano())
 	m.mu.Lock()
@@ -89,8 +89,8 @@ func (m *Monitor) Status(ctx context.Context) (*operator.PipelineStatus, error) 
 	return status, nil
 }
 
-// clearCache makes the next call of Status measure again.
-func (m *Monitor) clearCache() {
+// ClearCache implements operator.Monitor.
+func (m *Monitor) ClearCache() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last = nil

@@ -202,9 +202,7 @@ type OpsFlags struct {
 	Settings Settings `embed:""`
 }
 
-// Ops returns a client for the operations port. For requests about a projection, the called process must have access to
-// the projection's database. For requests about a reactor, it must have the "api" or "react" role. subcommandName is
-// used in error messages.
+// Ops returns a client for the operations port. subcommandName is used in error messages.
 func (f *OpsFlags) Ops(env *Env, subcommandName string) (Client, error) {
 	settings, err := f.Settings.Find(env, subcommandName, "ops.url", "token")
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
@@ -56,8 +55,9 @@ type Config struct {
 	Composites []compose.Route
 	// Routes are the application's custom routes.
 	Routes routeapi.Config
-	// Pipeline reports the status of all processes.
-	Pipeline pipelineapi.Pipeline
+	// Admin and Monitor serve the API for operators. Set both or neither.
+	Admin   operator.Admin
+	Monitor operator.Monitor
 	// Streams limits and checks the connections of live queries. A gateway in the same process shares it. If it is nil,
 	// the default limits of package sse apply.
 	Streams *sse.Streams

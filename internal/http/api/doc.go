@@ -7,7 +7,7 @@
 //
 //   - producer/server: commands and their outcomes.
 //   - query/server: queries and live queries.
-//   - consumers/server: the status and repair of the pipeline (the command processors and the consumers of events).
+//   - consumers/server: the API for operators, which the operations port also serves.
 //
 // Package apicore has the router, authentication, request parsing, problems and the types of responses. Package
 // documents builds OpenAPI, AsyncAPI and /docs.

@@ -14,15 +14,15 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // fakeJobs has one dropped job for each kind of visibility. The name of its consumer identifies it.
 type fakeJobs struct {
-	pipelineapi.Pipeline // nil, for the methods that these tests do not call
-	author               jobs.Author
-	err                  error
+	operator.Admin // nil, for the methods that these tests do not call
+	author         jobs.Author
+	err            error
 }
 
 var (
@@ -97,7 +97,7 @@ func (f *fakeJobs) PlanRedo(ctx context.Context, selection jobs.RedoSelection) (
 }
 
 // newJobsFixture serves orders that belong to tenants. The header Authorization names one of the callers.
-func newJobsFixture(t *testing.T, pipeline *fakeJobs) *fixture {
+func newJobsFixture(t *testing.T, admin operator.Admin, changes ...func(*setup)) *fixture {
 	user := func(tenant string, roles ...string) principal.Principal {
 		return principal.Principal{Kind: principal.User, ID: "u", Tenant: tenant, Roles: roles}
 	}
@@ -110,11 +110,12 @@ func newJobsFixture(t *testing.T, pipeline *fakeJobs) *fixture {
 		"acme operator": user("acme", "admin", "operator"),
 		"no history":    user("acme", "operator"),
 	}
-	return newFixture(t, func(c *setup) {
+	withTenants := func(c *setup) {
 		c.Aggregates = slices.Clone(c.Aggregates)
 		c.Aggregates[0] = new(*c.Aggregates[0])
 		c.Aggregates[0].Tenanted = true
-		c.Pipeline = pipeline
+		c.Admin = admin
+		c.Monitor = &fakePipeline{}
 		c.Access = policies(t, `
 			@id("operators") permit (principal in Role::"tenant:operator",
 				action in [Action::"pipeline.read", Action::"pipeline.repair", Action::"pipeline.control"], resource);
@@ -122,7 +123,8 @@ func newJobsFixture(t *testing.T, pipeline *fakeJobs) *fixture {
 		c.Authenticate = func(r *http.Request) (context.Context, error) {
 			return principal.NewContext(r.Context(), callers[r.Header.Get("Authorization")]), nil
 		}
-	})
+	}
+	return newFixture(t, append([]func(*setup){withTenants}, changes...)...)
 }
 
 func TestJobsAreVisibleWithTheirStreams(t *testing.T) {
@@ -208,7 +210,7 @@ func TestJobRequests(t *testing.T) {
 		{"token", "GET", "/jobs?limit=10001", "", 400, "limit"},
 		{"token", "POST", "/jobs/retry", "{}", 400, jobs.AuthorHeader},
 		{"admin", "POST", "/jobs/drop", `{"all":true}`, 400, "unknown field"},
-		{"admin", "POST", "/jobs/drop", strings.Repeat(" ", pipelineapi.MaxRequestBytes+1), 413, ""},
+		{"admin", "POST", "/jobs/drop", strings.Repeat(" ", operator.MaxRequestBytes+1), 413, ""},
 	} {
 		got := f.do(c.method, "/v1/pipeline"+c.path, c.body, "Authorization", c.caller).want(c.status)
 		assert.Contains(t, got.body, c.want, "%s: %s", c.caller, c.path)

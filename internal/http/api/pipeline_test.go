@@ -10,13 +10,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 type fakePipeline struct {
-	pipelineapi.Pipeline // nil, for the methods that these tests do not call
-	requested            string
+	operator.Admin // nil, for the methods that these tests do not call
+	requested      string
 }
 
 func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
@@ -36,12 +35,14 @@ func (*fakePipeline) Status(context.Context) (*operator.PipelineStatus, error) {
 	}, nil
 }
 
-func (f *fakePipeline) Rebuild(_ context.Context, consumer string) (int, error) {
-	if consumer != "orders" {
-		return 0, event.ErrNotFound
+func (*fakePipeline) ClearCache() {}
+
+func (*fakePipeline) Rebuild(_ context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
+	if request.Projection != "orders" {
+		return operator.VersionResult{}, event.ErrNotFound
 	}
 
-	return 2, nil
+	return operator.VersionResult{Version: 2}, nil
 }
 
 // Those who read everything see the pipeline. To repair it takes a permission of its own.
@@ -51,7 +52,8 @@ func TestPipeline(t *testing.T) {
 	f := newFixture(t, func(c *setup) {
 		c.Authenticate = byName
 		c.Access = set
-		c.Pipeline = p
+		c.Admin = p
+		c.Monitor = p
 	})
 	for _, c := range []struct {
 		who, method, path string
@@ -92,7 +94,7 @@ func TestPipeline(t *testing.T) {
 	newFixture(t).do(http.MethodGet, "/v1/pipeline", "").want(404)
 }
 
-func (f *fakePipeline) Consumers(
+func (f *fakePipeline) ListForStream(
 	_ context.Context, log string, key event.StreamKey,
 ) ([]operator.ConsumerStatus, error) {
 	f.requested = fmt.Sprintf("%s %s", log, key)
@@ -109,7 +111,8 @@ func TestConsumersOfATenantsStreamInABoundary(t *testing.T) {
 		bookings.Boundary = "sales"
 		bookings.Tenanted = true
 		c.Aggregates = append(slices.Clip(c.Aggregates), &bookings)
-		c.Pipeline = p
+		c.Admin = p
+		c.Monitor = p
 		c.Authenticate = func(r *http.Request) (context.Context, error) {
 			caller := principal.Principal{Kind: principal.Service, ID: "cli"}
 			if r.Header.Get("Authorization") != "" {

@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"slices"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/documents"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/pipelineapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -16,9 +16,9 @@ import (
 // first one is used. /docs lists the operations in the same order.
 func (a *API) addRoutes() {
 	a.addCustomRoutes()
-	if a.cfg.Pipeline != nil {
-		handler := pipelineapi.New(a.cfg.Aggregates, a.cfg.Pipeline, a.cfg.Reads)
-		for _, operation := range handler.Routes(a.cfg.Operations) {
+	if a.cfg.Admin != nil {
+		pipeline := consumerserver.HTTPConfig{Admin: a.cfg.Admin, Monitor: a.cfg.Monitor, Aggregates: a.cfg.Aggregates}
+		for _, operation := range consumerserver.HTTPRoutes(pipeline, a.cfg.Reads, a.cfg.Operations) {
 			a.add(operation.Describe, operation.Route)
 		}
 

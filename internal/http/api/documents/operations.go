@@ -15,7 +15,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
-	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
 // DescribeRelated describes the operation that lists the events with one correlation ID.
@@ -156,15 +155,8 @@ func (d *Builder) routeBody(body reflect.Type, dir direction) map[string]*huma.M
 	return map[string]*huma.MediaType{"application/json": {Schema: schema}}
 }
 
-// DescribePipeline describes the operation that returns the status of the pipeline.
-func DescribePipeline(builder *Builder, route *apicore.Route) {
-	op := newOperation(route, "getPipeline", "pipeline", "Get the status of the pipeline",
-		"The throughput of commands and events, and the progress of all consumers, in all processes.", nil)
-	builder.addJSONOperation(op, dtoOf[operator.PipelineStatus](builder))
-}
-
-// DescribeConsumerOperation describes an operation on consumers, whose response has the type T.
-func DescribeConsumerOperation[T any](id, summary, about string) func(*Builder, *apicore.Route) {
+// DescribePipelineOperation describes an operation of the API for operators. body is nil if the request has no body.
+func DescribePipelineOperation(id, summary, about string, body, response reflect.Type) func(*Builder, *apicore.Route) {
 	return func(builder *Builder, route *apicore.Route) {
 		var vars []*huma.Param
 		if strings.Contains(route.Path, "{consumer}") {
@@ -176,16 +168,13 @@ func DescribeConsumerOperation[T any](id, summary, about string) func(*Builder, 
 		}
 
 		op := newOperation(route, id, "pipeline", summary, about, vars)
-		builder.addJSONOperation(op, dtoOf[T](builder), apicore.CodeNotFound)
-	}
-}
+		problems := []string{apicore.CodeNotFound}
+		if body != nil {
+			op.RequestBody = &huma.RequestBody{Required: true, Content: jsonBody(builder.dto(body))}
+			problems = append(problems, apicore.CodeTooLarge)
+		}
 
-// DescribeJobOperation describes an operation on jobs that has a request body.
-func DescribeJobOperation[Request, Response any](id, summary, about string) func(*Builder, *apicore.Route) {
-	return func(builder *Builder, route *apicore.Route) {
-		op := newOperation(route, id, "pipeline", summary, about, []*huma.Param{authorParam})
-		op.RequestBody = &huma.RequestBody{Required: true, Content: jsonBody(dtoOf[Request](builder))}
-		builder.addJSONOperation(op, dtoOf[Response](builder), apicore.CodeNotFound, apicore.CodeTooLarge)
+		builder.addJSONOperation(op, builder.dto(response), problems...)
 	}
 }
 

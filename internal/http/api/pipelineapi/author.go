@@ -9,7 +9,11 @@ import (
 )
 
 // sharedToken is the principal of the operator's token. It does not tell who has used that token.
-const sharedToken = "service:cli"
+var sharedToken = principal.Principal{Kind: principal.Service, ID: "cli"}
+
+func hasSharedToken(caller principal.Principal) bool {
+	return caller.OutsideTenant().String() == sharedToken.String()
+}
 
 // withAuthor returns the context of a request, with the author under whom its changes are recorded. A caller without a
 // principal of its own has only the claimed name, so the change fails without that name.
@@ -17,7 +21,7 @@ func withAuthor(call *apicore.Call) context.Context {
 	ctx := call.Request.Context()
 	author := jobs.Author{Claimed: call.Request.Header.Get(jobs.AuthorHeader)}
 	caller := principal.FromContext(ctx).OutsideTenant()
-	if caller.Kind != principal.Anonymous && caller.String() != sharedToken {
+	if caller.Kind != principal.Anonymous && !hasSharedToken(caller) {
 		author.Principal = caller.String()
 	}
 

@@ -9,12 +9,9 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// MaxRequestBytes limits the body of a request about jobs. The routes of the gateway have the same limit.
-const MaxRequestBytes = 8 << 20
-
-// The query parameters of the operations for jobs. The operations port has the same ones.
+// The query parameters of the operations for jobs.
 var (
-	JobsParams = []apicore.QueryParam{
+	jobsParams = []apicore.QueryParam{
 		apicore.TextParam("id", "The IDs of jobs, separated by commas."),
 		consumerParam,
 		apicore.TextParam("state", "Any of waiting, blocked, dead and dropped, separated by commas."),
@@ -26,8 +23,8 @@ var (
 		limitParam,
 		apicore.CursorParam,
 	}
-	JobParams     = []apicore.QueryParam{apicore.TextParam("id", "The ID of the job.").AsRequired()}
-	ActionsParams = []apicore.QueryParam{
+	jobParams     = []apicore.QueryParam{apicore.TextParam("id", "The ID of the job.").AsRequired()}
+	actionsParams = []apicore.QueryParam{
 		consumerParam,
 		apicore.TextParam("stream", "Only the verbs that have applied to jobs of this stream: [TENANT/]AGGREGATE/ID."),
 		limitParam,
@@ -38,8 +35,8 @@ var (
 	limitParam    = apicore.NumberParam("limit", "Maximum number of items.", 1, jobs.MaxLimit, jobs.DefaultLimit)
 )
 
-// ListRequestOf reads JobsParams.
-func ListRequestOf(params *apicore.Params) (jobs.ListRequest, error) {
+// listRequestOf reads jobsParams.
+func listRequestOf(params *apicore.Params) (jobs.ListRequest, error) {
 	filter := jobs.Filter{
 		IDs:      listOf[jobs.ID](params, "id"),
 		Consumer: params.Text("consumer"),
@@ -54,8 +51,8 @@ func ListRequestOf(params *apicore.Params) (jobs.ListRequest, error) {
 	return request, params.Err()
 }
 
-// ActionsRequestOf reads ActionsParams.
-func ActionsRequestOf(params *apicore.Params) (jobs.ActionsRequest, error) {
+// actionsRequestOf reads actionsParams.
+func actionsRequestOf(params *apicore.Params) (jobs.ActionsRequest, error) {
 	request := jobs.ActionsRequest{
 		Stream:   params.Text("stream"),
 		Consumer: params.Text("consumer"),
@@ -65,8 +62,8 @@ func ActionsRequestOf(params *apicore.Params) (jobs.ActionsRequest, error) {
 	return request, params.Err()
 }
 
-// JobIDOf reads JobParams.
-func JobIDOf(params *apicore.Params) (jobs.ID, error) { return jobs.ParseID(params.Values.Get("id")) }
+// jobIDOf reads jobParams.
+func jobIDOf(params *apicore.Params) (jobs.ID, error) { return jobs.ParseID(params.Values.Get("id")) }
 
 // listOf keeps empty elements, so that jobs.Filter.Check rejects them. An empty list would select all jobs.
 func listOf[T ~string](params *apicore.Params, name string) (list []T) {

@@ -7,8 +7,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// ServeOperation checks the caller's permission, and serves an operation of a feature.
-func (h *Handler) ServeOperation(call *apicore.Call, operation operator.Operation) error {
+// serveOperation checks the caller's permission, and serves an operation of a feature.
+func (h *handler) serveOperation(call *apicore.Call, operation operator.Operation) error {
 	if err := h.checkOperation(call, operation); err != nil {
 		return err
 	}
@@ -31,13 +31,13 @@ func (h *Handler) ServeOperation(call *apicore.Call, operation operator.Operatio
 }
 
 // checkOperation returns an error if the caller may not use an operation.
-func (h *Handler) checkOperation(call *apicore.Call, operation operator.Operation) error {
+func (h *handler) checkOperation(call *apicore.Call, operation operator.Operation) error {
 	switch {
 	case operation.ChecksPermission:
 		return nil
 	case operation.Method == http.MethodGet:
-		return h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.read")
+		return h.access.CheckOperator(call.Request.Context(), call.Origin(), permissionRead)
 	default:
-		return h.service.CheckOperator(call.Request.Context(), call.Origin(), "pipeline.repair")
+		return h.access.CheckOperator(call.Request.Context(), call.Origin(), permissionRepair)
 	}
 }

@@ -1,12 +1,12 @@
 package pipelineapi
 
 import (
+	"context"
 	"slices"
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
@@ -25,26 +25,21 @@ type viewer struct {
 	seesForeign bool
 }
 
-// viewerFor checks the caller's permission for the pipeline. As for all shared resources, the roles of a tenant's user
-// have the prefix "tenant:", so a tenant's administrator has no access unless a policy grants it.
-func (h *Handler) viewerFor(call *apicore.Call, permission string) (viewer, error) {
-	ctx := call.Request.Context()
-	if err := h.service.CheckAllRows(ctx, call.Origin(), permission); err != nil {
-		return viewer{}, err
-	}
-
+// viewerOf returns the viewer for the caller in ctx. As for all shared resources, the roles of a tenant's user have the
+// prefix "tenant:", so a tenant's administrator has no access unless a policy grants it.
+func (h *handler) viewerOf(ctx context.Context) viewer {
 	caller := principal.FromContext(ctx)
 	v := viewer{caller: caller, tenant: principal.Tenant(ctx), types: map[string]bool{}}
 	v.seesAllStreams = v.tenant == ""
-	for _, typ := range h.aggregates {
+	for _, typ := range h.Aggregates {
 		// The jobs of shared streams can concern any tenant, so a tenant's users do not see them.
 		isInReach := caller.MayChooseTenant() || typ.Tenanted == (caller.Tenant != "")
-		v.types[typ.Name] = isInReach && h.service.Scope(caller, typ.Plural+".history").IsAll()
+		v.types[typ.Name] = isInReach && h.access.Scope(caller, typ.Plural+".history").IsAll()
 		v.seesAllStreams = v.seesAllStreams && v.types[typ.Name]
 	}
 
-	v.seesForeign = v.seesAllStreams && h.service.Scope(caller, "pipeline.repair").IsAll()
-	return v, nil
+	v.seesForeign = v.seesAllStreams && h.access.Scope(caller, permissionRepair).IsAll()
+	return v
 }
 
 func (v viewer) sees(subject jobs.Subject) bool {

@@ -43,6 +43,11 @@ routes:
   - {post: "/v1/pipeline/{consumer}/seek", backend: api, limits: [requests], audit: true}
   - {post: "/v1/pipeline/{consumer}/forget", backend: api, limits: [requests], audit: true}
   - {post: "/v1/pipeline/{consumer}/rebuild", backend: api, limits: [requests], audit: true}
+  - {post: "/v1/pipeline/{consumer}/rollback", backend: api, limits: [requests], audit: true}
+  - {post: "/v1/pipeline/{consumer}/cancel-rebuild", backend: api, limits: [requests], timeout: 80s, audit: true}
+  - {post: "/v1/pipeline/{consumer}/drop-version", backend: api, limits: [requests], timeout: 80s, audit: true}
+  - {get: "/v1/pipeline/{consumer}/row-counts", backend: api, limits: [requests], timeout: 80s}
+  - {get: /v1/pipeline/versions, backend: api, limits: [requests]}
   - {get: /v1/pipeline/operations, backend: api, limits: [requests]}
   - {get: /v1/pipeline/jobs, backend: api, limits: [requests], timeout: 80s}
   - {get: /v1/pipeline/jobs/show, backend: api, limits: [requests]}

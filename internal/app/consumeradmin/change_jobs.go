@@ -24,27 +24,27 @@ func (a *Admin) DropJobs(ctx context.Context, request jobs.ChangeRequest) (jobs.
 
 func (a *Admin) changeJobs(ctx context.Context, verb jobs.Verb, request jobs.ChangeRequest) (jobs.ChangeResult, error) {
 	result := jobs.ChangeResult{Skipped: []jobs.Skipped{}}
-	repairs, err := a.repairsOf(ctx, verb, request)
+	changes, err := a.changesOf(ctx, verb, request)
 	if err != nil {
 		return result, err
 	}
 
-	for _, r := range repairs {
-		if err := r.run(ctx); err != nil {
+	for _, change := range changes {
+		if err := change.run(ctx); err != nil {
 			return result, err
 		}
 
-		result.Applied += len(r.revisions) - len(r.skipped)
-		for _, id := range slices.Sorted(maps.Keys(r.skipped)) {
-			result.Skipped = append(result.Skipped, jobs.Skipped{ID: id, Reason: r.skipped[id]})
+		result.Applied += len(change.revisions) - len(change.skipped)
+		for _, id := range slices.Sorted(maps.Keys(change.skipped)) {
+			result.Skipped = append(result.Skipped, jobs.Skipped{ID: id, Reason: change.skipped[id]})
 		}
 	}
 
 	return result, nil
 }
 
-// repair is a retry or a drop of some jobs of one consumer.
-type repair struct {
+// jobChange is a retry or a drop of some jobs of one consumer.
+type jobChange struct {
 	admin    *Admin
 	consumer Consumer
 	request  jobs.ChangeRequest
@@ -53,8 +53,8 @@ type repair struct {
 	revisions, skipped map[jobs.ID]string
 }
 
-// repairsOf checks a request, and divides it by consumer.
-func (a *Admin) repairsOf(ctx context.Context, verb jobs.Verb, request jobs.ChangeRequest) ([]*repair, error) {
+// changesOf checks a request, and divides it by consumer.
+func (a *Admin) changesOf(ctx context.Context, verb jobs.Verb, request jobs.ChangeRequest) ([]*jobChange, error) {
 	action := jobs.Action{Verb: verb, Author: jobs.AuthorOf(ctx), Reason: request.Reason}
 	if err := action.Check(); err != nil {
 		return nil, err
@@ -67,8 +67,8 @@ func (a *Admin) repairsOf(ctx context.Context, verb jobs.Verb, request jobs.Chan
 		return nil, fmt.Errorf("%w: only a single job can be retried as reviewed", event.ErrInvalid)
 	}
 
-	byConsumer := map[string]*repair{}
-	var repairs []*repair
+	byConsumer := map[string]*jobChange{}
+	var changes []*jobChange
 	for _, ref := range request.Jobs {
 		if _, err := jobs.ParseID(string(ref.ID)); err != nil {
 			return nil, err
@@ -76,22 +76,22 @@ func (a *Admin) repairsOf(ctx context.Context, verb jobs.Verb, request jobs.Chan
 
 		action.Consumer = ref.ID.Consumer()
 		if byConsumer[action.Consumer] == nil {
-			added, err := a.newRepair(ctx, action, request)
+			added, err := a.newJobChange(ctx, action, request)
 			if err != nil {
 				return nil, err
 			}
 
 			byConsumer[action.Consumer] = added
-			repairs = append(repairs, added)
+			changes = append(changes, added)
 		}
 
 		byConsumer[action.Consumer].revisions[ref.ID] = ref.Revision
 	}
 
-	return repairs, nil
+	return changes, nil
 }
 
-func (a *Admin) newRepair(ctx context.Context, action jobs.Action, request jobs.ChangeRequest) (*repair, error) {
+func (a *Admin) newJobChange(ctx context.Context, action jobs.Action, request jobs.ChangeRequest) (*jobChange, error) {
 	consumer, isRemoved, err := a.find(ctx, action.Consumer)
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (a *Admin) newRepair(ctx context.Context, action jobs.Action, request jobs.
 			event.ErrInvalid, action.Consumer)
 	}
 
-	return &repair{
+	return &jobChange{
 		admin:     a,
 		consumer:  consumer,
 		request:   request,
@@ -112,39 +112,39 @@ func (a *Admin) newRepair(ctx context.Context, action jobs.Action, request jobs.
 }
 
 // run selects the jobs, records the verb, and then applies it.
-func (r *repair) run(ctx context.Context) error {
-	selected, err := r.selectJobs(ctx)
+func (c *jobChange) run(ctx context.Context) error {
+	selected, err := c.selectJobs(ctx)
 	if err != nil || len(selected) == 0 {
 		return err
 	}
 
-	source := r.admin.sourceOf(r.consumer)
-	refusals, err := source.CheckJobs(ctx, r.op.Verb, selected)
+	source := c.admin.sourceOf(c.consumer)
+	refusals, err := source.CheckJobs(ctx, c.op.Verb, selected)
 	if err != nil {
 		return err
 	}
 
-	maps.Copy(r.skipped, refusals)
+	maps.Copy(c.skipped, refusals)
 	selected = slices.DeleteFunc(selected, func(job jobs.Job) bool { return refusals[job.ID] != "" })
 	for _, job := range selected {
-		needsPause := r.op.Verb == jobs.Drop && job.State != jobs.Dead
-		r.op.Targets = append(r.op.Targets, jobs.Target{Ref: job.Ref, Subject: job.Subject, NeedsPause: needsPause})
+		needsPause := c.op.Verb == jobs.Drop && job.State != jobs.Dead
+		c.op.Targets = append(c.op.Targets, jobs.Target{Ref: job.Ref, Subject: job.Subject, NeedsPause: needsPause})
 	}
 
-	lost, err := r.admin.decide(ctx, r.op)
+	lost, err := c.admin.decide(ctx, c.op)
 	if err != nil {
 		return err
 	}
 
 	for id, winner := range lost {
-		r.skipped[id] = cameFirst(winner)
+		c.skipped[id] = cameFirst(winner)
 	}
 
 	// If the same verb came first, its process may have ended before it could apply the verb. The retry of a command is
 	// not repeated, because its rejection could then be followed by its acceptance.
 	selected = slices.DeleteFunc(selected, func(job jobs.Job) bool {
-		sendsCommand := r.op.Verb == jobs.Retry && job.Source == jobs.SourceCommands
-		return lost[job.ID] != nil && (lost[job.ID].Verb != r.op.Verb || sendsCommand)
+		sendsCommand := c.op.Verb == jobs.Retry && job.Source == jobs.SourceCommands
+		return lost[job.ID] != nil && (lost[job.ID].Verb != c.op.Verb || sendsCommand)
 	})
 	if len(selected) == 0 {
 		return nil
@@ -153,8 +153,8 @@ func (r *repair) run(ctx context.Context) error {
 	// A recorded verb is also applied if the operator has stopped waiting.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
 	defer cancel()
-	if err := source.ChangeJobs(ctx, r.op.Verb, selected); err != nil {
-		return errUnfinished(r.op.Verb, err)
+	if err := source.ChangeJobs(ctx, c.op.Verb, selected); err != nil {
+		return errUnfinished(c.op.Verb, err)
 	}
 
 	return nil
@@ -163,65 +163,65 @@ func (r *repair) run(ctx context.Context) error {
 // applyTimeout limits the work after a verb has been recorded.
 const applyTimeout = time.Minute
 
-// selectJobs returns the requested jobs whose states permit the verb, and adds the others to r.skipped.
-func (r *repair) selectJobs(ctx context.Context) (selected []jobs.Job, err error) {
-	intent := jobs.Intent{Verb: r.op.Verb, IsReviewed: r.request.Reviewed}
-	if r.op.Verb == jobs.Drop { // The jobs are read afterwards, so they include the results of the last calls.
-		if intent.IsStopped, err = r.readPause(ctx); err != nil {
+// selectJobs returns the requested jobs whose states permit the verb, and adds the others to c.skipped.
+func (c *jobChange) selectJobs(ctx context.Context) (selected []jobs.Job, err error) {
+	intent := jobs.Intent{Verb: c.op.Verb, IsReviewed: c.request.Reviewed}
+	if c.op.Verb == jobs.Drop { // The jobs are read afterwards, so they include the results of the last calls.
+		if intent.IsStopped, err = c.readPause(ctx); err != nil {
 			return nil, err
 		}
 	}
 
-	filter := jobs.Filter{Consumer: r.op.Consumer, IsVisible: r.request.IsVisible}
-	for id := range r.revisions {
+	filter := jobs.Filter{Consumer: c.op.Consumer, IsVisible: c.request.IsVisible}
+	for id := range c.revisions {
 		filter.IDs = append(filter.IDs, id)
-		r.skipped[id] = "there is no such job now: it is done, has not been read, or was lost and may be read again"
+		c.skipped[id] = "there is no such job now: it is done, has not been read, or was lost and may be read again"
 	}
 
-	err = r.admin.EachJob(ctx, filter, func(job jobs.Job) {
-		intent.Revision = r.revisions[job.ID]
+	err = c.admin.EachJob(ctx, filter, func(job jobs.Job) {
+		intent.Revision = c.revisions[job.ID]
 		if refusal := intent.Refusal(job); refusal != "" {
-			r.skipped[job.ID] = refusal
+			c.skipped[job.ID] = refusal
 			return
 		}
 
-		delete(r.skipped, job.ID)
+		delete(c.skipped, job.ID)
 		selected = append(selected, job)
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	return selected, r.nameEarlierVerbs(ctx)
+	return selected, c.nameEarlierVerbs(ctx)
 }
 
 // readPause reports whether the consumer has stopped for a pause, and names that pause in the operation.
-func (r *repair) readPause(ctx context.Context) (isStopped bool, _ error) {
-	pause, isPaused, err := r.admin.pauseOf(ctx, r.op.Consumer)
+func (c *jobChange) readPause(ctx context.Context) (isStopped bool, _ error) {
+	pause, isPaused, err := c.admin.pauseOf(ctx, c.op.Consumer)
 	if err != nil || !isPaused {
 		return false, err
 	}
 
-	statuses, err := r.admin.List(ctx, r.op.Consumer)
+	statuses, err := c.admin.List(ctx, c.op.Consumer)
 	if err != nil {
 		return false, err
 	}
 
-	r.op.PausedSince = pause.Since
+	c.op.PausedSince = pause.Since
 	return !statuses[0].Running, nil
 }
 
 // nameEarlierVerbs tells the operator who has changed the skipped jobs since the plan.
-func (r *repair) nameEarlierVerbs(ctx context.Context) error {
-	ledger, err := r.admin.ledger(ctx)
+func (c *jobChange) nameEarlierVerbs(ctx context.Context) error {
+	ledger, err := c.admin.ledger(ctx)
 	if err != nil {
 		return err
 	}
 
-	for id := range r.skipped {
-		target := jobs.Target{Ref: jobs.Ref{ID: id, Revision: r.revisions[id]}}
-		if winner := ledger.Winner(r.op, target); winner != nil {
-			r.skipped[id] = cameFirst(winner)
+	for id := range c.skipped {
+		target := jobs.Target{Ref: jobs.Ref{ID: id, Revision: c.revisions[id]}}
+		if winner := ledger.Winner(c.op, target); winner != nil {
+			c.skipped[id] = cameFirst(winner)
 		}
 	}
 
