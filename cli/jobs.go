@@ -28,8 +28,8 @@ func newJobsCmd(program *app.Program) jobsCmd {
 	return jobsCmd{
 		List:  jobsListCmd{OpsFlags: newOperatorFlags()},
 		Show:  jobsShowCmd{OpsFlags: newEventReaderFlags(program, "Operator")},
-		Retry: jobsRetryCmd{repairFlags: repairFlags{planFlags: plan()}},
-		Drop:  jobsDropCmd{repairFlags{planFlags: plan()}},
+		Retry: jobsRetryCmd{changeFlags: changeFlags{planFlags: plan()}},
+		Drop:  jobsDropCmd{changeFlags{planFlags: plan()}},
 		Redo:  jobsRedoCmd{planFlags: plan()},
 	}
 }

@@ -865,7 +865,7 @@ func TestEveryTemplateIsUsed(t *testing.T) {
 	for _, name := range []string{
 		"login.go", "provider.go", "links.go", "home.go", "find.go", "commands.go",
 		"streams.go", "related.go", "send.go", "queries.go", "lists.go", "experiments.go", "users.go", "account.go",
-		"consumers.go", "refusals.go", "view.go", "jobs.go", "operations.go", "redo.go", "repair.go",
+		"consumers.go", "refusals.go", "view.go", "jobs.go", "operations.go", "redo.go", "jobchange.go",
 	} {
 		b, err := os.ReadFile(name)
 		if err != nil {

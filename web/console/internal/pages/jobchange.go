@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// repairData is the data of the preview of a retry or a drop.
-type repairData struct {
+// jobChangeData is the data of the preview of a retry or a drop.
+type jobChangeData struct {
 	jobs.Page
 	Verb string
 	// Plan contains the IDs and revisions of the listed jobs, as the JSON of a jobs.ChangeRequest. The confirmation
@@ -22,13 +22,13 @@ type repairData struct {
 }
 
 // NeedsReview reports whether the operator can confirm the review of a job, which is only possible for a single job.
-func (d *repairData) NeedsReview() bool {
+func (d *jobChangeData) NeedsReview() bool {
 	return d.Verb == "retry" && len(d.Items) == 1 && d.Items[0].NeedsReview
 }
 
-// previewRepair lists the jobs that a retry or a drop would name. It changes nothing.
-func (c *call) previewRepair() error {
-	data := &repairData{Verb: c.r.PathValue("verb")}
+// previewJobChange lists the jobs that a retry or a drop would name. It changes nothing.
+func (c *call) previewJobChange() error {
+	data := &jobChangeData{Verb: c.r.PathValue("verb")}
 	if data.Verb != "retry" && data.Verb != "drop" {
 		return notFound("This action does not exist.")
 	}
@@ -58,11 +58,11 @@ func (c *call) previewRepair() error {
 		data.Finished = max(0, len(c.r.URL.Query()["id"])-data.Total)
 	}
 
-	return c.render("repair", page{Title: capitalize(data.Verb) + " jobs", Active: "jobs", Data: data})
+	return c.render("jobchange", page{Title: capitalize(data.Verb) + " jobs", Active: "jobs", Data: data})
 }
 
-// repairResult is the data of the page that follows a confirmation.
-type repairResult struct {
+// jobChangeResult is the data of the page that follows a confirmation.
+type jobChangeResult struct {
 	jobs.ChangeResult
 	Verb string
 	// Form lets the operator repeat the same plan after a Problem. A new plan of a redo would repeat its events twice.
@@ -70,9 +70,9 @@ type repairResult struct {
 	Problem *problem
 }
 
-// confirmRepair carries out the plan of a retry, a drop or a redo.
-func (c *call) confirmRepair() error {
-	data := &repairResult{Verb: c.r.PathValue("verb"), Form: c.r.PostForm}
+// confirmJobChange carries out the plan of a retry, a drop or a redo.
+func (c *call) confirmJobChange() error {
+	data := &jobChangeResult{Verb: c.r.PathValue("verb"), Form: c.r.PostForm}
 	request, err := requestOfPlan(data.Verb, data.Form)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (c *call) confirmRepair() error {
 		return err
 	}
 
-	return c.render("repaired", result)
+	return c.render("jobchanged", result)
 }
 
 // requestOfPlan returns the API's request for a confirmation.

@@ -9,15 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
 
-// repairFlags select the jobs of a retry or a drop in one of three ways: by IDs, by filters, or by a saved plan.
-type repairFlags struct {
+// changeFlags select the jobs of a retry or a drop in one of three ways: by IDs, by filters, or by a saved plan.
+type changeFlags struct {
 	planFlags
 	jobFilters
 	IDs []jobs.ID `arg:"" optional:"" name:"id" help:"Act on these jobs at once, without a plan."`
 }
 
 type jobsRetryCmd struct {
-	repairFlags
+	changeFlags
 	Reviewed bool `help:"Confirm that you have checked a single job that needs a review."`
 }
 
@@ -26,17 +26,17 @@ func (c *jobsRetryCmd) Run(env *subcommand.Env) error {
 		return subcommand.UsageErrorf("--reviewed needs the ID of a single job")
 	}
 
-	return c.repair(env, jobPlan{Verb: jobs.Retry, Reason: c.Reason, isReviewed: c.Reviewed})
+	return c.change(env, jobPlan{Verb: jobs.Retry, Reason: c.Reason, isReviewed: c.Reviewed})
 }
 
-type jobsDropCmd struct{ repairFlags }
+type jobsDropCmd struct{ changeFlags }
 
 func (c *jobsDropCmd) Run(env *subcommand.Env) error {
-	return c.repair(env, jobPlan{Verb: jobs.Drop, Reason: c.Reason})
+	return c.change(env, jobPlan{Verb: jobs.Drop, Reason: c.Reason})
 }
 
-// repair fills an empty plan with the selected jobs, and applies or saves it.
-func (f *repairFlags) repair(env *subcommand.Env, plan jobPlan) error {
+// change fills an empty plan with the selected jobs, and applies or saves it.
+func (f *changeFlags) change(env *subcommand.Env, plan jobPlan) error {
 	query, err := f.query(env)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (f *repairFlags) repair(env *subcommand.Env, plan jobPlan) error {
 	}
 }
 
-func (f *repairFlags) applyToIDs(env *subcommand.Env, plan jobPlan) error {
+func (f *changeFlags) applyToIDs(env *subcommand.Env, plan jobPlan) error {
 	for _, id := range f.IDs {
 		if _, err := jobs.ParseID(string(id)); err != nil {
 			return subcommand.UsageError{Err: err}
@@ -69,7 +69,7 @@ func (f *repairFlags) applyToIDs(env *subcommand.Env, plan jobPlan) error {
 	return f.apply(env, plan)
 }
 
-func (f *repairFlags) makePlan(env *subcommand.Env, plan jobPlan, query url.Values) error {
+func (f *changeFlags) makePlan(env *subcommand.Env, plan jobPlan, query url.Values) error {
 	api, err := f.Pipeline(env, string(plan.Verb))
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (f *repairFlags) makePlan(env *subcommand.Env, plan jobPlan, query url.Valu
 	return err
 }
 
-func (f *repairFlags) printSelection(w io.Writer, page jobs.Page) {
+func (f *changeFlags) printSelection(w io.Writer, page jobs.Page) {
 	if page.Total == 0 {
 		if len(f.State) == 0 {
 			fmt.Fprintln(w, "Without --state, only dead jobs are selected.")
