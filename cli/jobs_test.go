@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/http/ops"
@@ -82,7 +83,8 @@ func (s *jobServer) RetryJobs(_ context.Context, request jobs.ChangeRequest) (_ 
 func (s *jobServer) run(ctx context.Context, t *testing.T, wantCode int, line string) string {
 	t.Helper()
 	port := ops.New(ops.Config{Token: "t"})
-	consumerserver.MountOnOperationsPort(port, consumerserver.HTTPConfig{Admin: s, Monitor: s}, slog.New(slog.DiscardHandler))
+	cfg := consumerserver.HTTPConfig{Admin: s, Monitor: s}
+	consumerserver.MountOnOperationsPort(port, cfg, slog.New(slog.DiscardHandler))
 	listener := httptest.NewServer(port)
 	defer listener.Close()
 

@@ -83,7 +83,7 @@ func (c Config) Part() cqrsflow.Part {
 				{
 					Name:    "login",
 					Group:   "Security",
-					Help:    "Log in, so that jobs, operations and consumer act as your user.",
+					Help:    "Log in, so that jobs, operations, consumer and projection act as your user.",
 					Grammar: &loginCmd{loginFlags: newLoginFlags()},
 				},
 				{

@@ -52,7 +52,7 @@ func (c *loginCmd) Run(env *subcommand.Env) error {
 		return fmt.Errorf("save the login: %w", err)
 	}
 
-	fmt.Fprintf(env.Stdout, "Logged in as %s. The subcommands jobs, operations and consumer act as this "+
+	fmt.Fprintf(env.Stdout, "Logged in as %s. The subcommands jobs, operations, consumer and projection act as this "+
 		"user\nwhenever their server is %s (--server, CQRSFLOW_SERVER or a running dev).\n",
 		c.Email, secret.RedactURL(api.Base))
 	return nil

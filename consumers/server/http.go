@@ -12,8 +12,8 @@ import (
 // HTTPConfig configures the API for operators.
 type HTTPConfig = pipelineapi.Config
 
-// HTTPRoutes returns the routes of the API for operators for the public port, followed by the operations of features. Each
-// route asks access for the caller's permission.
+// HTTPRoutes returns the routes of the API for operators for the public port, followed by the operations of features.
+// Each route asks access for the caller's permission.
 func HTTPRoutes(cfg HTTPConfig, access pipelineapi.Access, ofFeatures []operator.Operation) []documents.Operation {
 	return pipelineapi.Routes(cfg, access, ofFeatures)
 }

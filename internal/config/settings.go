@@ -78,7 +78,7 @@ type Roles struct {
 type Operator struct {
 	By string `key:"by" help:"Your name. A change needs it, unless you are logged in or use a local dev."`
 
-	UserToken string `key:"user_token" secret:"true" help:"A user's token for jobs, operations and consumer."`
+	UserToken string `key:"user_token" secret:"true" help:"A user's token for jobs, operations, consumer and projection."`
 }
 
 // Client contains the addresses and the token that client commands use.

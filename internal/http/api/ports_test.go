@@ -1,6 +1,26 @@
 package api
 
-import consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/ops"
+	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/operator"
+)
 
 // echoAdmin puts the request and its author into each response, so that equal responses prove equal requests.
 type echoAdmin struct {
@@ -158,7 +178,8 @@ func (p *bothPorts) assertSame(t *testing.T, r operatorRequest, status int, head
 func TestBothPortsServeTheSameAPI(t *testing.T) {
 	t.Run("every route", func(t *testing.T) {
 		p := newBothPorts(t)
-		require.Len(t, operatorRequests, len(consumerserver.HTTPRoutes(p.cfg, nil, nil)), "add a request for each route")
+		routes := consumerserver.HTTPRoutes(p.cfg, nil, nil)
+		require.Len(t, operatorRequests, len(routes), "add a request for each route")
 		for _, r := range operatorRequests {
 			p.assertSame(t, r, http.StatusOK)
 		}
@@ -170,11 +191,11 @@ func TestBothPortsServeTheSameAPI(t *testing.T) {
 	t.Run("wrong requests", func(t *testing.T) {
 		p := newBothPorts(t)
 		for r, status := range map[operatorRequest]int{
-			{method: "GET", path: "/jobs?sate=dead", want: "no such parameter"}:             400,
-			{method: "POST", path: "/mails/resume?yes=maybe", want: "true or false"}:         400,
-			{method: "POST", path: "/orders/drop-version", want: "version"}:                  400,
+			{method: "GET", path: "/jobs?sate=dead", want: "no such parameter"}:               400,
+			{method: "POST", path: "/mails/resume?yes=maybe", want: "true or false"}:          400,
+			{method: "POST", path: "/orders/drop-version", want: "version"}:                   400,
 			{method: "POST", path: "/jobs/drop", body: `{"all":true}`, want: "unknown field"}: 400,
-			{method: "GET", path: "/mails/pause", want: "only POST"}:                         405,
+			{method: "GET", path: "/mails/pause", want: "only POST"}:                          405,
 		} {
 			p.assertSame(t, r, status)
 		}

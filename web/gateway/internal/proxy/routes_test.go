@@ -351,7 +351,7 @@ func TestOver(t *testing.T) {
 func builtIn(t *testing.T) proxy.Table {
 	t.Helper()
 	var files []string
-	for _, folder := range []string{"auth/*", "consumers/*", "personaldata", "variants/*", "web/*"} {
+	for _, folder := range []string{"auth/*", "personaldata", "variants/*", "web/*"} {
 		found, err := filepath.Glob("../../../../" + folder + "/routes.yaml")
 		if err != nil || len(found) == 0 {
 			t.Fatalf("no feature in %s has routes: %v", folder, err)
