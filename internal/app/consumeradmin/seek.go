@@ -50,8 +50,9 @@ func (a *Admin) Seek(ctx context.Context, request operator.SeekRequest) (operato
 	if plan.Rejected != nil && plan.Rejected.Confirmation != request.RepeatRejected {
 		return operator.SeekPlan{}, fmt.Errorf(
 			"%w: nothing was changed, because %d rejected commands would be decided again; "+
-				"choose a later time, or read their current list without --yes, and give --repeat-rejected (in the API, "+
-				"repeatRejected) exactly the value that is printed with it", event.ErrInvalid, plan.Rejected.Count)
+				"choose a later time, or read their current list without --yes, and give --repeat-rejected (in the "+
+				"API, repeatRejected) exactly the value that is printed with it",
+			event.ErrInvalid, plan.Rejected.Count)
 	}
 
 	if err := a.Record(ctx, seekAction(request, plan)); err != nil {
