@@ -29,8 +29,9 @@ const modulePath = "github.com/cqrsflow/cqrsflow"
 // examples, and the packages that are importable only for the assembly and for tests.
 func supportedDirs(t *testing.T) (dirs []string) {
 	t.Helper()
+	const libraries = `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`
 	excluded := regexp.MustCompile(`/internal(/|$)|/examples/|/schemas/cqrsflow/|/(server|enginetest)$`)
-	for _, pkg := range list(t, "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...") {
+	for _, pkg := range list(t, "-find", "-f", libraries, "./...") {
 		if !excluded.MatchString(pkg) {
 			dirs = append(dirs, path.Join(".", strings.TrimPrefix(pkg, modulePath)))
 		}
@@ -234,8 +235,11 @@ func newWalker(t *testing.T) (*sourceImporter, apiWalker) {
 		walker.supported = append(walker.supported, path.Join(modulePath, dir))
 	}
 
-	return &sourceImporter{files: token.NewFileSet(), loaded: map[string]*types.Package{}}, walker
+	return sources, walker
 }
+
+// sources is shared, so that each package is type-checked only once. The tests that use it do not run in parallel.
+var sources = &sourceImporter{files: token.NewFileSet(), loaded: map[string]*types.Package{}}
 
 // sourceImporter type-checks the declarations of this module's packages. It skips other modules, because they cannot
 // refer to this module and would take minutes to compile. Their types become invalid types, which apiWalker ignores.

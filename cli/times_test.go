@@ -1,4 +1,4 @@
-package subcommand
+package cli
 
 import (
 	"strings"
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
 // A date is accepted as a time. The error for anything else shows an example, not a Go layout.
@@ -16,7 +18,7 @@ func TestTimes(t *testing.T) {
 		"yesterday":                 "",
 	} {
 		var flags struct{ At time.Time }
-		parser, err := kong.New(&flags, Times())
+		parser, err := kong.New(&flags, subcommand.Times())
 		if err != nil {
 			t.Fatal(err)
 		}

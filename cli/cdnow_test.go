@@ -1,4 +1,4 @@
-package cdnow
+package cli
 
 import (
 	"bytes"
@@ -12,18 +12,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/cdnow"
 )
 
-const data = "../../integration/testdata/cdnow.txt.gz"
+// The tests of package cdnow are here, because a test binary of their own would link the whole library again.
+
+const cdnowData = "../integration/testdata/cdnow.txt.gz"
 
 // The totals of the real file are those in the data set's description.
 func TestParseRealData(t *testing.T) {
-	f, err := os.Open(data)
+	f, err := os.Open(cdnowData)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	all, err := Parse(f)
+	all, err := cdnow.Parse(f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,21 +55,21 @@ func TestParseRealData(t *testing.T) {
 		t.Errorf("customer 14048 has %d purchases, want 217", n)
 	}
 
-	first := Purchase{
+	first := cdnow.Purchase{
 		N:        1,
 		Customer: "00001",
 		Date:     time.Date(1997, 1, 1, 0, 0, 0, 0, time.UTC),
 		Quantity: 1,
 		Cents:    1177,
 	}
-	last := Purchase{
+	last := cdnow.Purchase{
 		N:        69_659,
 		Customer: "23570",
 		Date:     time.Date(1997, 3, 26, 0, 0, 0, 0, time.UTC),
 		Quantity: 2,
 		Cents:    4296,
 	}
-	if d := cmp.Diff([]Purchase{first, last}, []Purchase{all[0], all[len(all)-1]}); d != "" {
+	if d := cmp.Diff([]cdnow.Purchase{first, last}, []cdnow.Purchase{all[0], all[len(all)-1]}); d != "" {
 		t.Errorf("first and last (-want +got):\n%s", d)
 	}
 }
@@ -74,14 +77,14 @@ func TestParseRealData(t *testing.T) {
 const head = "customer_id date number_of_cds dollar_value\n"
 
 func TestParsePlain(t *testing.T) {
-	all, err := Parse(strings.NewReader(" customer_id  date number_of_cds  dollar_value\r\n 00001 19970101  1   " +
+	all, err := cdnow.Parse(strings.NewReader(" customer_id  date number_of_cds  dollar_value\r\n 00001 19970101  1   " +
 		"11.77\r\n\r\n2 19980630 3 0\n003 19970102 1000000 0.5"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	day := func(y, m, d int) time.Time { return time.Date(y, time.Month(m), d, 0, 0, 0, 0, time.UTC) }
-	want := []Purchase{
+	want := []cdnow.Purchase{
 		{1, "00001", day(1997, 1, 1), 1, 1177},
 		{2, "2", day(1998, 6, 30), 3, 0},
 		{3, "003", day(1997, 1, 2), 1_000_000, 50},
@@ -90,12 +93,13 @@ func TestParsePlain(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 
-	if all, err := Parse(strings.NewReader(head)); err != nil || len(all) != 0 {
+	if all, err := cdnow.Parse(strings.NewReader(head)); err != nil || len(all) != 0 {
 		t.Errorf("only a header: %v, %v", all, err)
 	}
 }
 
 func TestParseErrors(t *testing.T) {
+	const maxLine = 64 << 10 // the longest line that cdnow.Parse accepts
 	var whole bytes.Buffer
 	z := gzip.NewWriter(&whole)
 	_, _ = z.Write([]byte(head + strings.Repeat("00001 19970101 1 11.77\n", 10)))
@@ -134,7 +138,7 @@ func TestParseErrors(t *testing.T) {
 		"gzip with bad header": {"\x1f\x8b\x00", "EOF"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			all, err := Parse(strings.NewReader(c.in))
+			all, err := cdnow.Parse(strings.NewReader(c.in))
 			if !errors.Is(err, event.ErrMalformed) || !strings.Contains(err.Error(), c.want) || all != nil {
 				t.Errorf("%d purchases, error %v, want %q", len(all), err, c.want)
 			}
