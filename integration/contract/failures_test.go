@@ -108,7 +108,7 @@ func TestContinue(t *testing.T) {
 func (s *system) awaitCalls(t *testing.T, c consumer, input string, atLeast int) {
 	t.Helper()
 	poll.Eventually(t, harness.Timeout, fmt.Sprintf("%s is called %d times", c.name, atLeast), func() error {
-		if calls, _ := s.functions.count(call{c.name, input}); calls < atLeast {
+		if calls := s.functions.count(call{c.name, input}); calls < atLeast {
 			return fmt.Errorf("it was called %d times", calls)
 		}
 
@@ -118,7 +118,7 @@ func (s *system) awaitCalls(t *testing.T, c consumer, input string, atLeast int)
 
 func (s *system) requireCalls(t *testing.T, c consumer, input string, want int) {
 	t.Helper()
-	calls, _ := s.functions.count(call{c.name, input})
+	calls := s.functions.count(call{c.name, input})
 	require.Equal(t, want, calls, "the calls of %s for %s", c.name, input)
 }
 
@@ -143,7 +143,7 @@ func TestHang(t *testing.T) {
 			assert.Contains(t, s.awaitDeadJob(t, c).Error, "has not returned")
 		}
 
-		calls, _ := s.functions.count(call{c.name, "slow"})
+		calls := s.functions.count(call{c.name, "slow"})
 		assert.Equal(t, 1, calls)
 	})
 

@@ -30,15 +30,15 @@ type functions struct {
 	behaviors map[string]string
 	// changed is closed and replaced when a behavior changes.
 	changed chan struct{}
-	// calls counts all calls, and successes those that have returned a result.
-	calls, successes map[call]int
+	// calls counts all calls.
+	calls map[call]int
 	// onSuccess is called for each success, unless it is nil.
 	onSuccess func(call)
 }
 
 func newFunctions() *functions {
 	return &functions{
-		behaviors: map[string]string{}, changed: make(chan struct{}), calls: map[call]int{}, successes: map[call]int{},
+		behaviors: map[string]string{}, changed: make(chan struct{}), calls: map[call]int{},
 	}
 }
 
@@ -57,10 +57,10 @@ func (f *functions) observe(onSuccess func(call)) {
 	f.onSuccess = onSuccess
 }
 
-func (f *functions) count(c call) (calls, successes int) {
+func (f *functions) count(c call) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.calls[c], f.successes[c]
+	return f.calls[c]
 }
 
 // ServeHTTP responds with the behavior for a call. A call that hangs fails when any behavior changes.
@@ -87,7 +87,6 @@ func (f *functions) begin(c call) (behavior string, changed <-chan struct{}) {
 	switch behavior {
 	case panics, hang, unavailable, deadLetter, skip, continues:
 	default:
-		f.successes[c]++
 		if f.onSuccess != nil {
 			f.onSuccess(c)
 		}

@@ -36,7 +36,7 @@ func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	s.restorePaused(func() {
 		s.functions.behave(retrying.name, succeed)
 		s.awaitEffects(t, retrying, "payout", 1)
-		callsBefore, _ = s.functions.count(call{retrying.name, "payout"})
+		callsBefore = s.functions.count(call{retrying.name, "payout"})
 	})
 	s.requirePausedByLoss("was restored")
 
@@ -46,7 +46,7 @@ func TestACallThatFollowsTheBackupIsNotRepeatedWithoutAnOperator(t *testing.T) {
 	s.feed("later")
 	s.awaitEffects(t, retrying, "later", 1)
 	s.awaitIdle(t, retrying)
-	calls, _ := s.functions.count(call{retrying.name, "payout"})
+	calls := s.functions.count(call{retrying.name, "payout"})
 	assert.Equal(t, callsBefore, calls)
 }
 

@@ -147,7 +147,7 @@ func TestBackup(t *testing.T) {
 		index:      "it is rebuilt",
 		deadline:   "it calls no function",
 	}, func(t *testing.T, c consumer) {
-		calls, _ := s.functions.count(call{c.name, "done"})
+		calls := s.functions.count(call{c.name, "done"})
 		require.Equal(t, 1, calls, "the calls for an input that was finished before the backup")
 	})
 }

@@ -76,7 +76,7 @@ func TestOneEventRefundsManyOrders(t *testing.T) {
 	s.awaitCalls(t, refunds, orderID(orders/2), 1)
 	s.restoreBackup()
 	processes = append(processes, s.process)
-	lastCalls, _ := s.functions.count(call{refunds.name, orderID(orders - 1)})
+	lastCalls := s.functions.count(call{refunds.name, orderID(orders - 1)})
 	require.Zero(t, lastCalls, "the backup must have an unfinished event")
 
 	s.awaitCalls(t, refunds, orderID(orders-1), 1)
@@ -91,7 +91,7 @@ func TestOneEventRefundsManyOrders(t *testing.T) {
 
 	var allCalls int
 	for number := range orders {
-		calls, _ := s.functions.count(call{refunds.name, orderID(number)})
+		calls := s.functions.count(call{refunds.name, orderID(number)})
 		allCalls += calls
 	}
 

@@ -190,7 +190,7 @@ func TestReplay(t *testing.T) {
 
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.awaitHandled(t, c, "unchanged", 2)
-		calls, _ := s.functions.count(call{c.name, "early"})
+		calls := s.functions.count(call{c.name, "early"})
 		assert.Equal(t, 1, calls)
 		if c == outbound {
 			assert.Contains(t, s.awaitEffects(t, c, "wrong", 2)[1], succeed)
@@ -343,7 +343,7 @@ func TestAReplayLeavesDeadLetters(t *testing.T) {
 	forEach(t, immovable, func(t *testing.T, c consumer) {
 		s.awaitEffects(t, c, "later", 1)
 		s.awaitStatus(t, c.name, "it has read all", func(got status) bool { return got.Lag == 0 && hasDeadLetter(got) })
-		calls, _ := s.functions.count(call{c.name, "dead"})
+		calls := s.functions.count(call{c.name, "dead"})
 		assert.Equal(t, 1, calls)
 
 		s.jobs().Apply(t, "retry", "--consumer", c.name)
@@ -376,7 +376,7 @@ func TestADroppedInputStaysDropped(t *testing.T) {
 		forEach(t, immovable, func(t *testing.T, c consumer) {
 			s.awaitEffects(t, c, marker, 1)
 			s.awaitIdle(t, c)
-			calls, _ := s.functions.count(call{c.name, "dropped"})
+			calls := s.functions.count(call{c.name, "dropped"})
 			assert.Equal(t, 1, calls)
 		})
 	}

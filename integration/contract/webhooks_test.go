@@ -238,7 +238,7 @@ func BenchmarkOneEventFails(b *testing.B) {
 
 	var outageCalls int
 	for stream := range brokenStreams {
-		calls, _ := failing.functions.count(call{brokenEndpoint, fmt.Sprintf("broken%d/1", stream)})
+		calls := failing.functions.count(call{brokenEndpoint, fmt.Sprintf("broken%d/1", stream)})
 		outageCalls += calls
 	}
 
