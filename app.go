@@ -13,8 +13,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
 	"github.com/cqrsflow/cqrsflow/producer"
@@ -38,28 +40,32 @@ func New(c Config, parts ...Part) (*App, error) {
 }
 
 func newApp(c Config, parts []Part) (*App, error) {
-	program, err := app.NewProgram(parts...)
+	prog, err := program.New(parts...)
 	if err != nil {
 		return nil, err
 	}
 
 	options := app.Options{
-		Embed:   program.Feature("embedded") != nil,
 		Login:   c.Authenticate,
 		Logger:  cmp.Or(c.Logger, slog.Default()),
 		Metrics: c.Metrics,
 	}
+	embed := prog.Feature("embedded") != nil
+	if embed {
+		options.Embedding = new(process.Embedding)
+	}
+
 	if c.TracerProvider != nil {
 		options.Tracer = c.TracerProvider.Tracer("github.com/cqrsflow/cqrsflow")
 	}
 
-	settings, err := loadSettings(c, program.Schema, options.Embed)
+	settings, err := loadSettings(c, prog.Schema, embed)
 	if err != nil {
 		return nil, err
 	}
 
-	a, err := app.New(program, settings, options)
-	if err != nil && !options.Embed && !settings.Has("kafka.brokers") {
+	a, err := app.New(prog, settings, options)
+	if err != nil && !embed && !settings.Has("kafka.brokers") {
 		return nil, fmt.Errorf("%w\nfor development, add the part embedded.Part() instead", err)
 	}
 	if err != nil {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/compose"
 )
 
@@ -51,5 +51,5 @@ func Compose(c Composite) Part {
 		r.Parts = append(r.Parts, compose.Part(p))
 	}
 
-	return app.PartOf(catalog.Entry{Composite: &r})
+	return program.PartOf(catalog.Entry{Composite: &r})
 }

@@ -38,8 +38,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/part"
 	"github.com/cqrsflow/cqrsflow/query"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -60,7 +60,7 @@ func Aggregate[S proto.Message](a *decider.Aggregate[S], options ...AggregateOpt
 		o.apply(&p)
 	}
 
-	return app.PartOf(p)
+	return program.PartOf(p)
 }
 
 // AggregateOption is an option of [Aggregate], such as [List].
@@ -153,13 +153,13 @@ func Deadline(field string, command proto.Message) AggregateOption {
 // limits as the built-in queries.
 func Query[T any](s query.Spec[T]) Part {
 	o := queryserver.OperationOf(s)
-	return app.PartOf(catalog.Entry{Query: &o})
+	return program.PartOf(catalog.Entry{Query: &o})
 }
 
 // Policies adds Cedar policies for the application's parts to the built-in policies. A folder of policies (the setting
 // policy.dir) replaces both these policies and the built-in ones. If a policy contains a mistake, the application fails
 // to start. Run `policy check` to find mistakes beforehand.
-func Policies(text string) Part { return app.PartOf(catalog.Entry{Policies: text}) }
+func Policies(text string) Part { return program.PartOf(catalog.Entry{Policies: text}) }
 
 // Tenants adds multi-tenancy. Every stream belongs to a tenant, unless its aggregate is [decider.Shared]. The same ID
 // in two tenants names two different streams.
@@ -171,7 +171,7 @@ func Policies(text string) Part { return app.PartOf(catalog.Entry{Policies: text
 // Commands, lists, search, history, reactors, deadlines, subscribers and custom SQL (see projection.Spec) stay within
 // the tenant. Tenants do not have to be created. This part cannot be added to or removed from a system whose topics
 // already exist. See https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/tenants.md for details.
-func Tenants() Part { return app.PartOf(catalog.Entry{Tenants: true}) }
+func Tenants() Part { return program.PartOf(catalog.Entry{Tenants: true}) }
 
 // Removed declares that the aggregate types, reactors, subscribers or outbound topics with these names are
 // missing on purpose, and were not renamed. Their data is neither deleted nor read. Keep the declaration in later
@@ -181,9 +181,9 @@ func Tenants() Part { return app.PartOf(catalog.Entry{Tenants: true}) }
 // fails to start if it lacks an aggregate type that has events, or if it lacks one of the other parts and has a new
 // part of the same kind. A rollback needs no declaration. See
 // https://github.com/cqrsflow/cqrsflow/blob/main/docs/guides/schema-evolution.md for how to rename a part.
-func Removed(names ...string) Part { return app.PartOf(catalog.Entry{Removed: names}) }
+func Removed(names ...string) Part { return program.PartOf(catalog.Entry{Removed: names}) }
 
 // ProtoFiles adds the comments of all .proto files in schemas to the API documentation. The files are needed because
 // generated Go code does not provide the comments at run time. The application fails to start if a .proto file no
 // longer matches the Go code that was generated from it.
-func ProtoFiles(schemas fs.FS) Part { return app.PartOf(catalog.Entry{Schema: schemas}) }
+func ProtoFiles(schemas fs.FS) Part { return program.PartOf(catalog.Entry{Schema: schemas}) }

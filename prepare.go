@@ -6,9 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
 // Prepare adds a function that fills in fields of a command before the command is decided. Unlike a command handler,
@@ -52,5 +52,5 @@ func Prepare[C proto.Message](fill func(ctx context.Context, stream event.Stream
 		}
 	}
 
-	return app.PartOf(catalog.Entry{Prepare: &f})
+	return program.PartOf(catalog.Entry{Prepare: &f})
 }

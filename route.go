@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 )
 
@@ -57,7 +57,7 @@ func Route(pattern string, handler RouteHandler, options ...RouteOption) Part {
 		option.apply(&route)
 	}
 
-	return app.PartOf(catalog.Entry{Route: &route})
+	return program.PartOf(catalog.Entry{Route: &route})
 }
 
 // Public opens a [Route] to everyone, for example for a webhook. cqrsflow ignores the request's credentials and its

@@ -3,8 +3,8 @@ package cqrsflow
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
 // Worker adds a function that runs in the background of every process with the "api" role, for example to refresh a
@@ -23,5 +23,5 @@ func Worker(name string, run func(ctx context.Context, app *App) error) Part {
 		worker.Run = func(ctx context.Context) error { return run(ctx, FromContext(ctx)) }
 	}
 
-	return app.PartOf(catalog.Entry{Worker: &worker})
+	return program.PartOf(catalog.Entry{Worker: &worker})
 }

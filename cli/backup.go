@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -29,8 +29,8 @@ type backupCmd struct {
 	Settings       subcommand.Settings `embed:""`
 }
 
-func newBackupCmd(program *app.Program) backupCmd {
-	return backupCmd{Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres")}
+func newBackupCmd(prog *program.Program) backupCmd {
+	return backupCmd{Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres")}
 }
 
 func (c *backupCmd) Run(env *subcommand.Env) error {
@@ -192,9 +192,9 @@ type restoreCmd struct {
 	Settings        subcommand.Settings `embed:""`
 }
 
-func newRestoreCmd(program *app.Program) restoreCmd {
+func newRestoreCmd(prog *program.Program) restoreCmd {
 	return restoreCmd{
-		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
+		Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
 			"Schemas", "personaldata", "Operator"),
 	}
 }

@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/alecthomas/kong"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 )
@@ -61,51 +61,51 @@ type cli struct {
 	Keys   keysCmd   `cmd:"" group:"Security" help:"Create missing keys for accounts, access tokens, principals, the console and personal data."`
 }
 
-func newCLI(program *app.Program) *cli {
+func newCLI(prog *program.Program) *cli {
 	return &cli{
-		Dev:        newDevCmd(program),
-		Serve:      newServeCmd(program),
+		Dev:        newDevCmd(prog),
+		Serve:      newServeCmd(prog),
 		Import:     newImportCmd(),
 		Consumer:   newConsumerCmd(),
-		Jobs:       newJobsCmd(program),
+		Jobs:       newJobsCmd(prog),
 		Operations: operationsCmd{OpsFlags: newOperatorFlags()},
-		Publish:    subcommand.NewPublish(program),
+		Publish:    subcommand.NewPublish(prog),
 		Projection: newProjectionCmd(),
-		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(program, "Postgres", "Operator")},
+		Verify:     verifyCmd{OpsFlags: newEventReaderFlags(prog, "Postgres", "Operator")},
 		Stream:     newStreamCmd(),
 		Refusals:   refusalsCmd{Settings: subcommand.NewSettings("General", "Client")},
 		Policy:     newPolicyCmd(),
 		Topology:   newTopologyCmd(),
-		Backup:     newBackupCmd(program),
-		Restore:    newRestoreCmd(program),
-		Recover:    newRecoverCmd(program),
-		Doctor:     newDoctorCmd(program),
+		Backup:     newBackupCmd(prog),
+		Restore:    newRestoreCmd(prog),
+		Recover:    newRecoverCmd(prog),
+		Doctor:     newDoctorCmd(prog),
 		Ready:      readyCmd{newOpsFlags()},
 		Smoke:      newSmokeCmd(),
 	}
 }
 
 // grammar returns the built-in subcommands, and parser options that add the subcommands of the program's features.
-func grammar(program *app.Program) (any, []kong.Option) {
+func grammar(prog *program.Program) (any, []kong.Option) {
 	var options []kong.Option
-	for _, feature := range program.Features {
+	for _, feature := range prog.Features {
 		if feature.Commands == nil {
 			continue
 		}
 
-		for _, command := range feature.Commands(program) {
+		for _, command := range feature.Commands(prog) {
 			options = append(options, kong.DynamicCommand(command.Name, command.Help, command.Group, command.Grammar))
 		}
 	}
 
 	hideUnusedImport := kong.PostBuild(func(parser *kong.Kong) error {
 		for _, command := range parser.Model.Children {
-			command.Hidden = command.Name == "import" && len(program.Imports) == 0
+			command.Hidden = command.Name == "import" && len(prog.Imports) == 0
 		}
 
 		return nil
 	})
-	return newCLI(program), append(options, hideUnusedImport)
+	return newCLI(prog), append(options, hideUnusedImport)
 }
 
 // newOpsFlags returns the flags of a subcommand that calls the operations port.
@@ -120,7 +120,7 @@ func newOperatorFlags() subcommand.OpsFlags {
 
 // newEventReaderFlags is like newOpsFlags, for a subcommand that also reads events from Kafka. extraSections names
 // further sections of the settings whose flags the subcommand needs, such as "Postgres".
-func newEventReaderFlags(program *app.Program, extraSections ...string) subcommand.OpsFlags {
+func newEventReaderFlags(prog *program.Program, extraSections ...string) subcommand.OpsFlags {
 	sections := append([]string{"General", "Client", "Kafka"}, extraSections...)
-	return subcommand.OpsFlags{Settings: subcommand.DecryptingSettings(program, sections...)}
+	return subcommand.OpsFlags{Settings: subcommand.DecryptingSettings(prog, sections...)}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
@@ -68,7 +68,7 @@ func TestAnApplicationUsesItsOwnName(t *testing.T) {
 }
 
 func TestAMissingCommandNamesItsPart(t *testing.T) {
-	withoutFeatures, err := app.NewProgram(cqrsflow.Aggregate(order.Aggregate))
+	withoutFeatures, err := program.New(cqrsflow.Aggregate(order.Aggregate))
 	require.NoError(t, err)
 
 	for _, feature := range shop().Features {

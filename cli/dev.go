@@ -13,6 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -20,6 +21,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/backup"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 type devCmd struct {
@@ -31,8 +33,8 @@ type devCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newDevCmd(program *app.Program) devCmd {
-	return devCmd{Settings: allSettings(program, "Client", "Kafka")}
+func newDevCmd(prog *program.Program) devCmd {
+	return devCmd{Settings: allSettings(prog, "Client", "Kafka")}
 }
 
 // Run runs all roles on embedded servers. The data stays for the next start.
@@ -61,12 +63,10 @@ func (c *devCmd) Run(env *subcommand.Env) error {
 	settings.Roles.Roles = env.Program.Schema.RoleNames()
 	settings.Kafka = config.Kafka{} // Ignore environment variables that are meant for an external Kafka cluster.
 	options := app.Options{
-		Standalone:      true,
-		Embed:           true,
-		Reset:           c.Reset,
-		ResetAggregates: c.ResetAggregate,
-		Started:         session.onStarted,
-		Logger:          displayLogger(settings, session.display, env),
+		Standalone: true,
+		Embedding:  &process.Embedding{Reset: c.Reset, ResetAggregates: c.ResetAggregate},
+		Started:    session.onStarted,
+		Logger:     displayLogger(settings, session.display, env),
 	}
 
 	restoreOptions, err := c.options(c.Restore)
@@ -137,10 +137,10 @@ type devSession struct {
 const catchUpBarDelay = 2 * time.Second
 
 // onStarted waits for readiness, prints the welcome text, and runs the import.
-func (d *devSession) onStarted(ctx context.Context, process *app.Process) error {
+func (d *devSession) onStarted(ctx context.Context, system *app.System) error {
 	var bar *progress.Bar
 	waitStart := time.Now()
-	err := process.AwaitReady(ctx, func(done, total int64) {
+	notes, err := system.Finish(ctx, func(done, total int64) {
 		if bar == nil && time.Since(waitStart) > catchUpBarDelay {
 			bar = d.display.Bar("catching up", 0)
 		}
@@ -160,12 +160,12 @@ func (d *devSession) onStarted(ctx context.Context, process *app.Process) error 
 		return err
 	}
 
-	d.printWelcome(process)
+	d.printWelcome(system, notes)
 	if len(d.commands) == 0 {
 		return nil
 	}
 
-	report, err := d.importAll(ctx, process)
+	report, err := d.importAll(ctx, system)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -184,7 +184,7 @@ func (d *devSession) onStarted(ctx context.Context, process *app.Process) error 
 }
 
 // importAll publishes the commands and waits until all projections and reactors have processed the resulting events.
-func (d *devSession) importAll(ctx context.Context, process *app.Process) (*importer.Report, error) {
+func (d *devSession) importAll(ctx context.Context, system *app.System) (*importer.Report, error) {
 	importBar := d.display.Bar("import", int64(len(d.commands)))
 	projectionsBar := d.display.Bar("projections", 0)
 	defer importBar.Abandon()
@@ -192,12 +192,12 @@ func (d *devSession) importAll(ctx context.Context, process *app.Process) (*impo
 	var published atomic.Bool
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
-		groups := consumerGroups(process.Settings, process.Program, kadm.NewClient(process.Client))
+		groups := consumerGroups(system.Settings, system.Program, kadm.NewClient(system.Client))
 		isPublishing := func() bool { return !published.Load() }
-		return consumerlag.Wait(ctx, process.Client, groups, isPublishing, projectionsBar.Set)
+		return consumerlag.Wait(ctx, system.Client, groups, isPublishing, projectionsBar.Set)
 	})
 
-	report, err := importer.Run(ctx, process.As(app.CommandLine), process.Program.Types, d.commands, importBar.Add)
+	report, err := importer.Run(ctx, system.Senders.ForService(program.CommandLine), system.Program.Types, d.commands, importBar.Add)
 	if err == nil {
 		importBar.Done()
 	}

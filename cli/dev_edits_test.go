@@ -25,8 +25,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
@@ -39,7 +39,7 @@ import (
 // use makes the next start run a program with these parts and the embedded servers.
 func (d *hotelDev) use(parts ...cqrsflow.Part) {
 	var err error
-	d.program, err = app.NewProgram(append(parts, embedded.Part())...)
+	d.program, err = program.New(append(parts, embedded.Part())...)
 	require.NoError(d.t, err)
 }
 
@@ -203,7 +203,7 @@ func TestDevResetsOneAggregate(t *testing.T) {
 	d.changeExecutable()
 	assert.Contains(t, d.failToStart(), "`dev --reset-aggregate booking`")
 
-	interrupting := app.FeaturePart(app.Feature{
+	interrupting := program.FeaturePart(program.Feature{
 		Name:            "interrupting",
 		ResetAggregates: func(context.Context, *config.Settings, []string) error { return errors.New("interrupted") },
 	})

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/doctor"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
@@ -18,8 +18,8 @@ type doctorCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newDoctorCmd(program *app.Program) doctorCmd {
-	return doctorCmd{Settings: allSettings(program, "embedded", "Operator")}
+func newDoctorCmd(prog *program.Program) doctorCmd {
+	return doctorCmd{Settings: allSettings(prog, "embedded", "Operator")}
 }
 
 func (c *doctorCmd) Run(env *subcommand.Env) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -19,11 +19,11 @@ import (
 // reactors, and the versions of projections that exist in Kafka.
 func consumerGroups(
 	settings *config.Settings,
-	program *app.Program,
+	prog *program.Program,
 	admin *kadm.Client,
 ) func(context.Context) ([]string, error) {
 	prefix := settings.General.Prefix
-	names := program.StoredNames(settings)
+	names := prog.StoredNames(settings)
 	return func(ctx context.Context) ([]string, error) {
 		existing, err := admin.ListGroups(ctx)
 		if err != nil {
@@ -31,7 +31,7 @@ func consumerGroups(
 		}
 
 		groups := []string{topology.ProcessorGroup(settings.General.Prefix)}
-		for _, consumer := range program.Descriptions() {
+		for _, consumer := range prog.Descriptions() {
 			if consumer.IsTransactional {
 				groups = append(groups, consumer.Group(prefix))
 			}

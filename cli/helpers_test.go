@@ -19,7 +19,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
 	"github.com/cqrsflow/cqrsflow/event"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/personaldata"
 )
@@ -80,12 +80,12 @@ func cdnowFile(t *testing.T, n int) string {
 }
 
 // documentedProgram is the shop, with the features that have subcommands only if a program uses them.
-var documentedProgram = sync.OnceValue(func() *app.Program {
+var documentedProgram = sync.OnceValue(func() *program.Program {
 	handle := func(context.Context, *kgo.Record) (inbound.Command[*orderv1.PayOrder], error) {
 		return inbound.Command[*orderv1.PayOrder]{}, consumers.ErrSkip
 	}
 	tombstone := outbound.Tombstone(func(*event.Recorded, *orderv1.OrderPaid) string { return "key" })
-	program, err := app.NewProgram(append(allParts(),
+	prog, err := program.New(append(allParts(),
 		personaldata.Part(),
 		outbound.Part(outbound.Spec{
 			Name: "paid", Topic: "paid", BeginAt: consumers.End, On: []outbound.Handler{tombstone},
@@ -99,7 +99,7 @@ var documentedProgram = sync.OnceValue(func() *app.Program {
 		panic(err) // the parts are compiled in
 	}
 
-	return program
+	return prog
 })
 
 // parses fails the test if a page has a command that the program would not accept. A parser remembers flags, so each

@@ -10,13 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
 	"github.com/cqrsflow/cqrsflow/internal/cli/importer"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerlag"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 type importCmd struct {
@@ -45,7 +45,7 @@ func (c *importCmd) Run(env *subcommand.Env) error {
 	bar := progress.New(env.Stderr).Bar("import", int64(len(commands)))
 	defer bar.Abandon()
 
-	publish := func(publisher app.Signing) error {
+	publish := func(publisher producerserver.Sender) error {
 		details := fmt.Sprintf("%s with %d commands", c.Name, len(commands))
 		if err := subcommand.Record(env.Ctx, settings, "import", details); err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -23,11 +23,11 @@ type jobsCmd struct {
 	Redo  jobsRedoCmd  `cmd:"" help:"Make or confirm a plan to repeat past events of a subscriber or a reactor."`
 }
 
-func newJobsCmd(program *app.Program) jobsCmd {
+func newJobsCmd(prog *program.Program) jobsCmd {
 	plan := func() planFlags { return planFlags{OpsFlags: newOperatorFlags()} }
 	return jobsCmd{
 		List:  jobsListCmd{OpsFlags: newOperatorFlags()},
-		Show:  jobsShowCmd{OpsFlags: newEventReaderFlags(program, "Operator")},
+		Show:  jobsShowCmd{OpsFlags: newEventReaderFlags(prog, "Operator")},
 		Retry: jobsRetryCmd{changeFlags: changeFlags{planFlags: plan()}},
 		Drop:  jobsDropCmd{changeFlags{planFlags: plan()}},
 		Redo:  jobsRedoCmd{planFlags: plan()},

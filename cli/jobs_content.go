@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -66,7 +66,7 @@ func (c *recordContent) bodyText() string {
 // jobReader reads the events and commands of jobs from Kafka. A missing or corrupt record is not an
 // error. It is reported in the field Problem.
 type jobReader struct {
-	program *app.Program
+	program *program.Program
 	kafka   []kgo.Opt
 	prefix  string
 	cipher  personal.Cipher

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
 // KafkaOptions returns a part that adds options to every Kafka client of every subcommand. Use it for what the settings
@@ -16,5 +16,5 @@ import (
 //
 // The part is invalid if it has kgo.SeedBrokers, or an option for producing, consuming or consumer groups.
 func KafkaOptions(options ...kgo.Opt) cqrsflow.Part {
-	return app.ItemPart(app.Feature{Name: "Kafka options"}, app.KafkaOptions(options))
+	return program.ItemPart(program.Feature{Name: "Kafka options"}, program.KafkaOptions(options))
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
 )
 
-func shopWithKafkaOptions(options ...kgo.Opt) (*app.Program, error) {
-	return app.NewProgram(append(allParts(), KafkaOptions(options...))...)
+func shopWithKafkaOptions(options ...kgo.Opt) (*program.Program, error) {
+	return program.New(append(allParts(), KafkaOptions(options...))...)
 }
 
 func TestKafkaOptionsLogIn(t *testing.T) {
@@ -25,10 +25,10 @@ func TestKafkaOptionsLogIn(t *testing.T) {
 	requireLogin := []kfake.Opt{kfake.EnableSASL(), kfake.Superuser("PLAIN", "shop", "secret")}
 
 	t.Run("the subcommands work with the options", func(t *testing.T) {
-		program, err := shopWithKafkaOptions(kgo.SASL(plain.Auth{User: "shop", Pass: "secret"}.AsMechanism()))
+		prog, err := shopWithKafkaOptions(kgo.SASL(plain.Auth{User: "shop", Pass: "secret"}.AsMechanism()))
 		require.NoError(t, err)
 
-		newTestSystem(t, program, requireLogin...).runLifecycle()
+		newTestSystem(t, prog, requireLogin...).runLifecycle()
 	})
 
 	t.Run("the brokers reject a program without them", func(t *testing.T) {
@@ -41,9 +41,9 @@ func TestKafkaOptionsLogIn(t *testing.T) {
 func TestKafkaOptionsDoNotApplyToDev(t *testing.T) {
 	t.Parallel()
 	testmode.RequireServers(t)
-	program, err := shopWithKafkaOptions(kgo.DialTLS())
+	prog, err := shopWithKafkaOptions(kgo.DialTLS())
 	require.NoError(t, err)
-	system := &testSystem{t: t, program: program}
+	system := &testSystem{t: t, prog: prog}
 	dir := t.TempDir()
 
 	ctx, stop := context.WithCancel(t.Context())

@@ -30,10 +30,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -47,7 +48,7 @@ import (
 // hotelDev is a dev with personal data, and with a consumer of each kind for the name in a booking.
 type hotelDev struct {
 	*running
-	program *app.Program
+	program *program.Program
 	// greeted contains the names that the subscriber has received, by stream.
 	greeted sync.Map
 }
@@ -96,7 +97,7 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 	})
 
 	var err error
-	d.program, err = app.NewProgram(
+	d.program, err = program.New(
 		cqrsflow.Aggregate(guests, cqrsflow.List()),
 		cqrsflow.Aggregate(bookings, cqrsflow.List()),
 		reactor.Part(reactor.Spec{Name: "register", BeginAt: consumers.Start, On: []reactor.Handler{register}}),
@@ -104,17 +105,18 @@ func (d *hotelDev) buildProgram(bookings *decider.Aggregate[*hotelv1.Booking]) {
 		outbound.Part(outbound.Spec{
 			Name: "arrivals", Topic: "public.arrivals", BeginAt: consumers.Start, On: []outbound.Handler{publish},
 		}),
-		personaldata.Part(), alteringPart(), compare.Part(), embedded.Part())
+		personaldata.Part(), compare.Part(), embedded.Part())
 	require.NoError(d.t, err)
+	alterCiphertexts(d.program)
 }
 
 // alteredStream is the ID of the streams whose ciphertexts reach the log with a flipped bit.
 const alteredStream = "eve"
 
-type alteringCipher struct{ personal.Cipher }
+type alteringCipher struct{ program.Vault }
 
 func (c alteringCipher) Encrypt(e *event.Envelope, marks *personal.Marks) ([]byte, []personal.Key, error) {
-	body, keys, err := c.Cipher.Encrypt(e, marks)
+	body, keys, err := c.Vault.Encrypt(e, marks)
 	if e.Stream == alteredStream && personal.IsEncrypted(body) {
 		encrypted, _ := protowire.ConsumeBytes(body[len(personal.EncryptedPrefix):])
 		encrypted[len(encrypted)-1] ^= 1 // the field ends with a ciphertext
@@ -123,15 +125,15 @@ func (c alteringCipher) Encrypt(e *event.Envelope, marks *personal.Marks) ([]byt
 	return body, keys, err
 }
 
-// alteringPart wraps the cipher of a process in an alteringCipher. It must follow personaldata.Part.
-func alteringPart() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{Name: "altering", Start: func(p *app.Process) error {
-		p.At(app.Connect, func(context.Context) error {
-			p.Cipher = alteringCipher{p.Cipher}
-			return nil
-		})
-		return nil
-	}})
+// alterCiphertexts wraps the vault of a program with personaldata.Part in an alteringCipher.
+func alterCiphertexts(prog *program.Program) {
+	feature := prog.Feature("personaldata")
+	open := feature.Open
+	feature.Open = func(ctx context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+		extension, err := open(ctx, prog, env)
+		extension.Vault = alteringCipher{extension.Vault}
+		return extension, err
+	}
 }
 
 // start starts dev, and waits until it has printed its addresses.

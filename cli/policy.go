@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
@@ -49,7 +49,7 @@ func policySources(
 	case settings.Policies.Dir != "":
 		sources, err = policy.ReadDir(settings.Policies.Dir)
 	default:
-		sources = app.BuiltInPolicies(env.Program)
+		sources = program.BuiltInPolicies(env.Program)
 	}
 
 	return sources, settings.Policies.AnonymousRoles, err
@@ -68,7 +68,7 @@ type policyCheckResult struct {
 }
 
 func (c *policyCheckCmd) Run(env *subcommand.Env) error {
-	vocabulary, err := app.Vocabulary(env.Program.Catalog)
+	vocabulary, err := program.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *policyExplainCmd) Run(env *subcommand.Env) error {
 		return subcommand.UsageError{Err: err}
 	}
 
-	vocabulary, err := app.Vocabulary(env.Program.Catalog)
+	vocabulary, err := program.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (r *policyExplainResult) write(w io.Writer) {
 type policySchemaCmd struct{}
 
 func (c *policySchemaCmd) Run(env *subcommand.Env) error {
-	vocabulary, err := app.Vocabulary(env.Program.Catalog)
+	vocabulary, err := program.Vocabulary(env.Program.Catalog)
 	if err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func (c *policySchemaCmd) Run(env *subcommand.Env) error {
 type policyBuiltInCmd struct{}
 
 func (c *policyBuiltInCmd) Run(env *subcommand.Env) error {
-	for i, source := range app.BuiltInPolicies(env.Program) {
+	for i, source := range program.BuiltInPolicies(env.Program) {
 		if i > 0 {
 			fmt.Fprintln(env.Stdout)
 		}

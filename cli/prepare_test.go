@@ -15,8 +15,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/freight"
 	freightv1 "github.com/cqrsflow/cqrsflow/internal/testkit/freight/v1"
@@ -58,7 +58,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 
 	const freePort = "127.0.0.1:0"
 	parts := append(freight.Parts(quoteByQuery),
-		app.PartOf(catalog.Entry{Import: &catalog.Import{Name: "booking", Read: readBooking}}),
+		program.PartOf(catalog.Entry{Import: &catalog.Import{Name: "booking", Read: readBooking}}),
 		compare.Part(), embedded.Config{Kafka: freePort}.Part())
 	cfg := cqrsflow.Config{
 		DataDir: t.TempDir(), OpsAddr: freePort, Partitions: 1, Logger: slog.New(slog.DiscardHandler),
@@ -71,7 +71,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, <-ended) })
 	require.NoError(t, server.Ready(t.Context()))
 
-	program, err := app.NewProgram(parts...)
+	prog, err := program.New(parts...)
 	require.NoError(t, err)
 
 	// The steps depend on each other. An import waits until the read models are up to date.
@@ -93,7 +93,7 @@ func TestSubcommandsPrepareCommandsAndSetMetadata(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		code := commandLine.Run(t.Context(), &subcommand.Env{
-			Program: program,
+			Program: prog,
 			Args:    strings.Fields(step.args),
 			Environ: []string{"CQRSFLOW_DATA=" + cfg.DataDir},
 			Stdin:   strings.NewReader(step.stdin),

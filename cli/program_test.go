@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/embedded"
 	sample "github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cdnow"
 	"github.com/cqrsflow/cqrsflow/otlp"
 	"github.com/cqrsflow/cqrsflow/variants/compare"
@@ -28,8 +28,8 @@ func allParts() []cqrsflow.Part {
 			compare.Metric{Aggregate: order.Name, Name: "orders", Title: "Orders placed", Of: order.Placed}))
 }
 
-var shop = sync.OnceValue(func() *app.Program {
-	p, err := app.NewProgram(allParts()...)
+var shop = sync.OnceValue(func() *program.Program {
+	p, err := program.New(allParts()...)
 	if err != nil {
 		panic(err) // the parts are compiled in
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
@@ -22,9 +22,9 @@ type recoverCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newRecoverCmd(program *app.Program) recoverCmd {
+func newRecoverCmd(prog *program.Program) recoverCmd {
 	return recoverCmd{
-		Settings: subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
+		Settings: subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch", "Topology",
 			"Operator"),
 	}
 }

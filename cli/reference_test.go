@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -23,15 +23,15 @@ import (
 const updateCommandLinePage = "go test ./cli -run CommandLineIsDocumented -update"
 
 func TestCommandLineIsDocumented(t *testing.T) {
-	program := documentedProgram()
+	prog := documentedProgram()
 
 	t.Run("the page is current", func(t *testing.T) {
-		docpage.Check(t, "../docs/reference/cli.md", commandLinePage(t, program), *update, updateCommandLinePage)
+		docpage.Check(t, "../docs/reference/cli.md", commandLinePage(t, prog), *update, updateCommandLinePage)
 	})
 
 	t.Run("the page has every feature with subcommands", func(t *testing.T) {
 		var documented []string
-		for _, feature := range program.Features {
+		for _, feature := range prog.Features {
 			if feature.Commands != nil {
 				documented = append(documented, feature.Name)
 			}
@@ -57,7 +57,7 @@ func packagesWithSubcommands(t *testing.T) []string {
 		}
 
 		source, err := fs.ReadFile(root, name)
-		if strings.Contains(string(source), "[]app.Command") {
+		if strings.Contains(string(source), "[]program.Command") {
 			packages = append(packages, path.Base(path.Dir(name)))
 		}
 
@@ -70,7 +70,7 @@ func packagesWithSubcommands(t *testing.T) []string {
 
 // initCommand repeats the subcommand init, whose package is internal to cmd/cqrsflow. TestInitIsDocumented fails if the
 // two differ.
-var initCommand = app.Command{
+var initCommand = program.Command{
 	Name:  "init",
 	Group: "Run",
 	Help: "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +
@@ -114,16 +114,16 @@ value, write '--flag='.
 `
 
 // commandLinePage returns the text of docs/reference/cli.md.
-func commandLinePage(t *testing.T, program *app.Program) string {
+func commandLinePage(t *testing.T, prog *program.Program) string {
 	t.Helper()
 	withInit := commandLine
-	withInit.Grammar = func(program *app.Program) (any, []kong.Option) {
-		commands, options := grammar(program)
+	withInit.Grammar = func(prog *program.Program) (any, []kong.Option) {
+		commands, options := grammar(prog)
 		c := initCommand
 		return commands, append(options, kong.DynamicCommand(c.Name, c.Help, c.Group, c.Grammar))
 	}
 
-	parser, err := withInit.Parser(&subcommand.Env{Program: program})
+	parser, err := withInit.Parser(&subcommand.Env{Program: prog})
 	require.NoError(t, err)
 
 	var page strings.Builder
@@ -133,7 +133,7 @@ func commandLinePage(t *testing.T, program *app.Program) string {
 	commands := sortByGroup(parser.Model.Children)
 	for _, command := range commands {
 		fmt.Fprintf(&page, "| [`%s`](#%[1]s) | %s | %s | %s |\n", command.Name, command.Group.Title,
-			availability(program, command.Name), docpage.Markdown(firstSentence(command.Help)))
+			availability(prog, command.Name), docpage.Markdown(firstSentence(command.Help)))
 	}
 
 	for _, command := range commands {
@@ -153,7 +153,7 @@ func sortByGroup(commands []*kong.Node) []*kong.Node {
 }
 
 // availability says which programs have a command.
-func availability(program *app.Program, name string) string {
+func availability(prog *program.Program, name string) string {
 	switch name {
 	case initCommand.Name:
 		return "only the `cqrsflow` binary"
@@ -161,9 +161,9 @@ func availability(program *app.Program, name string) string {
 		return "the sample shop"
 	}
 
-	hasName := func(command app.Command) bool { return command.Name == name }
-	for _, feature := range program.Features {
-		if feature.Commands != nil && slices.ContainsFunc(feature.Commands(program), hasName) {
+	hasName := func(command program.Command) bool { return command.Name == name }
+	for _, feature := range prog.Features {
+		if feature.Commands != nil && slices.ContainsFunc(feature.Commands(prog), hasName) {
 			return "applications with `" + feature.Name + ".Part`"
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
@@ -138,12 +138,12 @@ const orderOfOneCD = `{"customer":"ada","lines":[{"sku":"cd","quantity":1,"total
 // testSystem runs the subcommands of a program. newTestSystem also starts brokers for it.
 type testSystem struct {
 	t       *testing.T
-	program *app.Program
+	program *program.Program
 	cluster *kfake.Cluster
 	environ []string
 }
 
-func newTestSystem(t *testing.T, program *app.Program, options ...kfake.Opt) *testSystem {
+func newTestSystem(t *testing.T, prog *program.Program, options ...kfake.Opt) *testSystem {
 	t.Helper()
 	noDelay := kfake.BrokerConfigs(map[string]string{"group.initial.rebalance.delay.ms": "0"})
 	cluster, err := kfake.NewCluster(slices.Concat(options, []kfake.Opt{kfake.NumBrokers(1), noDelay})...)
@@ -160,7 +160,7 @@ func newTestSystem(t *testing.T, program *app.Program, options ...kfake.Opt) *te
 		"CQRSFLOW_REPLICATION=1",
 		"CQRSFLOW_BY=on-call",
 	}
-	return &testSystem{t: t, program: program, cluster: cluster, environ: environ}
+	return &testSystem{t: t, program: prog, cluster: cluster, environ: environ}
 }
 
 func (s *testSystem) env(printed *output, args ...string) *subcommand.Env {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
@@ -12,20 +13,20 @@ type serveCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newServeCmd(program *app.Program) serveCmd {
-	return serveCmd{Settings: allSettings(program, "embedded", "Operator")}
+func newServeCmd(prog *program.Program) serveCmd {
+	return serveCmd{Settings: allSettings(prog, "embedded", "Operator")}
 }
 
 // allSettings returns the flags of a subcommand that runs roles: the flags of all sections except the named sections.
-func allSettings(program *app.Program, except ...string) subcommand.Settings {
+func allSettings(prog *program.Program, except ...string) subcommand.Settings {
 	var sections []string
-	for _, section := range program.Schema.Sections {
+	for _, section := range prog.Schema.Sections {
 		if !slices.Contains(except, section.Name) {
 			sections = append(sections, section.Name)
 		}
 	}
 
-	return subcommand.SettingsOf(program.Schema, sections...)
+	return subcommand.SettingsOf(prog.Schema, sections...)
 }
 
 func (c *serveCmd) Run(env *subcommand.Env) error {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/docpage"
 	"github.com/cqrsflow/cqrsflow/personaldata"
@@ -157,7 +157,7 @@ func notesOf(s config.Setting) string {
 
 // documentedSchema returns the settings of all features, including those that cmd/cqrsflow does not have.
 var documentedSchema = sync.OnceValue(func() *config.Schema {
-	p, err := app.NewProgram(append(allParts(), personaldata.Part(), registry.Part())...)
+	p, err := program.New(append(allParts(), personaldata.Part(), registry.Part())...)
 	if err != nil {
 		panic(err) // the parts are compiled in
 	}

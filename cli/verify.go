@@ -14,7 +14,6 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/cli/audit"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
@@ -44,7 +43,7 @@ type verifier struct {
 	env         *subcommand.Env
 	streams     []verifiedStream
 	projections []pgmodel.Projection
-	indexes     []app.Consumer
+	indexes     []consumerserver.Definition
 
 	settings *config.Settings
 	kafka    []kgo.Opt
@@ -86,7 +85,7 @@ func (v *verifier) parseArguments() error {
 	}
 
 	all := v.env.Program.Verifiable(settings)
-	var indexes []app.Consumer
+	var indexes []consumerserver.Definition
 	var indexNames []string
 	for _, consumer := range v.env.Program.Consumers(settings) {
 		if consumer.IsIndex() {

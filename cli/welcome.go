@@ -12,9 +12,9 @@ import (
 )
 
 // printWelcome prints the first screen of `cqrsflow dev`, with all addresses and a first command to try.
-func (d *devSession) printWelcome(process *app.Process) {
-	devFile := process.DevFile()
-	dir := process.Settings.General.Data
+func (d *devSession) printWelcome(system *app.System, notes []string) {
+	devFile := system.DevFile()
+	dir := system.Settings.General.Data
 	// Show the data directory as a relative path if it is below the working directory.
 	if wd, err := os.Getwd(); err == nil {
 		if rel, err := filepath.Rel(wd, dir); err == nil && !strings.HasPrefix(rel, "..") {
@@ -24,9 +24,9 @@ func (d *devSession) printWelcome(process *app.Process) {
 
 	console := devFile.Server + "/console"
 	switch {
-	case process.Backends["console"] == nil:
+	case system.Backends["console"] == nil:
 		console = "none: add console.Part() to the program"
-	case d.Program.Feature("accounts") == nil && !process.Settings.Has("oidc.providers"):
+	case d.Program.Feature("accounts") == nil && !system.Settings.Has("oidc.providers"):
 		console = "needs a login: add accounts.Part() or oidc.Part() to the program"
 	}
 
@@ -41,7 +41,7 @@ func (d *devSession) printWelcome(process *app.Process) {
 
 %s%sCtrl-C stops; the data stays for the next start (--reset deletes it).
 `, d.Name(), time.Since(d.startTime).Seconds(), console, devFile.Server, devFile.Ops, devFile.Kafka, devFile.Prefix,
-		exampleLog, dir, d.exampleCommands(devFile.Server, dir), d.Rename(strings.Join(process.Notes, "")))
+		exampleLog, dir, d.exampleCommands(devFile.Server, dir), d.Rename(strings.Join(notes, "")))
 }
 
 // exampleCommands returns shell commands that send an example command of the program and read the resulting state. It

@@ -4,34 +4,16 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 )
 
 // clock is the real time plus an offset that only grows. The zero value shows the real time.
 type clock struct {
 	offset atomic.Int64 // a time.Duration
-	// process is the process that uses the clock. It is set before the system is ready.
-	process *app.Process
 }
 
 func (c *clock) now() time.Time { return c.shift(time.Now()) }
 
 func (c *clock) shift(t time.Time) time.Time { return t.Add(time.Duration(c.offset.Load())) }
-
-// part returns a part that makes the system use the clock, and tells it that its data is temporary.
-func (c *clock) part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
-		Name: "cqrsflowtest",
-		Start: func(p *app.Process) error {
-			p.Clock.Shift = c.shift
-			p.IsDisposable = true
-			c.process = p
-			return nil
-		},
-	})
-}
 
 // Now returns the system's time: the real time plus all durations that were passed to [Advance]. Use it instead of
 // time.Now for the times in commands.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 )
@@ -19,12 +19,12 @@ import (
 // meanwhile.
 func AwaitIdle(t testing.TB) {
 	t.Helper()
-	process := Start(t).clock.process
+	services := Start(t).services
 	ctx, cancel := context.WithTimeout(t.Context(), awaitTimeout)
 	defer cancel()
-	statuses, err := process.Consumers().AwaitIdle(ctx)
+	statuses, err := services.Consumers.AwaitIdle(ctx)
 	if err == nil {
-		err = awaitSearchable(ctx, process)
+		err = awaitSearchable(ctx, services)
 	}
 	if err != nil {
 		t.Fatalf("cqrsflowtest: the system is not idle after %v: %v", awaitTimeout, err)
@@ -32,17 +32,17 @@ func AwaitIdle(t testing.TB) {
 
 	for _, status := range statuses {
 		if status.DeadLettered+status.Waiting > 0 {
-			logDeadLetters(t, process, status.Name)
+			logDeadLetters(t, services, status.Name)
 		}
 	}
 }
 
 // logDeadLetters logs the number of a consumer's dead jobs, and the errors of the first ones. It includes the
 // failed commands that a reactor will send again, which are the only waiting jobs of an idle system.
-func logDeadLetters(t testing.TB, process *app.Process, consumer string) {
+func logDeadLetters(t testing.TB, services *program.Services, consumer string) {
 	t.Helper()
 	filter := jobs.Filter{Consumer: consumer, States: []jobs.State{jobs.Dead, jobs.Waiting}}
-	page, err := process.Consumers().Jobs(t.Context(), jobs.ListRequest{Filter: filter})
+	page, err := services.Consumers.Jobs(t.Context(), jobs.ListRequest{Filter: filter})
 	if err != nil {
 		t.Fatal("cqrsflowtest: list the dead letters: ", err)
 	}
@@ -54,13 +54,13 @@ func logDeadLetters(t testing.TB, process *app.Process, consumer string) {
 }
 
 // awaitSearchable waits until searches see all documents that have been written.
-func awaitSearchable(ctx context.Context, process *app.Process) error {
-	if process.Searcher == nil {
+func awaitSearchable(ctx context.Context, services *program.Services) error {
+	if services.Searcher == nil {
 		return nil
 	}
 
 	for {
-		if err := process.Searcher.Refresh(ctx); err == nil || backoff.Sleep(ctx, pollInterval) != nil {
+		if err := services.Searcher.Refresh(ctx); err == nil || backoff.Sleep(ctx, pollInterval) != nil {
 			return err
 		}
 	}

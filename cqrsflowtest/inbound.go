@@ -12,7 +12,7 @@ import (
 // returns the reason. The key may have at most 200 bytes. After a minute, the test fails.
 func AwaitDeadLetter(t testing.TB, inbound, key string) (reason string) {
 	t.Helper()
-	admin := Start(t).clock.process.Consumers()
+	admin := Start(t).services.Consumers
 	filter := jobs.Filter{Consumer: inbound, States: []jobs.State{jobs.Dead}}
 	timeout := time.After(awaitTimeout)
 	ticker := time.NewTicker(pollInterval)

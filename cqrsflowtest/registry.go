@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
@@ -24,7 +24,7 @@ type testRegistry struct {
 // replaceRegistry points the application's registry.Part to a new testRegistry. It returns nil if there is no such
 // part.
 func replaceRegistry(parts []cqrsflow.Part) (*testRegistry, error) {
-	i := slices.IndexFunc(parts, func(p cqrsflow.Part) bool { return app.FeatureOf(p) == serde.Feature })
+	i := slices.IndexFunc(parts, func(p cqrsflow.Part) bool { return program.FeatureOf(p) == serde.Feature })
 	if i < 0 {
 		return nil, nil
 	}

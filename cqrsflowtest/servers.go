@@ -16,7 +16,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // Servers are real servers for [MainOn].
@@ -49,14 +50,14 @@ func MainOn(m *testing.M, start func(context.Context) (Servers, error), c cqrsfl
 
 // part returns the part that takes the place of embedded.Part. The system then creates its topics and secrets itself.
 func (s *Servers) part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{Name: "embedded", Start: func(p *app.Process) error {
-		if len(s.Brokers) == 0 || s.PostgresURL == "" || !p.Local {
+	return program.FeaturePart(program.Feature{Name: "embedded", Override: func(host *process.Host) error {
+		if len(s.Brokers) == 0 || s.PostgresURL == "" || !host.Local {
 			return fmt.Errorf("%w: Servers needs Brokers and PostgresURL, and no brokers in Env", event.ErrConfig)
 		}
 
-		p.SharesKafka = !s.Exclusive
-		p.Settings.Kafka.Brokers = s.Brokers
-		p.Settings.Postgres.URL = s.PostgresURL
+		host.SharesKafka = !s.Exclusive
+		host.Settings.Kafka.Brokers = s.Brokers
+		host.Settings.Postgres.URL = s.PostgresURL
 		return nil
 	}})
 }
@@ -76,10 +77,10 @@ func (s *Servers) environment(parts []cqrsflow.Part) map[string]string {
 func (s *System) releaseServers() (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if process := s.clock.process; process != nil && process.Client != nil {
+	if s.settings != nil {
 		err = errors.Join(s.deleteFromKafka(ctx), s.dropSchemas(ctx))
-		if process.Searcher != nil {
-			err = errors.Join(err, process.Searcher.DeleteAll(ctx))
+		if s.services != nil && s.services.Searcher != nil {
+			err = errors.Join(err, s.services.Searcher.DeleteAll(ctx))
 		}
 		if err != nil {
 			err = fmt.Errorf("remove the data with the prefix %s: %w", s.Prefix, err)

@@ -16,8 +16,9 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/embedded"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -52,7 +53,7 @@ func start(
 }
 
 func isFeature(name string) func(cqrsflow.Part) bool {
-	return func(p cqrsflow.Part) bool { return app.FeatureOf(p) == name }
+	return func(p cqrsflow.Part) bool { return program.FeatureOf(p) == name }
 }
 
 // newApp creates the application, with the servers of the test instead of the configured ones.
@@ -73,7 +74,7 @@ func (s *System) newApp(c cqrsflow.Config, parts []cqrsflow.Part) (_ *cqrsflow.A
 
 	parts = slices.DeleteFunc(slices.Clone(parts), isFeature("embedded"))
 	if i := slices.IndexFunc(parts, isFeature("elasticsearch")); i >= 0 {
-		parts[i] = app.WithoutConfig(parts[i])
+		parts[i] = program.WithoutConfig(parts[i])
 	}
 
 	if s.registry, err = replaceRegistry(parts); err != nil {
@@ -91,7 +92,7 @@ func (s *System) newApp(c cqrsflow.Config, parts []cqrsflow.Part) (_ *cqrsflow.A
 		return nil, err
 	}
 
-	return cqrsflow.New(c, append(parts, serversPart, s.clock.part())...)
+	return cqrsflow.New(c, append(parts, serversPart, s.part())...)
 }
 
 // replaceSettings removes all settings from the environment, so that a test never uses configured servers, and adds
@@ -128,11 +129,11 @@ func (s *System) run(application *cqrsflow.App) (err error) {
 		return fmt.Errorf("the system did not become ready: %w", err)
 	}
 
-	if err := awaitSearchable(readyCtx, s.clock.process); err != nil {
+	if err := awaitSearchable(readyCtx, s.services); err != nil {
 		return fmt.Errorf("an index did not become ready: %w", err)
 	}
 
-	settings := s.clock.process.Settings
+	settings := s.settings
 	s.PostgresURL = settings.Postgres.URL
 	s.Broker = settings.Kafka.Brokers[0]
 	s.kafka, err = s.newKafkaClient()
@@ -140,7 +141,7 @@ func (s *System) run(application *cqrsflow.App) (err error) {
 }
 
 func (s *System) newKafkaClient() (*kgo.Client, error) {
-	options, err := s.clock.process.Settings.Kafka.Options()
+	options, err := s.settings.Kafka.Options()
 	if err != nil {
 		return nil, err
 	}
@@ -167,4 +168,25 @@ func (s *System) close() (err error) {
 	}
 
 	return errors.Join(err, os.RemoveAll(s.dir))
+}
+
+// part returns a part that makes the application use the clock of the tests, tells it that its data is temporary, and
+// gives the System access to it.
+func (s *System) part() cqrsflow.Part {
+	return program.FeaturePart(program.Feature{
+		Name: "cqrsflowtest",
+		Override: func(host *process.Host) error {
+			host.Clock.Shift = s.clock.shift
+			host.Embedding.IsDisposable = true
+			return nil
+		},
+		Open: func(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
+			s.settings = env.Settings
+			capture := func(_ context.Context, services *program.Services) (program.Served, error) {
+				s.services = services
+				return program.Served{}, nil
+			}
+			return program.Extension{Serve: capture}, nil
+		},
+	})
 }

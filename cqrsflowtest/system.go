@@ -18,6 +18,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/producer"
 )
 
@@ -38,6 +40,10 @@ type System struct {
 	ElasticsearchURL string
 	// Prefix begins the names of the topics, schemas and indexes. It is random with [MainOn].
 	Prefix string
+
+	// settings is nil if the start has failed before it could create any data. services is nil if it has failed later.
+	settings *config.Settings
+	services *program.Services
 
 	clock  *clock
 	kafka  *kgo.Client

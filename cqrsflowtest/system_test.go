@@ -148,7 +148,7 @@ func TestGivenServersKeepEverythingElse(t *testing.T) {
 		require.NoError(t, err)
 		groups, err := kadm.NewClient(host.kafka).ListGroups(t.Context())
 		require.NoError(t, err)
-		rows, _ := host.clock.process.Store.Pool().Query(t.Context(), `SELECT nspname FROM pg_namespace`)
+		rows, _ := host.services.Consumers.Store.Pool().Query(t.Context(), `SELECT nspname FROM pg_namespace`)
 		all, err := pgx.AppendRows(slices.Concat(topics.Names(), groups.Groups()), rows, pgx.RowTo[string])
 		require.NoError(t, err)
 		return all

@@ -66,7 +66,7 @@ func encodeValue(value any) ([]byte, error) {
 // CreateTopic creates a topic with the given number of partitions, unless the topic exists.
 func CreateTopic(t testing.TB, topic string, partitions int32) {
 	t.Helper()
-	if err := Start(t).clock.process.CreateForeignTopic(t.Context(), topic, partitions); err != nil {
+	if err := Start(t).services.CreateForeignTopic(t.Context(), topic, partitions); err != nil {
 		t.Fatal("cqrsflowtest: ", err)
 	}
 }

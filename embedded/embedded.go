@@ -22,14 +22,15 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/embedded/internal/edits"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
 	"github.com/cqrsflow/cqrsflow/internal/embedded/postgres"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // Config configures the servers. If a field is not set, its value comes from its environment variable or from the
@@ -47,9 +48,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function Part, but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name:            "embedded",
-		Start:           start,
+		Servers:         prepare,
+		Open:            open,
 		Offline:         startOfflineKafka,
 		OfflinePostgres: startOfflinePostgres,
 		Settings: config.Section{
@@ -62,39 +64,62 @@ func (c Config) Part() cqrsflow.Part {
 
 // servers are the embedded servers of a process.
 type servers struct {
-	*app.Process
+	*process.Host
 	// kafkaListener is nil if Kafka is not embedded.
 	kafkaListener net.Listener
 }
 
-func start(p *app.Process) (err error) {
-	if !p.Embed {
-		return nil
+// prepare implements program.Feature.Servers.
+func prepare(prog *program.Program, host *process.Host) (program.StartServers, error) {
+	if host.Embedding == nil {
+		return nil, nil
 	}
 
-	if p.Reset && p.Settings.Has("postgres.url") {
-		return fmt.Errorf("%w: --reset deletes dev's own data, but not the tables in %s, which would no longer "+
+	if host.Embedding.Reset && host.Settings.Has("postgres.url") {
+		return nil, fmt.Errorf("%w: --reset deletes dev's own data, but not the tables in %s, which would no longer "+
 			"match: empty that database yourself, or use another one",
-			event.ErrConfig, p.Settings.Name("postgres.url"))
+			event.ErrConfig, host.Settings.Name("postgres.url"))
 	}
 
-	if err := edits.CheckReset(p); err != nil {
-		return err
+	adapt, err := edits.Plan(prog, host)
+	if err != nil {
+		return nil, err
 	}
 
-	s := &servers{Process: p}
-	if p.Reset {
-		p.At(app.Servers, s.reset)
+	s := &servers{Host: host}
+	if host.Local {
+		if s.kafkaListener, err = host.Listen("dev.kafka", config.Of[Config](host.Settings).Kafka); err != nil {
+			return nil, err
+		}
 	}
 
-	p.At(app.Servers, s.start)
-	if p.Local {
-		p.At(app.Servers, func(ctx context.Context) error { return checkPrefix(ctx, p.Settings) })
-		edits.Register(p)
-		s.kafkaListener, err = p.Listen("dev.kafka", config.Of[Config](p.Settings).Kafka)
+	return func(ctx context.Context) (notes []string, err error) {
+		if host.Embedding.Reset {
+			if err := s.reset(ctx); err != nil {
+				return nil, err
+			}
+		}
+
+		if err := s.start(ctx); err != nil || !host.Local {
+			return nil, err
+		}
+
+		if err := checkPrefix(ctx, host.Settings); err != nil {
+			return nil, err
+		}
+
+		return adapt(ctx)
+	}, nil
+}
+
+// open implements program.Feature.Open.
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	if !env.Local {
+		return program.Extension{}, nil
 	}
 
-	return err
+	finish := func(ctx context.Context) ([]string, error) { return edits.FinishResets(ctx, prog, env) }
+	return program.Extension{Connect: finish}, nil
 }
 
 // start starts PostgreSQL and Kafka at the same time, because both take about equally long.
@@ -153,7 +178,7 @@ func (s *servers) startPostgres(ctx context.Context) (*postgres.Server, error) {
 
 	return postgres.Start(ctx, postgres.Config{
 		DataDir:    filepath.Join(s.Settings.General.Data, datadir.Postgres),
-		Disposable: s.IsDisposable,
+		Disposable: s.Embedding.IsDisposable,
 		Logger:     s.Log,
 	})
 }

@@ -11,56 +11,51 @@ import (
 	"os"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // Part adds the exporter.
 func Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{Name: "otlp", Start: func(p *app.Process) error {
-		p.At(app.Configure, func(ctx context.Context) error {
-			startExport(ctx, p)
-			return nil
-		})
-		return nil
-	}})
+	return program.FeaturePart(program.Feature{Name: "otlp", Tracer: startExport})
 }
 
 // flushTimeout is how long a stopping process waits for the last spans and metrics to be sent.
 const flushTimeout = 2 * time.Second
 
 // startExport starts sending. Unsupported variables cause only a warning, because they may be meant for other programs.
-func startExport(ctx context.Context, p *app.Process) {
-	if p.Standalone {
-		logErrors(p.Log)
+func startExport(ctx context.Context, host *process.Host, metrics prometheus.Gatherer) trace.Tracer {
+	if host.Standalone {
+		logErrors(host.Log)
 	}
 
-	instance := p.Settings.Processor.Instance
+	instance := host.Settings.Processor.Instance
 	if instance == "" {
 		instance, _ = os.Hostname() // it only names the sender, so errors do not matter
 	}
 
 	exporter, err := newExporter(ctx, settings{
 		Instance: instance,
-		Roles:    p.Settings.Roles.Roles,
-		Metrics:  p.Ops.Registry(),
+		Roles:    host.Settings.Roles.Roles,
+		Metrics:  metrics,
 	})
 	if err != nil {
-		p.Log.Warn("traces and metrics are not sent", "error", err)
-		return
+		host.Log.Warn("traces and metrics are not sent", "error", err)
+		return nil
 	}
 
-	if p.Tracer == nil {
-		p.Tracer = exporter.Tracer()
-	}
-
-	p.Group.OnClose("telemetry", func() error {
+	host.Group.OnClose("telemetry", func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 		defer cancel()
 		if err := exporter.Close(ctx); err != nil {
-			p.Log.Warn("the last traces and metrics could not be sent", "error", err)
+			host.Log.Warn("the last traces and metrics could not be sent", "error", err)
 		}
 
 		return nil
 	})
+	return exporter.Tracer()
 }

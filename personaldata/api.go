@@ -91,7 +91,7 @@ func (s service) recordAndErase(ctx context.Context, target erasure.Target, wait
 		return Receipt{}, apicore.NewProblem(apicore.CodeMalformed, apicore.ValidationMessage(err))
 	}
 
-	if err := s.Consumers().Record(ctx, action); err != nil {
+	if err := s.Consumers.Record(ctx, action); err != nil {
 		return Receipt{}, err
 	}
 

@@ -3,15 +3,15 @@ package personaldata
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keybackup"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
 
-// restoreKeys implements app.KeyBackup.Restore.
-func restoreKeys(ctx context.Context, system app.BackupSystem, source app.KeySource) (app.KeyRestorer, error) {
+// restoreKeys implements program.KeyBackup.Restore.
+func restoreKeys(ctx context.Context, system program.BackupSystem, source program.KeySource) (program.KeyRestorer, error) {
 	target := keybackup.Target{BackupSystem: system, OpenStore: openStore}
 	settings := system.Settings
 	if system.Local && !settings.Has(keystore.KeysSetting) { // dev has not generated its wrapping key yet

@@ -1,8 +1,6 @@
 package personaldata
 
-import (
-	"github.com/cqrsflow/cqrsflow/internal/app"
-)
+import "github.com/cqrsflow/cqrsflow/internal/app/program"
 
 // personalDataCmd groups the subcommands for personal data.
 type personalDataCmd struct {
@@ -14,19 +12,19 @@ type personalDataCmd struct {
 	ImportKeys  importKeysCmd  `cmd:"" help:"Add the keys of a backup's key file that PostgreSQL lacks. Erased keys stay erased."`
 }
 
-// subcommands implements app.Feature.Commands.
-func subcommands(program *app.Program) []app.Command {
-	return []app.Command{{
+// subcommands implements program.Feature.Commands.
+func subcommands(prog *program.Program) []program.Command {
+	return []program.Command{{
 		Name:  "personal-data",
 		Group: "Security",
 		Help:  "Erase and export personal data, and manage its keys.",
 		Grammar: &personalDataCmd{
 			Erase:       eraseCmd{apiFlags: newAPIFlags()},
 			Export:      exportCmd{apiFlags: newAPIFlags()},
-			Status:      statusCmd{newKeyStoreFlags(program)},
-			Rotate:      rotateCmd{newKeyStoreFlags(program, "Kafka", "Operator")},
-			DeclareLost: declareLostCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka", "Operator")},
-			ImportKeys:  importKeysCmd{keyStoreFlags: newKeyStoreFlags(program, "Kafka", "Operator")},
+			Status:      statusCmd{newKeyStoreFlags(prog)},
+			Rotate:      rotateCmd{newKeyStoreFlags(prog, "Kafka", "Operator")},
+			DeclareLost: declareLostCmd{keyStoreFlags: newKeyStoreFlags(prog, "Kafka", "Operator")},
+			ImportKeys:  importKeysCmd{keyStoreFlags: newKeyStoreFlags(prog, "Kafka", "Operator")},
 		},
 	}}
 }

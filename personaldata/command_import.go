@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keybackup"
@@ -49,7 +49,7 @@ func (c *importKeysCmd) Run(env *subcommand.Env) (err error) {
 		return err
 	}
 
-	system := app.BackupSystem{Program: env.Program, Settings: settings, Client: client}
+	system := program.BackupSystem{Program: env.Program, Settings: settings, Client: client}
 	imported, err := keybackup.Import(env.Ctx, system, store, c.File, c.OtherSystem)
 	if err != nil {
 		return explainCancellation(err)

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
@@ -21,8 +21,8 @@ type keyStoreFlags struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func newKeyStoreFlags(program *app.Program, extraSections ...string) keyStoreFlags {
-	return keyStoreFlags{Settings: subcommand.DecryptingSettings(program, append(extraSections, "General")...)}
+func newKeyStoreFlags(prog *program.Program, extraSections ...string) keyStoreFlags {
+	return keyStoreFlags{Settings: subcommand.DecryptingSettings(prog, append(extraSections, "General")...)}
 }
 
 // withStore calls use with the key store of the configured system, or of a running or stopped dev. It fails if the

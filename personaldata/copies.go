@@ -3,43 +3,44 @@ package personaldata
 import (
 	"context"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // startCopyingKeys makes the store of the role "command" copy new keys to Kafka.
-func startCopyingKeys(p *app.Process, store *keystore.Store) error {
-	writer, err := newKeyCopyWriter(p.Kafka, topology.KeysTopic(p.Settings.General.Prefix))
+func startCopyingKeys(env *process.Env, store *keystore.Store) error {
+	writer, err := newKeyCopyWriter(env.Kafka, topology.KeysTopic(env.Settings.General.Prefix))
 	if err != nil {
 		return err
 	}
 
 	store.CopyKeys = writer.Write
-	p.Group.Defer("copies of keys", writer.Close)
+	env.Group.Defer("copies of keys", writer.Close)
 	return nil
 }
 
 // startRecoveringKeys makes the role "project" recover missing keys from their copies. The read models must be open.
-func startRecoveringKeys(p *app.Process, store *keystore.Store) error {
-	projection, err := p.Consumers().ReadModel(erasure.Name)
+func startRecoveringKeys(services *program.Services, store *keystore.Store) error {
+	projection, err := services.Consumers.ReadModel(erasure.Name)
 	if err != nil {
 		return err
 	}
 
 	recovery := keyRecovery{
-		Client:     p.Client,
-		Topic:      topology.KeysTopic(p.Settings.General.Prefix),
+		Client:     services.Client,
+		Topic:      topology.KeysTopic(services.Settings.General.Prefix),
 		Keys:       store,
-		Index:      service{p}.store(),
-		AwaitIndex: func(ctx context.Context) error { return p.Consumers().AwaitProjection(ctx, projection) },
-		Log:        p.Log,
+		Index:      service{services}.store(),
+		AwaitIndex: func(ctx context.Context) error { return services.Consumers.AwaitProjection(ctx, projection) },
+		Log:        services.Log,
 	}
-	p.Group.Go(lifecycle.Intake, "missing keys of personal data", recovery.Run)
-	p.RecreateWhenLost(keystore.KeysTable(namesOf(p.Settings)), func(ctx context.Context) error {
-		return createTables(ctx, p, store)
+	services.Group.Go(lifecycle.Intake, "missing keys of personal data", recovery.Run)
+	services.Consumers.RecreateWhenLost(keystore.KeysTable(namesOf(services.Settings)), func(ctx context.Context) error {
+		return createTables(ctx, services.Settings, store)
 	})
 	return nil
 }

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
+	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyscan"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
@@ -18,41 +20,42 @@ import (
 // that was restored, or that has failed over to a lagging standby, lacks the most recent keys.
 const recentOffsets = 1000
 
-// doctor implements app.Feature.Doctor.
-func doctor(ctx context.Context, p *app.Process) (subject string, problem error) {
+// doctor implements program.Feature.Doctor.
+func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	// The general checks report missing settings.
-	if !p.Has(keyRoles...) || !p.Settings.Has("postgres.url") || !p.Settings.Has(keystore.KeysSetting) {
-		return "", nil
+	if !deployment.HasRole(settings, keyRoles...) || !settings.Has("postgres.url") || !settings.Has(keystore.KeysSetting) {
+		return program.Diagnosis{}, nil
 	}
 
-	return "keys of personal data", checkKeys(ctx, p)
+	hints, problems := checkKeys(ctx, prog, settings)
+	return program.Diagnosis{Subject: "keys of personal data", Notes: hints}, problems
 }
 
-// checkKeys returns the problems of the keys, and adds hints to p.Notes.
-func checkKeys(ctx context.Context, p *app.Process) error {
-	store, err := openStore(p.Settings)
+// checkKeys returns hints about the keys, and their problems.
+func checkKeys(ctx context.Context, prog *program.Program, settings *config.Settings) ([]string, error) {
+	store, err := openStore(settings)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer store.Close()
 
 	server, err := store.Server(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	p.Notes = append(p.Notes, durabilityHints(server)...)
+	hints := durabilityHints(server)
 	if !server.HasTables {
-		p.Notes = append(p.Notes, "the tables do not exist yet; the first process creates them")
+		hints = append(hints, "the tables do not exist yet; the first process creates them")
 		allAreMissing := func(_ context.Context, keys []keystore.Reference) ([]keystore.Reference, error) {
 			return keys, nil
 		}
-		return checkRecentEvents(ctx, p, allAreMissing)
+		return hints, checkRecentEvents(ctx, prog, settings, allAreMissing)
 	}
 
-	problems := errors.Join(store.CheckWrappingKeys(ctx), checkRecentEvents(ctx, p, store.FindMissing))
-	p.Notes = append(p.Notes, rotationHints(ctx, store)...)
-	return problems
+	problems := errors.Join(store.CheckWrappingKeys(ctx), checkRecentEvents(ctx, prog, settings, store.FindMissing))
+	hints = append(hints, rotationHints(ctx, store)...)
+	return hints, problems
 }
 
 // durabilityHints describes how the server could lose keys that it has confirmed.
@@ -87,14 +90,15 @@ func rotationHints(ctx context.Context, store *keystore.Store) (hints []string) 
 // checkRecentEvents returns an error if keys of recent events are missing.
 func checkRecentEvents(
 	ctx context.Context,
-	p *app.Process,
+	prog *program.Program,
+	settings *config.Settings,
 	findMissing func(context.Context, []keystore.Reference) ([]keystore.Reference, error),
 ) error {
-	if !p.Settings.Has("kafka.brokers") {
+	if !settings.Has("kafka.brokers") {
 		return nil
 	}
 
-	client, err := subcommand.Kafka(p.Settings)
+	client, err := subcommand.Kafka(settings)
 	if err != nil {
 		return err
 	}
@@ -103,8 +107,8 @@ func checkRecentEvents(
 	hasNoMarks := func(t *aggregates.Type) bool { return !t.Personal }
 	found, err := keyscan.Run(ctx, keyscan.Config{
 		Client:      client,
-		Prefix:      p.Settings.General.Prefix,
-		Logs:        slices.DeleteFunc(slices.Clone(p.Program.Logs), hasNoMarks),
+		Prefix:      settings.General.Prefix,
+		Logs:        slices.DeleteFunc(slices.Clone(prog.Logs), hasNoMarks),
 		LastOffsets: recentOffsets,
 		FindMissing: findMissing,
 	})

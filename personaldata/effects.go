@@ -26,7 +26,7 @@ type effectConsumer struct {
 
 // effectConsumers returns the consumers with effects that match a condition.
 func (s service) effectConsumers(matches func(contract.Description) bool) (consumers []effectConsumer) {
-	for _, consumer := range s.Effects() {
+	for _, consumer := range s.Effects {
 		if description := consumer.Describe(); matches(description) {
 			consumers = append(consumers, effectConsumer{Description: description, Effects: consumer})
 		}
@@ -45,7 +45,7 @@ func (a *attempt) forConsumers() contract.System {
 		Logs:   a.Program.ByName(),
 		Client: a.Client,
 		Kafka:  a.Kafka,
-		Pool:   new(a.Store.Pool()),
+		Pool:   new(a.Consumers.Store.Pool()),
 		LogIDs: a.recovered,
 		Logger: a.Log,
 	}
@@ -92,7 +92,7 @@ func (a *attempt) addUnerasedStreams(ctx context.Context, erased erasedEvents) e
 		log := address.Log()
 		if endsByLog[log] == nil {
 			topic := topology.TopicsOf(a.Settings.General.Prefix, log).Events
-			listed, err := a.Consumers().Kafka.ListEndOffsets(ctx, topic)
+			listed, err := a.Consumers.Kafka.ListEndOffsets(ctx, topic)
 			if err := errors.Join(err, listed.Error()); err != nil {
 				return fmt.Errorf("%w: list the ends of %s: %w", event.ErrUnavailable, topic, err)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	internalapp "github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -119,7 +120,7 @@ func (p *effects) parts(acceptErased bool) []cqrsflow.Part {
 	}
 }
 
-func processOf(t *testing.T, app *cqrsflow.App) *internalapp.Process {
+func processOf(t *testing.T, app *cqrsflow.App) *program.Services {
 	t.Helper()
 	process, _, err := internalapp.Of(app).Enter(t.Context())
 	require.NoError(t, err)
@@ -129,7 +130,7 @@ func processOf(t *testing.T, app *cqrsflow.App) *internalapp.Process {
 // awaitDeadLetters waits until exactly the given consumers, in alphabetical order, have one dead letter each.
 func awaitDeadLetters(t *testing.T, app *cqrsflow.App, consumers ...string) (letters []jobs.Job) {
 	t.Helper()
-	admin := processOf(t, app).Consumers()
+	admin := processOf(t, app).Consumers
 	require.EventuallyWithT(t, func(collect *assert.CollectT) {
 		page, err := admin.Jobs(t.Context(), jobs.ListRequest{})
 		assert.NoError(collect, err)
@@ -157,7 +158,7 @@ func allJobsOf(t *testing.T, app *cqrsflow.App, consumer string) jobs.ChangeRequ
 	t.Helper()
 	request := jobs.ChangeRequest{Reason: "a test"}
 	filter := jobs.Filter{Consumer: consumer}
-	require.NoError(t, processOf(t, app).Consumers().EachJob(t.Context(), filter, func(job jobs.Job) {
+	require.NoError(t, processOf(t, app).Consumers.EachJob(t.Context(), filter, func(job jobs.Job) {
 		request.Jobs = append(request.Jobs, job.Ref)
 	}))
 	return request
@@ -165,7 +166,7 @@ func allJobsOf(t *testing.T, app *cqrsflow.App, consumer string) jobs.ChangeRequ
 
 func mustRetry(t *testing.T, app *cqrsflow.App, consumer string) {
 	t.Helper()
-	result, err := processOf(t, app).Consumers().RetryJobs(asOperator(t), allJobsOf(t, app, consumer))
+	result, err := processOf(t, app).Consumers.RetryJobs(asOperator(t), allJobsOf(t, app, consumer))
 	require.NoError(t, err)
 	require.Empty(t, result.Skipped)
 }
@@ -251,7 +252,7 @@ func TestASubscribersCommandForAnErasedEventIsARepetition(t *testing.T) {
 	require.NoError(t, <-results)
 	mustErase(ctx, t, s.App, "ada", personaldata.StatusComplete)
 
-	admin := processOf(t, s.App).Consumers()
+	admin := processOf(t, s.App).Consumers
 	plan, err := admin.PlanRedo(ctx, jobs.RedoSelection{Consumer: "payments", Streams: []string{"booking/b-1"}})
 	require.NoError(t, err)
 	redone, err := admin.Redo(asOperator(t), jobs.RedoRequest{Consumer: "payments", Events: plan.Events})

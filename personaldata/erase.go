@@ -10,6 +10,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -133,7 +134,7 @@ func (s service) preview(ctx context.Context, target erasure.Target, wait time.D
 	return receipt, nil
 }
 
-// eraseAccount implements app.Process.EraseSubject. It does not wait for the read models, which follow by themselves.
+// eraseAccount implements program.Vault.EraseSubject. It does not wait for the read models, which follow by themselves.
 func (s service) eraseAccount(ctx context.Context, subject string) error {
 	if !s.hasPersonalTypes(false) {
 		return nil
@@ -338,8 +339,12 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 		return err
 	}
 
-	sender, err := a.Sender(ctx, personal.Service)
-	if err != nil {
+	if preparer.IsRunning(ctx) {
+		return preparer.ErrSend
+	}
+
+	// Without a publisher, the erasure fails instead of reporting each stream as pending.
+	if _, err := a.Senders.Publisher(ctx); err != nil {
 		return err
 	}
 
@@ -348,6 +353,7 @@ func (a *attempt) sendForgets(ctx, waitCtx context.Context) error {
 		return err
 	}
 
+	sender := a.Senders.ForService(personal.Service)
 	var outcomes sync.WaitGroup
 	defer outcomes.Wait()
 	for _, stream := range a.streams {

@@ -127,7 +127,7 @@ func (s service) collect(ctx context.Context, target erasure.Target, wait time.D
 		ExportedAt: s.Now().UTC(),
 		Streams:    []ExportedStream{},
 	}
-	history := readstore.NewHistory(s.Store.Pool(), s.Cipher, s.Program.Types...)
+	history := readstore.NewHistory(s.Consumers.Store.Pool(), s.Vault, s.Program.Types...)
 	for _, stream := range streams {
 		if len(stream.Keys) == 0 && stream.Unencrypted == 0 && stream.MissingKeys == 0 {
 			continue
@@ -180,7 +180,7 @@ func (s service) awaitTransactions(ctx context.Context) error {
 		}
 	}
 
-	admin := s.Consumers().Kafka
+	admin := s.Consumers.Kafka
 	written, err := admin.ListEndOffsets(ctx, topics...)
 	if err := cmp.Or(err, written.Error()); err != nil {
 		return fmt.Errorf("%w: find the ends of the events topics: %w", event.ErrUnavailable, err)

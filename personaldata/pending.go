@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
@@ -51,7 +49,7 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 
 	_, err := pollUntil(waitCtx, func() (bool, error) {
 		a.behind = nil
-		for _, projection := range a.Consumers().Stored() {
+		for _, projection := range a.Consumers.Stored() {
 			if !a.isReadModel(projection.Name()) || projection.Name() == erasure.Name {
 				continue
 			}
@@ -141,7 +139,7 @@ func (a *attempt) isUnhandled(consumer contract.Description, work contract.Pendi
 // whyBehind explains why a read model may still contain erased data. It returns "" if the active version, and a version
 // that is being built, have passed the given offsets.
 func (a *attempt) whyBehind(
-	ctx context.Context, projection *consumeradmin.Stored, lastOffsets map[logPartition]int64,
+	ctx context.Context, projection *consumerserver.Versioned, lastOffsets map[logPartition]int64,
 ) string {
 	const unknown = "cannot be checked, because its store is unavailable"
 	versions, err := projection.Store.Versions(ctx)
@@ -160,7 +158,7 @@ func (a *attempt) whyBehind(
 			return unknown
 		case slices.ContainsFunc(checkpoints, a.recovered.isOutdated):
 			return "has rows from before the log lost data, which no erasure reaches; rebuild it"
-		case hasPassed(projection.Runner, checkpoints, lastOffsets):
+		case hasPassed(projection, checkpoints, lastOffsets):
 			continue
 		case version.State == operator.VersionBuilding:
 			return "is being rebuilt, and its new version has not reached the erasure"
@@ -173,8 +171,10 @@ func (a *attempt) whyBehind(
 }
 
 // hasPassed reports whether checkpoints are after the given offsets, in all logs that a projection reads.
-func hasPassed(projection runner.Config, checkpoints []rebuild.Checkpoint, lastOffsets map[logPartition]int64) bool {
-	if slices.Equal(projection.Sources, []pgmodel.Source{pgmodel.Outcomes}) {
+func hasPassed(
+	projection *consumerserver.Versioned, checkpoints []consumerserver.Checkpoint, lastOffsets map[logPartition]int64,
+) bool {
+	if slices.Equal(projection.Runner.Sources, []pgmodel.Source{pgmodel.Outcomes}) {
 		return true
 	}
 
@@ -186,7 +186,7 @@ func hasPassed(projection runner.Config, checkpoints []rebuild.Checkpoint, lastO
 	}
 
 	for partition, offset := range lastOffsets {
-		if projection.Aggregates[partition.log] != nil && next[partition] <= offset {
+		if projection.Runner.Aggregates[partition.log] != nil && next[partition] <= offset {
 			return false
 		}
 	}
@@ -233,7 +233,7 @@ func (a *attempt) findDeadLetters(ctx context.Context) (pending []Pending, err e
 
 // isReadModel reports whether the program has a read model or a search index with a name.
 func (s service) isReadModel(name string) bool {
-	_, err := s.Consumers().ReadModel(name)
+	_, err := s.Consumers.ReadModel(name)
 	return err == nil
 }
 
@@ -243,12 +243,12 @@ var unfinishedStates = []jobs.State{jobs.Waiting, jobs.Blocked, jobs.Dead}
 // which nobody can retry.
 func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
 	kinds := map[string]contract.Kind{}
-	for _, consumer := range s.Consumers().Consumers {
+	for _, consumer := range s.Consumers.Consumers {
 		kinds[consumer.Name()] = consumer.Kind()
 	}
 
 	var letters []jobs.Job
-	err := s.Consumers().EachJob(ctx, jobs.Filter{States: unfinishedStates}, func(job jobs.Job) {
+	err := s.Consumers.EachJob(ctx, jobs.Filter{States: unfinishedStates}, func(job jobs.Job) {
 		// Only a subscriber has waiting jobs that have never failed. The others are dead letters that are retried.
 		kind, isInProgram := kinds[job.Consumer]
 		isOrdinary := kind == contract.Subscriber && job.State == jobs.Waiting
@@ -260,7 +260,7 @@ func (s service) currentDeadLetters(ctx context.Context) ([]jobs.Job, error) {
 		return nil, err
 	}
 
-	progress, err := s.Store.Progress(ctx)
+	progress, err := s.Consumers.Store.Progress(ctx)
 	if err != nil {
 		return nil, readstore.StoreError(ctx, "list the versions of read models", err)
 	}

@@ -18,10 +18,12 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keybackup"
@@ -49,7 +51,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name: "personaldata",
 		Settings: config.Section{
 			Title:  "Personal data",
@@ -58,16 +60,16 @@ func (c Config) Part() cqrsflow.Part {
 				"'cqrsflow dev' creates the key in its data directory.",
 		},
 		Check:  checkSettings,
-		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },
+		Keys:   func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
 		Cipher: openCipher,
-		Start:  start,
+		Open:   open,
 
 		Consumers: consumers,
 		Routes:    routes,
 		Commands:  subcommands,
 
 		Doctor:    doctor,
-		KeyBackup: &app.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
+		KeyBackup: &program.KeyBackup{Save: keybackup.Save, Verify: keybackup.Verify, Restore: restoreKeys},
 		Recovered: keybackup.Recovered,
 		ResetAggregates: func(ctx context.Context, settings *config.Settings, types []string) error {
 			return keystore.DeleteAggregates(ctx, settings.Postgres.Database(), namesOf(settings), types)
@@ -112,7 +114,7 @@ func openStore(settings *config.Settings) (*keystore.Store, error) {
 	})
 }
 
-// openCipher implements app.Feature.Cipher.
+// openCipher implements program.Feature.Cipher.
 func openCipher(settings *config.Settings) (personal.Cipher, func(), error) {
 	store, err := openStore(settings)
 	if err != nil {
@@ -122,76 +124,81 @@ func openCipher(settings *config.Settings) (personal.Cipher, func(), error) {
 	return store, store.Close, nil
 }
 
-// start registers the steps that give a process its cipher.
-func start(p *app.Process) error {
-	if !p.Has(keyRoles...) {
-		return nil
+// open returns the vault of a process whose roles encrypt or decrypt events.
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	if !env.Has(keyRoles...) {
+		return program.Extension{}, nil
 	}
 
-	startDroppingVersions(p)
-	p.At(app.Configure, func(context.Context) error {
-		return p.Secret(&config.Of[Config](p.Settings).Keys, keysFile, "dev:")
-	})
+	if err := env.Secret(&config.Of[Config](env.Settings).Keys, keysFile, "dev:"); err != nil {
+		return program.Extension{}, err
+	}
 
-	var store *keystore.Store
-	p.At(app.Connect, func(ctx context.Context) (err error) {
-		store, err = connect(ctx, p)
+	store, err := openStore(env.Settings)
+	if err != nil {
+		return program.Extension{}, err
+	}
+
+	env.Group.Defer("keys of personal data", store.Close)
+	if prog.HasPersonalFields() && env.Has(config.RoleCommand) {
+		if err := startCopyingKeys(env, store); err != nil {
+			return program.Extension{}, err
+		}
+	}
+
+	return program.Extension{
+		Vault:   vault{Store: store, names: namesOf(env.Settings)},
+		Connect: func(ctx context.Context) ([]string, error) { return nil, connect(ctx, env, store) },
+		Serve: func(ctx context.Context, services *program.Services) (program.Served, error) {
+			return serve(ctx, services, store)
+		},
+	}, nil
+}
+
+// connect creates the tables, and checks the wrapping keys.
+func connect(ctx context.Context, env *process.Env, store *keystore.Store) error {
+	if err := createTables(ctx, env.Settings, store); err != nil {
 		return err
-	})
-	if p.Program.HasPersonalFields() && p.Has(config.RoleCommand) {
-		p.At(app.Connect, func(context.Context) error { return startCopyingKeys(p, store) })
-	}
-	if p.Program.HasPersonalFields() && p.Has(config.RoleProject) {
-		p.At(app.Serve, func(context.Context) error {
-			startDestroyingKeys(p, store)
-			return startRecoveringKeys(p, store)
-		})
 	}
 
-	service{p}.register()
-	return nil
+	// Readers report a failure in their own readiness checks. The command processor has no such check for writes.
+	if env.Has(config.RoleCommand) {
+		onlyWaitsForServer := func() bool { return true }
+		env.Ops.RegisterDependent("personal-data", store.Health().Ready, onlyWaitsForServer)
+	}
+
+	return env.Register(store.Health().Errors)
+}
+
+// serve returns the HTTP operations, and starts the background work of the role "project".
+func serve(ctx context.Context, services *program.Services, store *keystore.Store) (program.Served, error) {
+	s := service{services}
+	served := program.Served{API: api.Extensions{Operations: s.operations()}}
+	if !services.Has(config.RoleProject) {
+		return served, nil
+	}
+
+	if services.Program.HasPersonalFields() {
+		if _, err := s.rebuildIfOutdated(ctx); err != nil {
+			return program.Served{}, err
+		}
+
+		if err := startRecoveringKeys(services, store); err != nil {
+			return program.Served{}, err
+		}
+
+		startDestroyingKeys(services, store)
+	}
+
+	startDroppingVersions(services)
+	return served, nil
 }
 
 // createTables also records the wrapping keys, and checks them against the recorded keys.
-func createTables(ctx context.Context, p *app.Process, store *keystore.Store) error {
-	if err := keystore.Migrate(ctx, p.Settings.Postgres.Database(), namesOf(p.Settings)); err != nil {
+func createTables(ctx context.Context, settings *config.Settings, store *keystore.Store) error {
+	if err := keystore.Migrate(ctx, settings.Postgres.Database(), namesOf(settings)); err != nil {
 		return err
 	}
 
 	return store.RegisterWrappingKeys(ctx)
-}
-
-// connect creates the tables, checks the wrapping keys, and sets the cipher of a process.
-func connect(ctx context.Context, p *app.Process) (*keystore.Store, error) {
-	store, err := openStore(p.Settings)
-	if err != nil {
-		return nil, err
-	}
-
-	if err := createTables(ctx, p, store); err != nil {
-		store.Close()
-		return nil, err
-	}
-
-	if p.Has(config.RoleCommand) {
-		p.FindErasures = func(ctx context.Context, keys []personal.Key) (personal.Erasures, error) {
-			return store.FindErasures(ctx, namesOf(p.Settings), keys)
-		}
-		p.HasLiveKeys = store.HasLiveKeys
-		if p.LostErasures, err = store.LostErasures(ctx, namesOf(p.Settings)); err != nil {
-			store.Close()
-			return nil, err
-		}
-	}
-
-	p.Cipher = store
-	p.Group.Defer("keys of personal data", store.Close)
-
-	// Readers report a failure in their own readiness checks. The command processor has no such check for writes.
-	if p.Has(config.RoleCommand) {
-		onlyWaitsForServer := func() bool { return true }
-		p.Ops.RegisterDependent("personal-data", store.Health().Ready, onlyWaitsForServer)
-	}
-
-	return store, p.Register(store.Health().Errors)
 }

@@ -207,7 +207,7 @@ func (a *attempt) remains(ctx context.Context, erasedAt time.Time) ([]Remainder,
 		erasedAt = a.Now().UTC()
 	}
 
-	copies, err := findRemainders(ctx, a.Process, logs, erasedAt)
+	copies, err := findRemainders(ctx, a.Services, logs, erasedAt)
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (s service) remaindersWithoutData(ctx context.Context) ([]Remainder, error)
 		return nil, err
 	}
 
-	rejected, err := findRejectedRemainders(ctx, s.Process)
+	rejected, err := findRejectedRemainders(ctx, s.Services)
 	return slices.Concat(ofLostEvents, rejected, s.consumerRemainders(nil)), err
 }
 
@@ -244,7 +244,7 @@ func (s service) unverifiedRemainders(ctx context.Context) ([]Remainder, error) 
 	}
 	for _, sender := range s.effectConsumers(copiesData) {
 		filter := jobs.Filter{Consumer: sender.Name, States: unfinishedStates}
-		if err := s.Consumers().EachJob(ctx, filter, count); err != nil {
+		if err := s.Consumers.EachJob(ctx, filter, count); err != nil {
 			return nil, err
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
-	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -25,7 +25,7 @@ import (
 type recoveredLogs map[event.Position][16]byte
 
 // isOutdated reports whether a checkpoint is from before a loss of events.
-func (r recoveredLogs) isOutdated(checkpoint rebuild.Checkpoint) bool {
+func (r recoveredLogs) isOutdated(checkpoint consumerserver.Checkpoint) bool {
 	id, isRecovered := r[event.Position{Aggregate: checkpoint.Aggregate, Partition: checkpoint.Partition}]
 	return isRecovered && checkpoint.Source == pgmodel.Events && checkpoint.TopicID != id
 }
@@ -40,7 +40,7 @@ func (s service) readRecoveredLogs(ctx context.Context) (recoveredLogs, error) {
 	recovered := recoveredLogs{}
 	for _, log := range s.Program.PersonalLogs() {
 		topic := topology.TopicsOf(prefix, log).Events
-		listed, err := s.Consumers().Kafka.ListTopics(ctx, topic)
+		listed, err := s.Consumers.Kafka.ListTopics(ctx, topic)
 		if err := errors.Join(err, listed.Error()); err != nil {
 			return nil, fmt.Errorf("%w: describe %s: %w", event.ErrUnavailable, topic, err)
 		}
@@ -105,24 +105,29 @@ func (s service) awaitRebuildAfterLoss(ctx context.Context) (bool, error) {
 		return err == nil, err
 	}
 
-	index, err := s.Consumers().ReadModel(erasure.Name)
+	index, err := s.Consumers.ReadModel(erasure.Name)
 	if err != nil {
 		return false, err
 	}
 
 	return pollUntil(ctx, func() (bool, error) {
-		checkpoints, err := activeCheckpoints(ctx, index.Store)
+		checkpoints, err := activeCheckpoints(ctx, index)
 		return err == nil && !slices.ContainsFunc(checkpoints, recovered.isOutdated), err
 	})
 }
 
 // activeCheckpoints returns the checkpoints of a consumer's active version, or nil if it has no such version.
-func activeCheckpoints(ctx context.Context, store rebuild.Store) ([]rebuild.Checkpoint, error) {
-	versions, err := store.Versions(ctx)
-	active := slices.IndexFunc(versions, func(v rebuild.Version) bool { return v.State == operator.VersionActive })
-	if err != nil || active < 0 {
+func activeCheckpoints(ctx context.Context, consumer *consumerserver.Versioned) ([]consumerserver.Checkpoint, error) {
+	versions, err := consumer.Store.Versions(ctx)
+	if err != nil {
 		return nil, err
 	}
 
-	return store.Checkpoints(ctx, versions[active].Number)
+	for _, version := range versions {
+		if version.State == operator.VersionActive {
+			return consumer.Store.Checkpoints(ctx, version.Number)
+		}
+	}
+
+	return nil, nil
 }

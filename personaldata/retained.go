@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
@@ -25,20 +25,20 @@ const (
 )
 
 // startDestroyingKeys makes the role "project" destroy the retained keys that have expired.
-func startDestroyingKeys(p *app.Process, store *keystore.Store) {
+func startDestroyingKeys(services *program.Services, store *keystore.Store) {
 	// A destruction cannot be undone, so the clock of PostgreSQL must agree (ADR 26).
 	destroyExpired := func(ctx context.Context) error {
-		now, err := p.ReachedTime(ctx)
+		now, err := services.Consumers.ReachedTime(ctx)
 		if err != nil {
 			return err
 		}
 
 		return store.DestroyExpired(ctx, now)
 	}
-	p.Group.Go(lifecycle.Intake, "expired keys of personal data", func(ctx context.Context) error {
+	services.Group.Go(lifecycle.Intake, "expired keys of personal data", func(ctx context.Context) error {
 		for {
 			if err := destroyExpired(ctx); err != nil && ctx.Err() == nil {
-				p.Log.Warn("cannot destroy the expired keys of erased personal data; retrying", "error", err)
+				services.Log.Warn("cannot destroy the expired keys of erased personal data; retrying", "error", err)
 			}
 
 			if backoff.Sleep(ctx, destroyInterval) != nil {

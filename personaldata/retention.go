@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -37,12 +37,12 @@ const backgroundDelay = 24 * time.Hour
 // and backups. logs are the names of the logs with erased streams (aggregates.Type.Log), and erasedAt is the recorded
 // time of the last Forgotten event. The process must have a Kafka client, which it has in all roles but the gateway.
 // The error wraps event.ErrUnavailable if Kafka or PostgreSQL cannot be reached.
-func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt time.Time) ([]Remainder, error) {
+func findRemainders(ctx context.Context, services *program.Services, logs []string, erasedAt time.Time) ([]Remainder, error) {
 	if len(logs) == 0 {
 		return nil, nil
 	}
 
-	remainders, err := findTopicRemainders(ctx, p, logs, erasedAt)
+	remainders, err := findTopicRemainders(ctx, services, logs, erasedAt)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 			"processor.dedup_age and processor.dedup_count limit the window.",
 	})
 
-	versions, err := findVersionRemainders(ctx, p, logs)
+	versions, err := findVersionRemainders(ctx, services, logs)
 	if err != nil {
 		return nil, err
 	}
@@ -80,24 +80,24 @@ func findRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt
 		Description: "PostgreSQL's planner statistics (pg_stats) can contain samples of old values from lists and " +
 			"projections. ANALYZE replaces them, unless the table is empty. VACUUM FULL does not.",
 	})
-	return append(remainders, inboundRemainders(p)...), nil
+	return append(remainders, inboundRemainders(services)...), nil
 }
 
 // findRejectedRemainders returns the places that can contain the data of a subject that no stream has, because its
 // commands were not accepted. The dates hold for commands that were sent until now. The errors are those of
 // findRemainders.
-func findRejectedRemainders(ctx context.Context, p *app.Process) ([]Remainder, error) {
-	remainders, err := findTopicRemainders(ctx, p, nil, p.Now().UTC())
+func findRejectedRemainders(ctx context.Context, services *program.Services) ([]Remainder, error) {
+	remainders, err := findTopicRemainders(ctx, services, nil, services.Now().UTC())
 	if err != nil {
 		return nil, err
 	}
 
-	return append(remainders, inboundRemainders(p)...), nil
+	return append(remainders, inboundRemainders(services)...), nil
 }
 
 // inboundRemainders returns the remainder for the stored records of inbound topics, if the program has inbounds.
-func inboundRemainders(p *app.Process) []Remainder {
-	if !p.Program.StoresForeignRecords() {
+func inboundRemainders(services *program.Services) []Remainder {
+	if !services.Program.StoresForeignRecords() {
 		return nil
 	}
 
@@ -112,13 +112,13 @@ func inboundRemainders(p *app.Process) []Remainder {
 // findTopicRemainders returns one remainder each for commands and outcomes, and, if there are any logs, one each for
 // their snapshots and the copies of their keys. The first two also cover all other logs with personal data, which may
 // have rejected commands.
-func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, erasedAt time.Time) ([]Remainder, error) {
-	lifetimes, err := p.Program.Topology(p.Client, p.Settings).Lifetimes(ctx)
+func findTopicRemainders(ctx context.Context, services *program.Services, logs []string, erasedAt time.Time) ([]Remainder, error) {
+	lifetimes, err := services.Program.Topology(services.Client, services.Settings).Lifetimes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the retention of the topics: %w", err)
 	}
 
-	if p.Local {
+	if services.Local {
 		for topic := range lifetimes {
 			lifetimes[topic] = topology.Lifetime{
 				Problem: "the embedded Kafka never deletes records; `cqrsflow dev --reset-aggregate NAME` deletes " +
@@ -128,8 +128,8 @@ func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, era
 	}
 
 	var commands, outcomes, snapshots []topology.Lifetime
-	for _, log := range slices.Concat(logs, p.Program.PersonalLogs()) {
-		topics := topology.TopicsOf(p.Settings.General.Prefix, log)
+	for _, log := range slices.Concat(logs, services.Program.PersonalLogs()) {
+		topics := topology.TopicsOf(services.Settings.General.Prefix, log)
 		commands = append(commands, lifetimes[topics.Commands])
 		outcomes = append(outcomes, lifetimes[topics.Outcomes])
 		if slices.Contains(logs, log) {
@@ -146,7 +146,7 @@ func findTopicRemainders(ctx context.Context, p *app.Process, logs []string, era
 		remainders = append(remainders, topicRemainder(placeSnapshots, statement, snapshots, erasedAt))
 	}
 
-	if copies, exists := lifetimes[topology.KeysTopic(p.Settings.General.Prefix)]; exists && len(logs) > 0 {
+	if copies, exists := lifetimes[topology.KeysTopic(services.Settings.General.Prefix)]; exists && len(logs) > 0 {
 		const statement = "Wrapped copies of recent keys stay in Kafka"
 		remainder := topicRemainder(placeKeyCopies, statement, []topology.Lifetime{copies}, erasedAt)
 		remainders = append(remainders, remainder)

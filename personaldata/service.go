@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
@@ -36,10 +38,10 @@ const (
 var errNoMarks = fmt.Errorf("%w: no aggregate has a field with the option (cqrsflow.v1.personal): see "+
 	"docs/guides/personal-data.md", event.ErrConfig)
 
-// consumers implements app.Feature.Consumers.
-func consumers(p *app.Program, settings *config.Settings) []app.Consumer {
+// consumers implements program.Feature.Consumers.
+func consumers(p *program.Program, settings *config.Settings) []consumerserver.Definition {
 	projection := erasure.Projection(namesOf(settings), p.Open())
-	return []app.Consumer{{
+	return []consumerserver.Definition{{
 		Projection:   projection,
 		Kind:         contract.Projection,
 		Unverifiable: true,
@@ -49,31 +51,15 @@ func consumers(p *app.Program, settings *config.Settings) []app.Consumer {
 
 // service erases and exports personal data in a process with the role "api" or "project". It has no state of its own,
 // and is safe for concurrent use.
-type service struct{ *app.Process }
-
-// register adds the HTTP operations to a process that is starting, and offers the erasure to other features.
-func (s service) register() {
-	s.API.Operations = append(s.API.Operations, s.operations()...)
-	if !s.Program.HasPersonalFields() {
-		return
-	}
-
-	s.EraseSubject = s.eraseAccount
-	if s.Has(config.RoleProject) {
-		s.At(app.Serve, func(ctx context.Context) error {
-			_, err := s.rebuildIfOutdated(ctx)
-			return err
-		})
-	}
-}
+type service struct{ *program.Services }
 
 // enter begins a call from the application's code. The returned context contains the caller.
 func enter(ctx context.Context, a *cqrsflow.App) (service, context.Context, error) {
-	process, ctx, err := app.Of(a).Enter(ctx)
-	return service{process}, ctx, err
+	services, ctx, err := app.Of(a).Enter(ctx)
+	return service{services}, ctx, err
 }
 
-func (s service) store() erasure.Store { return erasure.Store{DB: s.Store.Pool()} }
+func (s service) store() erasure.Store { return erasure.Store{DB: s.Consumers.Store.Pool()} }
 
 // subjectTarget returns the target for a subject of the tenant in ctx.
 func (s service) subjectTarget(ctx context.Context, subject string) (erasure.Target, error) {
@@ -198,7 +184,7 @@ func (s service) rebuildIfOutdated(ctx context.Context) (outdated bool, err erro
 		return false, err
 	}
 
-	result, err := s.Consumers().RebuildUnrecorded(ctx, operator.VersionRequest{Projection: erasure.Name})
+	result, err := s.Consumers.RebuildUnrecorded(ctx, operator.VersionRequest{Projection: erasure.Name})
 	if result.Began {
 		s.Log.Info("further fields are marked as personal; searching the log for their unencrypted values",
 			"projection", erasure.Name, "version", result.Version)
@@ -233,12 +219,12 @@ func (s service) awaitIndex(ctx context.Context) (bool, error) {
 // awaitProjection waits until a projection has applied the events that the log contains now. If ctx ends first, it
 // returns false and no error.
 func (s service) awaitProjection(ctx context.Context, name string) (bool, error) {
-	projection, err := s.Consumers().ReadModel(name)
+	projection, err := s.Consumers.ReadModel(name)
 	if err != nil {
 		return false, err
 	}
 
-	err = s.Consumers().AwaitProjection(ctx, projection)
+	err = s.Consumers.AwaitProjection(ctx, projection)
 	return err == nil, ignoreTimeout(ctx, err)
 }
 

@@ -9,10 +9,9 @@ import (
 	"time"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
-	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
@@ -27,33 +26,26 @@ const (
 	dropInterval = time.Hour
 )
 
-// startDroppingVersions makes a process with the role "project" drop the unused versions that have personal data.
-func startDroppingVersions(p *app.Process) {
-	if !p.Has(config.RoleProject) {
-		return
-	}
-
-	p.At(app.Serve, func(context.Context) error {
-		p.Group.Go(lifecycle.Intake, "unused versions with personal data", func(ctx context.Context) error {
-			for {
-				if err := dropUnusedVersions(ctx, p); err != nil && ctx.Err() == nil {
-					p.Log.Error("cannot drop unused versions of read models, which may contain erased personal data",
-						"error", err)
-				}
-
-				if backoff.Sleep(ctx, dropInterval) != nil {
-					return nil
-				}
+// startDroppingVersions makes the role "project" drop the unused versions that have personal data.
+func startDroppingVersions(services *program.Services) {
+	services.Group.Go(lifecycle.Intake, "unused versions with personal data", func(ctx context.Context) error {
+		for {
+			if err := dropUnusedVersions(ctx, services); err != nil && ctx.Err() == nil {
+				services.Log.Error("cannot drop unused versions of read models, which may contain erased personal data",
+					"error", err)
 			}
-		})
-		return nil
+
+			if backoff.Sleep(ctx, dropInterval) != nil {
+				return nil
+			}
+		}
 	})
 }
 
 // dropUnusedVersions drops the versions that have read personal data and have been unused for unusedVersionAge. A
 // search index deletes the documents of its dropped versions by itself.
-func dropUnusedVersions(ctx context.Context, p *app.Process) error {
-	versions, err := p.Store.CopiesOf(ctx, p.Program.PersonalLogs())
+func dropUnusedVersions(ctx context.Context, services *program.Services) error {
+	versions, err := services.Consumers.Store.CopiesOf(ctx, services.Program.PersonalLogs())
 	if err != nil {
 		return err
 	}
@@ -65,10 +57,10 @@ func dropUnusedVersions(ctx context.Context, p *app.Process) error {
 			continue
 		}
 
-		dropped, err := p.Store.DropUnused(ctx, version.Projection, version.Version, cutoff)
+		dropped, err := services.Consumers.Store.DropUnused(ctx, version.Projection, version.Version, cutoff)
 		errs = append(errs, err)
 		if dropped {
-			p.Log.Info("dropped an unused version of a read model, because it may contain erased personal data",
+			services.Log.Info("dropped an unused version of a read model, because it may contain erased personal data",
 				"projection", version.Projection, "version", version.Version)
 		}
 	}
@@ -77,8 +69,8 @@ func dropUnusedVersions(ctx context.Context, p *app.Process) error {
 }
 
 // findVersionRemainders returns the remainders in the versions of read models that have read the logs.
-func findVersionRemainders(ctx context.Context, p *app.Process, logs []string) ([]Remainder, error) {
-	if p.Store == nil {
+func findVersionRemainders(ctx context.Context, services *program.Services, logs []string) ([]Remainder, error) {
+	if services.Consumers.Store == nil {
 		return []Remainder{{
 			Place: placeVersion,
 			Description: "Versions of read models that are not updated keep the data. Only a process with the role " +
@@ -87,22 +79,22 @@ func findVersionRemainders(ctx context.Context, p *app.Process, logs []string) (
 	}
 
 	// A log that the program lacks may be one of the logs under a former name.
-	former, err := p.Store.Logs(ctx)
+	former, err := services.Consumers.Store.Logs(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	former = slices.DeleteFunc(former, func(log string) bool { return slices.Contains(p.Program.Names(), log) })
-	versions, err := p.Store.CopiesOf(ctx, slices.Concat(logs, former))
+	former = slices.DeleteFunc(former, func(log string) bool { return slices.Contains(services.Program.Names(), log) })
+	versions, err := services.Consumers.Store.CopiesOf(ctx, slices.Concat(logs, former))
 	if err != nil {
 		return nil, err
 	}
 
-	consumers := p.Program.Consumers(p.Settings)
+	consumers := services.Program.Consumers(services.Settings)
 	var remainders []Remainder
 	for _, version := range versions {
-		var consumer *app.Consumer
-		hasName := func(c app.Consumer) bool { return c.Model.Name() == version.Projection }
+		var consumer *consumerserver.Definition
+		hasName := func(c consumerserver.Definition) bool { return c.Model.Name() == version.Projection }
 		if i := slices.IndexFunc(consumers, hasName); i >= 0 {
 			consumer = &consumers[i]
 		}
@@ -112,18 +104,18 @@ func findVersionRemainders(ctx context.Context, p *app.Process, logs []string) (
 		}
 	}
 
-	return append(remainders, abandonedIndexRemainders(ctx, p)...), nil
+	return append(remainders, abandonedIndexRemainders(ctx, services)...), nil
 }
 
 // abandonedIndexRemainders returns the search indexes that no erasure reaches, because PostgreSQL does not know them.
-func abandonedIndexRemainders(ctx context.Context, p *app.Process) []Remainder {
-	if p.Searcher == nil {
+func abandonedIndexRemainders(ctx context.Context, services *program.Services) []Remainder {
+	if services.Searcher == nil {
 		return nil
 	}
 
 	const description = "Indexes that a lost database or a removed consumer has left in Elasticsearch keep the data " +
 		"until you delete them: "
-	names, err := p.Searcher.Abandoned(ctx)
+	names, err := services.Searcher.Abandoned(ctx)
 	switch {
 	case err != nil:
 		const advice = "`cqrsflow doctor` lists them once Elasticsearch is available."
@@ -137,7 +129,7 @@ func abandonedIndexRemainders(ctx context.Context, p *app.Process) []Remainder {
 
 // versionRemainder returns the remainder in a version of a read model, or false if the version follows erasures and
 // keeps nothing. consumer is nil if the program no longer has the read model.
-func versionRemainder(version consumerserver.Copy, consumer *app.Consumer, now time.Time) (Remainder, bool) {
+func versionRemainder(version consumerserver.Copy, consumer *consumerserver.Definition, now time.Time) (Remainder, bool) {
 	name := version.Projection
 	describe := func(format string, args ...any) (Remainder, bool) {
 		subject := fmt.Sprintf("Version %d of %s ", version.Version, name)

@@ -15,8 +15,9 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/erasures"
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/user"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
@@ -45,7 +46,7 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name: "accounts",
 		Settings: config.Section{
 			Title:  "Accounts",
@@ -61,8 +62,8 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Check:  checkSettings,
 		Closed: []*aggregates.Type{aggregates.MustTypeOf(user.Aggregate)},
-		Consumers: func(_ *app.Program, s *config.Settings) []app.Consumer {
-			return []app.Consumer{
+		Consumers: func(_ *program.Program, s *config.Settings) []consumerserver.Definition {
+			return []consumerserver.Definition{
 				{
 					Projection:   erasures.Projection(pgschema.Names{Prefix: s.General.Prefix}),
 					Kind:         contract.Projection,
@@ -72,8 +73,8 @@ func (c Config) Part() cqrsflow.Part {
 		},
 		Policies: []policy.Source{{Name: "identity.cedar", Text: policies}},
 		Routes:   routes,
-		Commands: func(*app.Program) []app.Command {
-			return []app.Command{
+		Commands: func(*program.Program) []program.Command {
+			return []program.Command{
 				{
 					Name:    "user",
 					Group:   "Security",
@@ -95,7 +96,7 @@ func (c Config) Part() cqrsflow.Part {
 			}
 		},
 		Keys:   createKeys,
-		Start:  start,
+		Open:   open,
 		Doctor: doctor,
 	})
 }
@@ -108,6 +109,6 @@ func createKeys(dir, id string) ([]string, error) {
 		return nil, err
 	}
 
-	paths, err := app.MakeKey(dir, keysFile, id)
+	paths, err := program.MakeKey(dir, keysFile, id)
 	return append(paths, tokens), err
 }

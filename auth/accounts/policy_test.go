@@ -7,29 +7,29 @@ import (
 	"github.com/cqrsflow/cqrsflow/auth/accounts"
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
 // The service "identity" may send RecordUser, and no other command. Other services, and users who are not
 // administrators, may not send RecordUser.
 func TestOnlyIdentityRecordsUsers(t *testing.T) {
-	program, err := app.NewProgram(accounts.Part(), cqrsflow.Aggregate(order.Aggregate))
+	prog, err := program.New(accounts.Part(), cqrsflow.Aggregate(order.Aggregate))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	words, err := app.Vocabulary(program.Catalog)
+	words, err := program.Vocabulary(prog.Catalog)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	set, err := policy.Parse(words, app.BuiltInPolicies(program))
+	set, err := policy.Parse(words, program.BuiltInPolicies(prog))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	for _, typ := range program.Types {
+	for _, typ := range prog.Types {
 		for _, c := range typ.Commands {
 			may := func(p principal.Principal) bool {
 				return set.Command(&policy.Request{

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/auth/accounts/internal/identity"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -26,37 +26,38 @@ const (
 	maxRetryDelay = 2 * time.Second
 )
 
-// addSampleUsers creates the sample users when the process is ready. Until they exist, /readyz reports them as pending.
-func (p *process) addSampleUsers() {
+// addSampleUsers returns the function that creates the sample users when the process is ready. Until they exist, /readyz
+// reports them as pending.
+func addSampleUsers(
+	services *program.Services, cfg *Config, service *identity.Service,
+) func(context.Context) ([]string, error) {
 	var done atomic.Bool
-	p.At(app.Serve, func(context.Context) error {
-		p.Ops.Register(app.Finishing+"sample users", func() (bool, string) {
-			return done.Load(), "the sample users are created at the end of startup"
-		})
-		return nil
+	services.Ops.Register(program.Finishing+"sample users", func() (bool, string) {
+		return done.Load(), "the sample users are created at the end of startup"
 	})
-	p.At(app.Ready, func(ctx context.Context) error {
-		password, err := p.createSampleUsers(ctx)
+
+	return func(ctx context.Context) ([]string, error) {
+		password, err := createSampleUsers(ctx, cfg, service)
 		done.Store(true)
 		if err != nil && ctx.Err() == nil {
-			p.Log.Error("could not create the sample users; the next start tries again", "error", err)
+			services.Log.Error("could not create the sample users; the next start tries again", "error", err)
 		}
 
-		p.Notes = append(p.Notes, sampleUsersNote(password))
-		if p.Program.Tenants {
-			p.Notes = append(p.Notes, devTenantNote(p.cfg.DevTenant))
+		notes := []string{sampleUsersNote(password)}
+		if services.Program.Tenants {
+			notes = append(notes, devTenantNote(cfg.DevTenant))
 		}
 
-		return ctx.Err()
-	})
+		return notes, ctx.Err()
+	}
 }
 
 // createSampleUsers creates the sample users that do not exist. If it generated a password for them, it returns that
 // password.
-func (p *process) createSampleUsers(ctx context.Context) (generated string, err error) {
+func createSampleUsers(ctx context.Context, cfg *Config, service *identity.Service) (generated string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sampleUsersTimeout)
 	defer cancel()
-	samplePassword := p.cfg.SamplePassword
+	samplePassword := cfg.SamplePassword
 	if samplePassword == "" {
 		samplePassword = rand.Text()
 	}
@@ -68,17 +69,17 @@ func (p *process) createSampleUsers(ctx context.Context) (generated string, err 
 			Password: secret.Of(samplePassword),
 			Roles:    []string{role},
 		}
-		_, existed, err := p.service.CreateUser(ctx, registration)
+		_, existed, err := service.CreateUser(ctx, registration)
 		// Startup can be slow on a busy machine, so retry while a server is unavailable.
 		for attempt := 0; errors.Is(err, event.ErrUnavailable) && ctx.Err() == nil; attempt++ {
 			_ = backoff.Wait(ctx, minRetryDelay, maxRetryDelay, attempt)
-			_, existed, err = p.service.CreateUser(ctx, registration)
+			_, existed, err = service.CreateUser(ctx, registration)
 		}
 
 		if err != nil {
 			return generated, err
 		}
-		if !existed && p.cfg.SamplePassword == "" {
+		if !existed && cfg.SamplePassword == "" {
 			generated = samplePassword
 		}
 	}

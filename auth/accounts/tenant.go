@@ -1,11 +1,11 @@
 package accounts
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -30,12 +30,12 @@ func checkDevTenant(settings *config.Settings, local bool) error {
 
 // requireTenants returns an error if dev.tenant is set for an application without tenants. It is a startup step,
 // because the check of the settings does not know the application's parts.
-func (p *process) requireTenants(context.Context) error {
-	if p.cfg.DevTenant == "" || p.Program.Tenants {
+func requireTenants(prog *program.Program, settings *config.Settings, cfg *Config) error {
+	if cfg.DevTenant == "" || prog.Tenants {
 		return nil
 	}
 
-	return p.Settings.InvalidValue("dev.tenant",
+	return settings.InvalidValue("dev.tenant",
 		errors.New("the application has no tenants; add the part cqrsflow.Tenants(), or remove the setting"))
 }
 

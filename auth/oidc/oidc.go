@@ -7,9 +7,10 @@ import (
 	"context"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 )
@@ -26,9 +27,9 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
-		Name:  "oidc",
-		Start: start,
+	return program.FeaturePart(program.Feature{
+		Name: "oidc",
+		Open: open,
 		Settings: config.Section{
 			Title:  "OpenID Connect",
 			Struct: c,
@@ -38,24 +39,24 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-func start(p *app.Process) error {
-	file := config.Of[Config](p.Settings).Providers
+// open reads the providers, and returns the verifier of their tokens.
+func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
+	file := config.Of[Config](env.Settings).Providers
 	if file == "" {
-		return nil
+		return program.Extension{}, nil
 	}
 
 	providers, err := token.ReadProviders(file)
 	if err != nil {
-		return p.Settings.InvalidValue("oidc.providers", err)
+		return program.Extension{}, env.Settings.InvalidValue("oidc.providers", err)
 	}
 
 	tokens, err := token.NewVerifier(token.VerifierConfig{Providers: providers})
 	if err != nil {
-		return p.Settings.InvalidValue("oidc.providers", err)
+		return program.Extension{}, env.Settings.InvalidValue("oidc.providers", err)
 	}
 
-	p.Verifiers = append(p.Verifiers, verifier{tokens, providers})
-	return nil
+	return program.Extension{Verifier: verifier{tokens, providers}}, nil
 }
 
 // verifier implements auth.Verifier. It checks only the token, because the providers manage the sessions and roles of

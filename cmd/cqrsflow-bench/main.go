@@ -11,7 +11,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/elasticsearch"
 	"github.com/cqrsflow/cqrsflow/embedded"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 	"github.com/cqrsflow/cqrsflow/otlp"
 	"github.com/cqrsflow/cqrsflow/personaldata"
@@ -24,8 +24,8 @@ func main() {
 	benchmarks := tool.Tool{
 		Name:        "cqrsflow-bench",
 		Description: "Measure cqrsflow on the configured servers, against bare loops that do the same I/O.",
-		Grammar: func(program *app.Program) (any, []kong.Option) {
-			return bench.Grammar(program), nil
+		Grammar: func(prog *program.Program) (any, []kong.Option) {
+			return bench.Grammar(prog), nil
 		},
 	}
 

@@ -10,8 +10,8 @@ package elasticsearch
 
 import (
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -38,10 +38,10 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 		domain.Indexes = append(domain.Indexes, index.projection)
 	}
 
-	feature := app.FeaturePart(app.Feature{
+	feature := program.FeaturePart(program.Feature{
 		Name:      "elasticsearch",
 		Consumers: consumersOf,
-		Start:     start,
+		Open:      open,
 		Doctor:    doctor,
 		Settings: config.Section{
 			Title:  "Elasticsearch",
@@ -49,5 +49,5 @@ func (c Config) Part(indexes ...Index) cqrsflow.Part {
 			Struct: c,
 		},
 	})
-	return app.WithDomain(feature, domain)
+	return program.WithEntry(feature, domain)
 }

@@ -4,20 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"time"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/elastic"
 	"github.com/cqrsflow/cqrsflow/internal/engine/searchindex/mirror"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/reads"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 )
@@ -42,7 +45,7 @@ func connect(settings *config.Settings) (*elastic.Client, error) {
 func isConfigured(settings *config.Settings) bool { return len(config.Of[Config](settings).URL) > 0 }
 
 // customIndexes returns the application's indexes.
-func customIndexes(p *app.Program, client *elastic.Client) (indexes []mirror.Index) {
+func customIndexes(p *program.Program, client *elastic.Client) (indexes []mirror.Index) {
 	for _, resolved := range p.Indexes {
 		index := resolved.Model.(mirror.Index)
 		index.Client = client
@@ -54,8 +57,10 @@ func customIndexes(p *app.Program, client *elastic.Client) (indexes []mirror.Ind
 
 // searcher implements reads.Searcher.
 type searcher struct {
-	process *app.Process
-	client  *elastic.Client
+	client *elastic.Client
+	// db is the database of the read models.
+	db      pgschema.DB
+	indexes []mirror.Index
 }
 
 func (s searcher) Search(rows *readstore.States) reads.States {
@@ -63,22 +68,19 @@ func (s searcher) Search(rows *readstore.States) reads.States {
 }
 
 func (s searcher) Index(model readstore.Model, waiter *readstore.Waiter) reads.SearchIndex {
-	indexes := customIndexes(s.process.Program, s.client)
-	i := slices.IndexFunc(indexes, func(index mirror.Index) bool { return index.Name() == model.Name })
-	return mirror.NewQueried(s.process.Store.Pool(), indexes[i], model, waiter)
+	i := slices.IndexFunc(s.indexes, func(index mirror.Index) bool { return index.Name() == model.Name })
+	return mirror.NewQueried(s.db, s.indexes[i], model, waiter)
 }
 
 func (s searcher) Abandoned(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	return mirror.Abandoned(ctx, s.process.Store.Pool(), s.client)
+	return mirror.Abandoned(ctx, s.db, s.client)
 }
 
 func (s searcher) Refresh(ctx context.Context) error {
-	for _, consumer := range consumersOf(s.process.Program, s.process.Settings) {
-		index := consumer.Model.(mirror.Index)
-		index.Client = s.client
-		if err := index.Refresh(ctx, s.process.Store.Pool()); err != nil {
+	for _, index := range s.indexes {
+		if err := index.Refresh(ctx, s.db); err != nil {
 			return fmt.Errorf("%s: %w", index.Name(), err)
 		}
 	}
@@ -96,31 +98,40 @@ func (s searcher) DeleteAll(ctx context.Context) error {
 	return err
 }
 
-// start creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
-func start(process *app.Process) error {
-	if !process.Has(config.RoleProject, config.RoleAPI) {
-		return nil
+// open creates the client, if Elasticsearch is configured and the process fills or searches the indexes.
+func open(ctx context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	var extension program.Extension
+	if !env.Has(config.RoleProject, config.RoleAPI) {
+		return extension, nil
 	}
 
-	if !isConfigured(process.Settings) {
-		for _, index := range process.Program.Indexes {
+	if !isConfigured(env.Settings) {
+		for _, index := range prog.Indexes {
 			note := offNote(index.Model.Name())
-			process.Log.Info(note)
-			process.Notes = append(process.Notes, "\n"+note+"\n")
+			env.Log.Info(note)
+			extension.Notes = append(extension.Notes, "\n"+note+"\n")
 		}
 
-		return nil
+		return extension, nil
 	}
 
-	client, err := connect(process.Settings)
+	client, err := connect(env.Settings)
 	if err != nil {
-		return err
+		return extension, err
 	}
 
-	process.Group.Defer("Elasticsearch connections", client.Close)
-	process.Searcher = searcher{process, client}
-	process.At(app.Configure, func(ctx context.Context) error { return checkLayouts(ctx, process, client) })
-	return nil
+	env.Group.Defer("Elasticsearch connections", client.Close)
+
+	indexes := allIndexes(prog, client)
+	extension.Searcher = func(db pgschema.DB) reads.Searcher { return searcher{client: client, db: db, indexes: indexes} }
+	extension.Sinks = map[string]consumerserver.Sink{}
+	for _, index := range indexes {
+		extension.Sinks[index.Name()] = func(store *pgstore.Store, recorded *pgstore.Versions) rebuild.Store {
+			return mirror.NewVersions(store, recorded, index, env.Log)
+		}
+	}
+
+	return extension, checkLayouts(ctx, prog, env.Settings, client)
 }
 
 func offNote(index string) string {
@@ -129,11 +140,11 @@ func offNote(index string) string {
 
 // checkLayouts keeps a release with a wrong definition from starting, before it has requested a version. If
 // Elasticsearch is unavailable now, the consumer reports the mistake when it creates the index.
-func checkLayouts(ctx context.Context, process *app.Process, client *elastic.Client) error {
+func checkLayouts(ctx context.Context, prog *program.Program, settings *config.Settings, client *elastic.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	for _, index := range customIndexes(process.Program, client) {
-		if isBuilt(ctx, process, index) {
+	for _, index := range customIndexes(prog, client) {
+		if isBuilt(ctx, settings, index) {
 			continue // The definition has worked before.
 		}
 
@@ -146,8 +157,8 @@ func checkLayouts(ctx context.Context, process *app.Process, client *elastic.Cli
 	return nil
 }
 
-func isBuilt(ctx context.Context, process *app.Process, index mirror.Index) bool {
-	store, err := consumerserver.OpenStore(ctx, process.Settings, process.Log)
+func isBuilt(ctx context.Context, settings *config.Settings, index mirror.Index) bool {
+	store, err := consumerserver.OpenStore(ctx, settings, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return false
 	}
@@ -156,93 +167,96 @@ func isBuilt(ctx context.Context, process *app.Process, index mirror.Index) bool
 	return index.IsBuilt(ctx, store.Pool())
 }
 
-// doctor checks the connection, the privileges and the names, for the "doctor" subcommand. It returns the name of the
-// check, or "" if the process does not use Elasticsearch.
-func doctor(ctx context.Context, process *app.Process) (string, error) {
-	const subject = "search"
-	isUsed := isConfigured(process.Settings) || len(process.Program.Indexes) > 0
-	if !isUsed || !process.Has(config.RoleProject, config.RoleAPI) {
-		return "", nil
+// doctor checks the connection, the privileges and the names, for the "doctor" subcommand.
+func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
+	diagnosis := program.Diagnosis{Subject: "search"}
+	isUsed := isConfigured(settings) || len(prog.Indexes) > 0
+	if !isUsed || !deployment.HasRole(settings, config.RoleProject, config.RoleAPI) {
+		return program.Diagnosis{}, nil
 	}
 
-	if !isConfigured(process.Settings) {
-		for _, index := range process.Program.Indexes {
-			process.Notes = append(process.Notes, offNote(index.Model.Name()))
+	if !isConfigured(settings) {
+		for _, index := range prog.Indexes {
+			diagnosis.Notes = append(diagnosis.Notes, offNote(index.Model.Name()))
 		}
 
-		return subject, nil
+		return diagnosis, nil
 	}
 
-	client, err := connect(process.Settings)
+	client, err := connect(settings)
 	if err != nil {
-		return subject, err
+		return diagnosis, err
 	}
 	defer client.Close()
 
-	if err := client.CheckAccess(ctx, process.Has(config.RoleProject)); err != nil {
-		return subject, err
+	if err := client.CheckAccess(ctx, deployment.HasRole(settings, config.RoleProject)); err != nil {
+		return diagnosis, err
 	}
 
-	for _, index := range process.Program.Indexes {
+	for _, index := range prog.Indexes {
 		if err := client.CheckAliasUnused(ctx, client.Name(index.Model.Name())); err != nil {
-			return subject, err
+			return diagnosis, err
 		}
 	}
 
-	if process.Has(config.RoleProject) {
-		if err := checkLayouts(ctx, process, client); err != nil {
-			return subject, err
+	if deployment.HasRole(settings, config.RoleProject) {
+		if err := checkLayouts(ctx, prog, settings, client); err != nil {
+			return diagnosis, err
 		}
 	}
 
-	if err := noteAbandoned(ctx, process, client); err != nil { // Another check reports the problems of PostgreSQL.
-		process.Notes = append(process.Notes, "abandoned indexes cannot be listed: "+err.Error())
-	}
-
-	return subject, nil
+	diagnosis.Notes = append(diagnosis.Notes, describeAbandoned(ctx, settings, client)...)
+	return diagnosis, nil
 }
 
-func noteAbandoned(ctx context.Context, process *app.Process, client *elastic.Client) error {
-	store, err := consumerserver.OpenStore(ctx, process.Settings, process.Log)
+// describeAbandoned returns a note for each index that the database does not know.
+func describeAbandoned(ctx context.Context, settings *config.Settings, client *elastic.Client) (notes []string) {
+	const cannotList = "abandoned indexes cannot be listed: " // Another check reports the problems of PostgreSQL.
+	store, err := consumerserver.OpenStore(ctx, settings, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return err
+		return []string{cannotList + err.Error()}
 	}
 	defer store.Close()
 
 	names, err := mirror.Abandoned(ctx, store.Pool(), client)
 	for _, name := range names {
-		process.Notes = append(process.Notes, "the database does not know the index "+name+", so no update or "+
+		notes = append(notes, "the database does not know the index "+name+", so no update or "+
 			"erasure reaches it; delete it, unless another installation uses it")
 	}
 
-	return err
+	if err != nil {
+		notes = append(notes, cannotList+err.Error())
+	}
+
+	return notes
 }
 
-// consumersOf returns a consumer for each custom index, and for each list that can be searched.
-func consumersOf(p *app.Program, settings *config.Settings) (all []app.Consumer) {
+// allIndexes returns an index for each list that can be searched, and the application's indexes.
+func allIndexes(p *program.Program, client *elastic.Client) (indexes []mirror.Index) {
 	for _, list := range p.Lists {
 		if len(list.SearchFields) > 0 {
-			all = append(all, consumerOf(mirror.Index{List: list}, settings))
+			indexes = append(indexes, mirror.Index{List: list, Client: client})
 		}
 	}
 
-	for _, index := range customIndexes(p, nil) {
+	return append(indexes, customIndexes(p, client)...)
+}
+
+// consumersOf returns a consumer for each index.
+func consumersOf(p *program.Program, settings *config.Settings) (all []consumerserver.Definition) {
+	for _, index := range allIndexes(p, nil) {
 		all = append(all, consumerOf(index, settings))
 	}
 
 	return all
 }
 
-func consumerOf(index mirror.Index, settings *config.Settings) app.Consumer {
-	return app.Consumer{
+func consumerOf(index mirror.Index, settings *config.Settings) consumerserver.Definition {
+	return consumerserver.Definition{
 		Projection: index.Projection(),
 		Kind:       contract.Index,
 		Off:        !isConfigured(settings),
 		IsOptional: index.Custom == nil, // PostgreSQL can search instead.
-		Sink: func(process *app.Process, recorded *pgstore.Versions, _ *runner.Config) rebuild.Store {
-			index.Client = process.Searcher.(searcher).client
-			return mirror.NewVersions(process.Store, recorded, index, process.Log)
-		},
 		Verify: func(ctx context.Context, store *pgstore.Store, show func(_, _ int64)) (pgstore.Comparison, error) {
 			if !isConfigured(settings) {
 				return pgstore.Comparison{Projection: index.Name(), Skipped: elastic.Setting + " is not set"}, nil

@@ -15,7 +15,7 @@ import (
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
 func TestMistakesInAnIndexAreNamed(t *testing.T) {
@@ -53,7 +53,7 @@ func TestMistakesInAnIndexAreNamed(t *testing.T) {
 		changed := baskets.Index
 		change(&changed)
 
-		_, err := app.NewProgram(append(shop.Parts(), elasticsearch.Part(changed))...)
+		_, err := program.New(append(shop.Parts(), elasticsearch.Part(changed))...)
 
 		require.ErrorIs(t, err, event.ErrConfig, want)
 		assert.ErrorContains(t, err, want)
@@ -61,7 +61,7 @@ func TestMistakesInAnIndexAreNamed(t *testing.T) {
 }
 
 func TestJoinedAggregateNeedsAList(t *testing.T) {
-	_, err := app.NewProgram(cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")),
+	_, err := program.New(cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("customer")),
 		cqrsflow.Aggregate(customer.Aggregate), elasticsearch.Part(baskets.Index))
 
 	assert.ErrorContains(t, err, "no list of customers")
@@ -71,7 +71,7 @@ func TestQueryOfAnIndexCannotApplyRelations(t *testing.T) {
 	owned := baskets.ByLoyalty
 	owned.Owned = true
 
-	_, err := app.NewProgram(append(shop.Parts(), elasticsearch.Part(baskets.Index), cqrsflow.Query(owned))...)
+	_, err := program.New(append(shop.Parts(), elasticsearch.Part(baskets.Index), cqrsflow.Query(owned))...)
 
 	assert.ErrorContains(t, err, "cannot have Owned or Relations")
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 )
@@ -24,8 +24,8 @@ func namesOf(settings *config.Settings) pgschema.Names {
 	return pgschema.Names{Prefix: settings.General.Prefix}
 }
 
-// save implements app.Backup.Save.
-func save(ctx context.Context, system app.BackupSystem, write func(any) error) error {
+// save implements program.Backup.Save.
+func save(ctx context.Context, system program.BackupSystem, write func(any) error) error {
 	conn, err := system.Settings.Postgres.Database().Connect(ctx)
 	if err != nil {
 		return err
@@ -48,14 +48,14 @@ func save(ctx context.Context, system app.BackupSystem, write func(any) error) e
 }
 
 // saveDoubts saves why inbounds wait for an operator. The evidence is in Kafka, so a restored system would lack it.
-func saveDoubts(ctx context.Context, system app.BackupSystem, write func(any) error) error {
+func saveDoubts(ctx context.Context, system program.BackupSystem, write func(any) error) error {
 	pool, err := newPool(ctx, system.Settings)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
 
-	for _, spec := range app.Items[Spec](system.Program) {
+	for _, spec := range program.Items[Spec](system.Program) {
 		doubts, err := newInspector(system, pool, spec).Doubts(ctx)
 		if err != nil {
 			return err
@@ -73,8 +73,8 @@ func saveDoubts(ctx context.Context, system app.BackupSystem, write func(any) er
 	return nil
 }
 
-// restore implements app.Backup.Restore.
-func restore(ctx context.Context, system app.BackupSystem, values iter.Seq2[json.RawMessage, error]) ([]string, error) {
+// restore implements program.Backup.Restore.
+func restore(ctx context.Context, system program.BackupSystem, values iter.Seq2[json.RawMessage, error]) ([]string, error) {
 	database := system.Settings.Postgres.Database()
 	names := namesOf(system.Settings)
 	if err := store.Migrate(ctx, database, names); err != nil {
@@ -104,7 +104,7 @@ func restore(ctx context.Context, system app.BackupSystem, values iter.Seq2[json
 	defer pool.Close()
 
 	var notes []string
-	for _, spec := range app.Items[Spec](system.Program) {
+	for _, spec := range program.Items[Spec](system.Program) {
 		var own *store.Restored
 		if i := slices.IndexFunc(restored, func(r *store.Restored) bool { return r.Name == spec.Name }); i >= 0 {
 			own = restored[i]
@@ -131,7 +131,7 @@ func restore(ctx context.Context, system app.BackupSystem, values iter.Seq2[json
 // finishRestore adapts a restored inbound to the evidence in Kafka, and tells the operator how it will continue.
 // restored is nil if the backup has no progress of the inbound.
 func finishRestore(
-	ctx context.Context, system app.BackupSystem, pool *pgxpool.Pool, spec Spec, restored *store.Restored,
+	ctx context.Context, system program.BackupSystem, pool *pgxpool.Pool, spec Spec, restored *store.Restored,
 ) ([]string, error) {
 	inspector := newInspector(system, pool, spec)
 	if restored != nil {
@@ -176,7 +176,7 @@ func noteWithoutProgress(spec Spec) string {
 }
 
 // notesOnProgress tells the operator how a restored inbound will continue.
-func notesOnProgress(ctx context.Context, system app.BackupSystem, spec Spec, restored *store.Restored) []string {
+func notesOnProgress(ctx context.Context, system program.BackupSystem, spec Spec, restored *store.Restored) []string {
 	notes := []string{fmt.Sprintf("The inbound %s continues in %s where the backup began, with %d waiting records "+
 		"and %d dead letters.", spec.Name, spec.Topic, restored.Waiting, restored.Dead)}
 	warn := func(format string, args ...any) { notes = append(notes, "Warning: "+fmt.Sprintf(format, args...)) }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -22,9 +22,9 @@ type inboundCmd struct {
 	Produce produceCmd `cmd:"" help:"Write a record to an inbound topic of a running dev."`
 }
 
-// subcommands implements app.Feature.Commands.
-func subcommands(*app.Program) []app.Command {
-	return []app.Command{{
+// subcommands implements program.Feature.Commands.
+func subcommands(*program.Program) []program.Command {
+	return []program.Command{{
 		Name:    "inbound",
 		Group:   "Consumers",
 		Help:    "Write test records to the foreign topics whose records become commands.",
@@ -34,7 +34,7 @@ func subcommands(*app.Program) []app.Command {
 
 // findSpec returns the inbound with the given name.
 func findSpec(env *subcommand.Env, name string) (Spec, error) {
-	for _, spec := range app.Items[Spec](env.Program) {
+	for _, spec := range program.Items[Spec](env.Program) {
 		if spec.Name == name {
 			return spec, nil
 		}
@@ -51,7 +51,7 @@ func unknownInbound(env *subcommand.Env, name string) error {
 // findTopic returns the topic of the inbound with the given name, or the name itself if an inbound reads such a topic.
 func findTopic(env *subcommand.Env, name string) (string, error) {
 	spec, err := findSpec(env, name)
-	isTopic := slices.ContainsFunc(app.Items[Spec](env.Program), func(s Spec) bool { return s.Topic == name })
+	isTopic := slices.ContainsFunc(program.Items[Spec](env.Program), func(s Spec) bool { return s.Topic == name })
 	if err != nil && isTopic {
 		return name, nil
 	}

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
-// describe implements app.Feature.Describe.
-func describe(program *app.Program) (all []contract.Description) {
-	for _, spec := range app.Items[Spec](program) {
+// describe implements program.Feature.Describe.
+func describe(prog *program.Program) (all []contract.Description) {
+	for _, spec := range program.Items[Spec](prog) {
 		all = append(all, contract.Description{
 			Name:                 spec.Name,
 			Kind:                 contract.Inbound,
@@ -35,14 +35,14 @@ func describe(program *app.Program) (all []contract.Description) {
 // service returns the name of the service as which the commands are sent.
 func (s Spec) service() string { return wire.InboundServicePrefix + s.Name }
 
-// recovered implements app.Feature.Recovered. It only tells the operator what to do.
-func recovered(_ context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, _ error) {
+// recovered implements program.Feature.Recovered. It only tells the operator what to do.
+func recovered(_ context.Context, system program.BackupSystem, loss program.LogLoss) (notes []string, _ error) {
 	from := "TIME" // Records from before the first start may never have been meant to count, so "start" is no default.
 	if suggested := loss.RepeatFrom(); !suggested.IsZero() {
 		from = suggested.UTC().Format(time.RFC3339)
 	}
 
-	for _, spec := range app.Items[Spec](system.Program) {
+	for _, spec := range program.Items[Spec](system.Program) {
 		notes = append(notes, fmt.Sprintf("The inbound %s may have processed records whose events are lost, and "+
 			"`consumer list` shows whether it waits. To read these records again, use `consumer seek %[1]s --all --to "+
 			"%s`, but with no time before its first start. Records whose events remain are recognized as duplicates.",

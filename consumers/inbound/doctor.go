@@ -10,7 +10,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
@@ -19,38 +20,38 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// doctor implements app.Feature.Doctor. It checks that each topic exists and may be read, and that no inbound
+// doctor implements program.Feature.Doctor. It checks that each topic exists and may be read, and that no inbound
 // waits for an operator.
-func doctor(ctx context.Context, process *app.Process) (string, error) {
-	const subject = "inbound topics"
-	if !process.Has(role) || !process.Settings.Has("kafka.brokers") {
-		return "", nil
+func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
+	diagnosis := program.Diagnosis{Subject: "inbound topics"}
+	if !deployment.HasRole(settings, role) || !settings.Has("kafka.brokers") {
+		return program.Diagnosis{}, nil
 	}
 
-	client, err := subcommand.Kafka(process.Settings)
+	client, err := subcommand.Kafka(settings)
 	if err != nil {
-		return subject, err
+		return diagnosis, err
 	}
 	defer client.Close()
 
 	var pool *pgxpool.Pool
-	if process.Settings.Has("postgres.url") {
-		if pool, err = newPool(ctx, process.Settings); err != nil {
-			return subject, err
+	if settings.Has("postgres.url") {
+		if pool, err = newPool(ctx, settings); err != nil {
+			return diagnosis, err
 		}
 		defer pool.Close()
 	}
 
 	var problems []error
-	for _, spec := range app.Items[Spec](process.Program) {
-		if err := spec.checkForeign(process.Settings.General.Prefix); err != nil {
+	for _, spec := range program.Items[Spec](prog) {
+		if err := spec.checkForeign(settings.General.Prefix); err != nil {
 			problems = append(problems, err)
 			continue
 		}
 
 		_, err := foreigntopic.Describe(ctx, client, spec.Topic, foreigntopic.Read)
 		if err == nil && pool != nil {
-			system := app.BackupSystem{Program: process.Program, Settings: process.Settings, Client: client}
+			system := program.BackupSystem{Program: prog, Settings: settings, Client: client}
 			err = kafkaclient.AwaitCoordinator(ctx, newInspector(system, pool, spec).Check)
 		}
 		if err != nil {
@@ -58,7 +59,7 @@ func doctor(ctx context.Context, process *app.Process) (string, error) {
 		}
 	}
 
-	return subject, errors.Join(problems...)
+	return diagnosis, errors.Join(problems...)
 }
 
 func newPool(ctx context.Context, settings *config.Settings) (*pgxpool.Pool, error) {
@@ -71,7 +72,7 @@ func newPool(ctx context.Context, settings *config.Settings) (*pgxpool.Pool, err
 }
 
 // newInspector returns an Engine for subcommands. It can inspect the state of an inbound, but cannot run.
-func newInspector(system app.BackupSystem, pool *pgxpool.Pool, spec Spec) *engine.Engine {
+func newInspector(system program.BackupSystem, pool *pgxpool.Pool, spec Spec) *engine.Engine {
 	prefix := system.Settings.General.Prefix
 	return engine.New(engine.Config{
 		Name:         spec.Name,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
 // Spec specifies an inbound topic. Name, Topic, BeginAt and On are required.
@@ -52,15 +52,15 @@ const (
 // Part returns the part that reads an inbound topic. A program can have several, also for the same topic. If the Spec
 // is invalid, the program fails to start with an error that wraps [event.ErrConfig].
 func Part(spec Spec) cqrsflow.Part {
-	return app.ItemPart(app.Feature{
+	return program.ItemPart(program.Feature{
 		Name:      "inbound",
 		Validate:  validate,
 		Describe:  describe,
 		Recovered: recovered,
 		Commands:  subcommands,
 		Doctor:    doctor,
-		Start:     start,
-		Backup: &app.Backup{
+		Open:      open,
+		Backup: &program.Backup{
 			Description: "the progress and the stored records of inbound topics",
 			Save:        save,
 			Restore:     restore,

@@ -14,7 +14,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 )
 
@@ -29,8 +29,8 @@ func validSpec() Spec {
 	return Spec{Name: "payments", Topic: "bank.payments", BeginAt: consumers.Start, On: handler}
 }
 
-func programWith(parts ...cqrsflow.Part) (*app.Program, error) {
-	return app.NewProgram(append(parts, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))...)
+func programWith(parts ...cqrsflow.Part) (*program.Program, error) {
+	return program.New(append(parts, cqrsflow.Aggregate(order.Aggregate, cqrsflow.List("status")))...)
 }
 
 func TestInvalidSpecs(t *testing.T) {
@@ -72,13 +72,13 @@ func TestOwnTopicIsRejected(t *testing.T) {
 }
 
 func TestPolicyPermitsOnlyTheDeclaredCommands(t *testing.T) {
-	program, err := programWith(Part(validSpec()))
+	prog, err := programWith(Part(validSpec()))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	var generated policy.Source
-	for _, source := range app.BuiltInPolicies(program) {
+	for _, source := range program.BuiltInPolicies(prog) {
 		if source.Name == "inbound payments" {
 			generated = source
 		}
@@ -111,12 +111,12 @@ func TestInvalidCommands(t *testing.T) {
 				parts = append(parts, cqrsflow.Tenants())
 			}
 
-			program, err := programWith(parts...)
+			prog, err := programWith(parts...)
 			if err != nil {
 				t.Fatal(err)
 			}
 
-			commands, err := targetsOf(validSpec(), program)
+			commands, err := targetsOf(validSpec(), prog)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
@@ -40,11 +40,11 @@ func Registered[V any, C proto.Message](
 }
 
 // checkFormat returns an error if the handler has a format that the program cannot use.
-func (h Handler) checkFormat(program *app.Program) error {
+func (h Handler) checkFormat(prog *program.Program) error {
 	if h.format == nil {
 		return nil
 	}
-	if program.Feature(serde.Feature) == nil {
+	if prog.Feature(serde.Feature) == nil {
 		return errors.New("its handler needs a schema registry: add registry.Part() to the application")
 	}
 

@@ -12,7 +12,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
@@ -22,10 +22,10 @@ import (
 // validCode matches the code of an event.Rejection, which is in snake_case.
 var validCode = regexp.MustCompile(`^[a-z0-9_]+$`)
 
-// validate implements app.Feature.Validate.
-func validate(program *app.Program) error {
-	for _, spec := range app.Items[Spec](program) {
-		if err := spec.check(program); err != nil {
+// validate implements program.Feature.Validate.
+func validate(prog *program.Program) error {
+	for _, spec := range program.Items[Spec](prog) {
+		if err := spec.check(prog); err != nil {
 			return fmt.Errorf("%w: the inbound %q: %w", event.ErrConfig, spec.Name, err)
 		}
 	}
@@ -34,8 +34,8 @@ func validate(program *app.Program) error {
 }
 
 // check validates the spec.
-func (s Spec) check(program *app.Program) error {
-	if err := cmp.Or(program.CheckConsumerName(s.Name), contract.CheckBeginAt(s.BeginAt)); err != nil {
+func (s Spec) check(prog *program.Program) error {
+	if err := cmp.Or(prog.CheckConsumerName(s.Name), contract.CheckBeginAt(s.BeginAt)); err != nil {
 		return err
 	}
 
@@ -62,11 +62,11 @@ func (s Spec) check(program *app.Program) error {
 		}
 	}
 
-	if err := s.On.checkFormat(program); err != nil {
+	if err := s.On.checkFormat(prog); err != nil {
 		return err
 	}
 
-	_, err := targetsOf(s, program)
+	_, err := targetsOf(s, prog)
 	return err
 }
 
@@ -80,8 +80,8 @@ func (s Spec) checkForeign(prefix string) error {
 	return nil
 }
 
-func declaredNames(program *app.Program) (names []string) {
-	for _, spec := range app.Items[Spec](program) {
+func declaredNames(prog *program.Program) (names []string) {
+	for _, spec := range program.Items[Spec](prog) {
 		names = append(names, spec.Name)
 	}
 
@@ -91,10 +91,10 @@ func declaredNames(program *app.Program) (names []string) {
 // targets contains the aggregate type that handles each command of an inbound, by the command's type.
 type targets map[string]*aggregates.Type
 
-func targetsOf(spec Spec, program *app.Program) (targets, error) {
+func targetsOf(spec Spec, prog *program.Program) (targets, error) {
 	found := targets{}
 	for _, name := range spec.On.commands {
-		for _, aggregate := range program.Open() {
+		for _, aggregate := range prog.Open() {
 			command, handles := aggregate.CommandOf(name)
 			if !handles {
 				continue

@@ -12,9 +12,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/engine"
 	"github.com/cqrsflow/cqrsflow/consumers/inbound/internal/store"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/telemetry/tracing"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -28,69 +30,67 @@ const (
 	beginTimeout = 5 * time.Second
 )
 
-// start implements app.Feature.Start. The role "project" reads no inbound topic, but serves the requests of operators,
+// open implements program.Feature.Open. The role "project" reads no inbound topic, but serves the requests of operators,
 // as it does for the other dead letters in PostgreSQL.
-func start(process *app.Process) error {
-	for _, spec := range app.Items[Spec](process.Program) {
-		if err := spec.checkForeign(process.Settings.General.Prefix); err != nil {
-			return err
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	for _, spec := range program.Items[Spec](prog) {
+		if err := spec.checkForeign(env.Settings.General.Prefix); err != nil {
+			return program.Extension{}, err
 		}
 	}
 
-	if !process.Has(role, config.RoleProject) {
-		return nil
+	if !env.Has(role, config.RoleProject) {
+		return program.Extension{}, nil
 	}
 
-	process.At(app.Serve, func(ctx context.Context) error { return prepareServers(ctx, process) })
-	process.At(app.Serve, func(ctx context.Context) error { return serve(ctx, process) })
-	return nil
+	return program.Extension{Serve: serve}, nil
 }
 
 // prepareServers creates the tables and, in the embedded Kafka, the topics.
-func prepareServers(ctx context.Context, process *app.Process) error {
-	names := namesOf(process.Settings)
+func prepareServers(ctx context.Context, services *program.Services) error {
+	names := namesOf(services.Settings)
 	migrate := func(ctx context.Context) error {
-		return store.Migrate(ctx, process.Settings.Postgres.Database(), names)
+		return store.Migrate(ctx, services.Settings.Postgres.Database(), names)
 	}
 	if err := migrate(ctx); err != nil {
 		return err
 	}
 
-	// Erasures and the reports about consumers need the tables even while all inbounds are paused.
-	process.RecreateWhenLost(store.Table(names), migrate)
-	if !process.Local {
-		return nil
-	}
-
-	for _, spec := range app.Items[Spec](process.Program) {
-		err := process.CreateForeignTopic(ctx, spec.Topic, developmentPartitions)
-		if err != nil {
-			return err
+	if services.Local {
+		for _, spec := range program.Items[Spec](services.Program) {
+			if err := services.CreateForeignTopic(ctx, spec.Topic, developmentPartitions); err != nil {
+				return err
+			}
 		}
 	}
 
+	// Erasures and the reports about consumers need the tables even while all inbounds are paused.
+	services.Consumers.RecreateWhenLost(store.Table(names), migrate)
 	return nil
 }
 
-func serve(ctx context.Context, process *app.Process) error {
+// serve returns a consumer for each inbound topic.
+func serve(ctx context.Context, services *program.Services) (program.Served, error) {
+	if err := prepareServers(ctx, services); err != nil {
+		return program.Served{}, err
+	}
+
 	metrics := engine.NewMetrics()
+	var added consumerserver.Addition
 	var engines []*engine.Engine
-	for _, spec := range app.Items[Spec](process.Program) {
-		created, err := newEngine(process, spec, metrics)
+	for _, spec := range program.Items[Spec](services.Program) {
+		created, err := newEngine(services, spec, metrics)
 		if err != nil {
-			return err
+			return program.Served{}, err
 		}
 
 		engines = append(engines, created)
+		added.Consumers = append(added.Consumers, created)
 	}
 
-	for _, e := range engines {
-		process.AddConsumer(e)
-	}
-
-	process.AddRemovedConsumers(engines[0].Removed)
-	if !process.Has(role) {
-		return nil
+	added.FindRemoved = engines[0].Removed
+	if !services.Has(role) {
+		return program.Served{Consumers: added}, nil
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
@@ -98,63 +98,65 @@ func serve(ctx context.Context, process *app.Process) error {
 	for _, e := range engines {
 		// With BeginAt: End, no record that is written after the process has become ready may be missed.
 		_ = e.Begin(ctx) // Run repeats this, and reports the error.
+
 		run := func(ctx context.Context) error {
-			if process.AwaitStart(ctx) == nil { // The handler's queries would time out before the start.
+			if services.App.AwaitStart(ctx) == nil { // The handler's queries would time out before the start.
 				e.Run(ctx)
 			}
 
 			return nil
 		}
-		process.RunConsumer(app.Running{Consumer: e, Stage: lifecycle.Intake, Run: run, Report: e.Report})
+		running := consumerserver.Running{Consumer: e, Stage: lifecycle.Intake, Run: run, Report: e.Report}
+		added.Running = append(added.Running, running)
 	}
 
-	return process.Register(metrics.Collectors()...)
+	return program.Served{Consumers: added}, services.Register(metrics.Collectors()...)
 }
 
-func newEngine(process *app.Process, spec Spec, metrics *engine.Metrics) (*engine.Engine, error) {
-	commands, err := targetsOf(spec, process.Program)
+func newEngine(services *program.Services, spec Spec, metrics *engine.Metrics) (*engine.Engine, error) {
+	commands, err := targetsOf(spec, services.Program)
 	if err != nil {
 		return nil, err
 	}
 
 	handle := func(ctx context.Context, record *kgo.Record) (engine.Command, error) {
-		command, err := spec.On.handle(process.WithApp(ctx), record)
+		command, err := spec.On.handle(services.App.AsApplication(ctx), record)
 		if err != nil {
 			return engine.Command{}, err
 		}
 
 		encoded, err := commands.encode(command)
-		encoded.SourceTime = sourceTime(record, process.Now())
+		encoded.SourceTime = sourceTime(record, services.Now())
 		encoded.TraceParent = traceParentOf(record)
 		return encoded, err
 	}
 
-	settings := process.Settings
+	settings := services.Settings
 	host, _ := os.Hostname() // the name is only for display
 	return engine.New(engine.Config{
 		Name:          spec.Name,
 		Topic:         spec.Topic,
-		Declared:      declaredNames(process.Program),
+		Declared:      declaredNames(services.Program),
 		FromEnd:       spec.BeginAt == consumers.End,
 		RetryFor:      cmp.Or(spec.RetryFor, defaultRetryFor),
 		RetryOn:       spec.RetryOn,
 		Timeout:       cmp.Or(spec.Timeout, defaultTimeout),
 		Handle:        handle,
-		Commands:      process.As(spec.service()),
+		Commands:      services.Senders.ForService(spec.service()),
 		MaxRepeatAge:  maxRepeatAge,
-		CheckPause:    process.DatabaseAndPauseCheck(spec.Name),
-		Store:         store.New(process.Store.Pool(), spec.Name),
-		Queue:         process.Consumers().Queue,
-		IsPaused:      func() bool { return process.IsPaused(spec.Name) },
-		Client:        process.Client,
-		Kafka:         process.Kafka,
+		CheckPause:    services.Consumers.DatabaseAndPauseCheck(spec.Name),
+		Store:         store.New(services.Consumers.Store.Pool(), spec.Name),
+		Queue:         services.Consumers.Queue,
+		IsPaused:      func() bool { return services.Consumers.IsPaused(spec.Name) },
+		Client:        services.Client,
+		Kafka:         services.Kafka,
 		Prefix:        settings.General.Prefix,
 		MarkerTopic:   topology.SchemasTopic(settings.General.Prefix),
 		Owner:         cmp.Or(settings.Processor.Instance, fmt.Sprintf("%s, process %d", host, os.Getpid())),
 		LeaseDuration: settings.Processor.SessionTimeout,
-		Now:           process.Now,
+		Now:           services.Now,
 		Metrics:       metrics,
-		Log:           process.Log,
+		Log:           services.Log,
 	}), nil
 }
 

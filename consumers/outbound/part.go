@@ -9,13 +9,15 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/http/apidoc"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -39,30 +41,44 @@ func Part(spec Spec) cqrsflow.Part {
 		definition.Events = append(definition.Events, handler.event)
 	}
 
-	feature := app.Feature{Name: "outbound", Validate: checkFormats, Start: start, Doctor: doctor, Commands: commands}
-	part := app.ItemPart(feature, spec)
-	return app.WithDomain(part, catalog.Entry{Outbound: definition, Err: spec.validate()})
+	feature := program.Feature{Name: "outbound", Validate: checkFormats, Open: open, Doctor: doctor, Commands: commands}
+	part := program.ItemPart(feature, spec)
+	return program.WithEntry(part, catalog.Entry{Outbound: definition, Err: spec.validate()})
 }
 
-// start adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The core runs them.
-func start(p *app.Process) error {
-	for _, spec := range app.Items[Spec](p.Program) {
-		if err := spec.checkForeign(p.Settings.General.Prefix); err != nil {
-			return err
+// open adds the outbound topics to the AsyncAPI document, and creates them in an embedded Kafka. The role "react" runs
+// them.
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	specs := program.Items[Spec](prog)
+	var served program.Served
+	for _, spec := range specs {
+		if err := spec.checkForeign(env.Settings.General.Prefix); err != nil {
+			return program.Extension{}, err
 		}
 
 		if err := spec.checkRules(); err != nil {
-			return err
+			return program.Extension{}, err
 		}
 
-		p.API.Outbound = append(p.API.Outbound, spec.describe())
-		p.At(app.Connect, func(ctx context.Context) error {
-			if !p.Local || p.Client == nil {
-				return nil
-			}
+		served.API.Outbound = append(served.API.Outbound, spec.describe())
+	}
 
-			return p.CreateForeignTopic(ctx, spec.Topic, int32(p.Settings.Topology.Partitions))
-		})
+	return program.Extension{
+		Connect: func(ctx context.Context) ([]string, error) { return nil, createTopics(ctx, env, specs) },
+		Serve:   func(context.Context, *program.Services) (program.Served, error) { return served, nil },
+	}, nil
+}
+
+// createTopics creates the topics if Kafka is embedded.
+func createTopics(ctx context.Context, env *process.Env, specs []Spec) error {
+	if !env.Local || env.Client == nil {
+		return nil
+	}
+
+	for _, spec := range specs {
+		if err := env.CreateForeignTopic(ctx, spec.Topic, int32(env.Settings.Topology.Partitions)); err != nil {
+			return err
+		}
 	}
 
 	return nil
@@ -116,21 +132,21 @@ func (s Spec) describe() apidoc.OutboundTopic {
 }
 
 // doctor checks that each topic exists and may be written.
-func doctor(ctx context.Context, p *app.Process) (subject string, problem error) {
-	if !p.Has(config.RoleReact) || !p.Settings.Has("kafka.brokers") {
-		return "", nil
+func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
+	if !deployment.HasRole(settings, config.RoleReact) || !settings.Has("kafka.brokers") {
+		return program.Diagnosis{}, nil
 	}
 
-	subject = "outbound topics"
-	client, err := subcommand.Kafka(p.Settings)
+	diagnosis := program.Diagnosis{Subject: "outbound topics"}
+	client, err := subcommand.Kafka(settings)
 	if err != nil {
-		return subject, err
+		return diagnosis, err
 	}
 	defer client.Close()
 
 	var problems []error
-	for _, spec := range app.Items[Spec](p.Program) {
-		if err := spec.checkForeign(p.Settings.General.Prefix); err != nil {
+	for _, spec := range program.Items[Spec](prog) {
+		if err := spec.checkForeign(settings.General.Prefix); err != nil {
 			problems = append(problems, err)
 			continue
 		}
@@ -141,10 +157,10 @@ func doctor(ctx context.Context, p *app.Process) (subject string, problem error)
 		}
 
 		if topic.Unreadable {
-			p.Notes = append(p.Notes, fmt.Sprintf("%s: this Kafka user may not read %s, so a torn transaction can "+
+			diagnosis.Notes = append(diagnosis.Notes, fmt.Sprintf("%s: this Kafka user may not read %s, so a torn transaction can "+
 				"lose its records unnoticed; ask for the permission Read", spec.Name, spec.Topic))
 		}
 	}
 
-	return subject, errors.Join(problems...)
+	return diagnosis, errors.Join(problems...)
 }

@@ -28,10 +28,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/logtest"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/poll"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/testmode"
@@ -99,7 +100,7 @@ func TestInvalidSpecs(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			spec := notes
 			spoil(&spec)
-			_, err := app.NewProgram(partsWith(spec)...)
+			_, err := program.New(partsWith(spec)...)
 			if !errors.Is(err, event.ErrConfig) || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want ErrConfig with %q", err, want)
 			}
@@ -107,20 +108,20 @@ func TestInvalidSpecs(t *testing.T) {
 	}
 }
 
-// newProcess returns a process that is not running, for a program with the spec.
-func newProcess(t *testing.T, spec outbound.Spec, environ ...string) (*app.Process, *app.Feature) {
+// newProgram returns a program with the spec, and its settings.
+func newProgram(t *testing.T, spec outbound.Spec, environ ...string) (*program.Program, *config.Settings) {
 	t.Helper()
-	program, err := app.NewProgram(partsWith(spec)...)
+	prog, err := program.New(partsWith(spec)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	settings, err := config.Load(config.Input{Schema: program.Schema, Environ: environ})
+	settings, err := config.Load(config.Input{Schema: prog.Schema, Environ: environ})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	return &app.Process{Program: program, Settings: settings}, program.Feature("outbound")
+	return prog, settings
 }
 
 func TestOwnTopicsAreRejected(t *testing.T) {
@@ -138,8 +139,10 @@ func TestOwnTopicsAreRejected(t *testing.T) {
 		t.Run(topic, func(t *testing.T) {
 			spec := notes
 			spec.Topic = topic
-			process, feature := newProcess(t, spec, "CQRSFLOW_PREFIX=shop.eu")
-			if err := feature.Start(process); errors.Is(err, event.ErrConfig) != wantRejected {
+			prog, settings := newProgram(t, spec, "CQRSFLOW_PREFIX=shop.eu")
+			env := &process.Env{Host: &process.Host{Settings: settings}}
+			_, err := prog.Feature("outbound").Open(t.Context(), prog, env)
+			if errors.Is(err, event.ErrConfig) != wantRejected {
 				t.Errorf("got %v; want it to be rejected: %v", err, wantRejected)
 			}
 		})
@@ -148,8 +151,8 @@ func TestOwnTopicsAreRejected(t *testing.T) {
 
 func TestDoctorNamesAMissingTopic(t *testing.T) {
 	broker := logtest.New(t, 1, "order").Cluster.ListenAddrs()[0]
-	process, feature := newProcess(t, notes, "CQRSFLOW_ROLES=react", "CQRSFLOW_KAFKA_BROKERS="+broker)
-	_, err := feature.Doctor(t.Context(), process)
+	prog, settings := newProgram(t, notes, "CQRSFLOW_ROLES=react", "CQRSFLOW_KAFKA_BROKERS="+broker)
+	_, err := prog.Feature("outbound").Doctor(t.Context(), prog, settings)
 	if want := "public.notes does not exist"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want an error with %q", err, want)
 	}
@@ -160,11 +163,11 @@ func TestEventsAreUpcast(t *testing.T) {
 	log.Append(t, "order", logtest.One("o-1", &orderv1.OrderAnnotated{Text: "old"}))
 	spec := notes
 	spec.Topic = "cqrsflow.public.events" // logtest has created it
-	process, _ := newProcess(t, spec)
-	r, err := reactors.New(process.Program.Reactors[0].Configure(reactors.Config{
+	prog, _ := newProgram(t, spec)
+	r, err := reactors.New(prog.Reactors[0].Configure(reactors.Config{
 		Client:     log.Client(),
 		Admin:      log.Admin,
-		Aggregates: process.Program.ByName(),
+		Aggregates: prog.ByName(),
 		Instance:   "test",
 	}))
 	if err != nil {
@@ -194,8 +197,8 @@ func TestRead(t *testing.T) {
 	}
 
 	cqrsflowtest.AwaitRecords(t, notes.Topic, "o-1", 3)
-	process, feature := newProcess(t, notes)
-	parser := kong.Must(feature.Commands(process.Program)[0].Grammar)
+	prog, _ := newProgram(t, notes)
+	parser := kong.Must(prog.Feature("outbound").Commands(prog)[0].Grammar)
 	var stdout bytes.Buffer
 	read := func(name string) error {
 		parsed, err := parser.Parse([]string{"read", name, "--kafka-brokers", cqrsflowtest.Start(t).Broker})
@@ -203,7 +206,7 @@ func TestRead(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		return parsed.Run(&subcommand.Env{Ctx: t.Context(), Program: process.Program, Stdout: &stdout})
+		return parsed.Run(&subcommand.Env{Ctx: t.Context(), Program: prog, Stdout: &stdout})
 	}
 	if err := read("notes"); err != nil {
 		t.Fatal(err)

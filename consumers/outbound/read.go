@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
@@ -37,8 +37,8 @@ type readCmd struct {
 	Settings subcommand.Settings `embed:""`
 }
 
-func commands(*app.Program) []app.Command {
-	return []app.Command{{
+func commands(*program.Program) []program.Command {
+	return []program.Command{{
 		Name:    "outbound",
 		Group:   "Streams",
 		Help:    "Read the records of outbound topics.",
@@ -86,9 +86,9 @@ func (c *readCmd) Run(env *subcommand.Env) error {
 }
 
 // findSpec returns the outbound topic with this Name or Topic.
-func findSpec(prog *app.Program, name string) (Spec, error) {
+func findSpec(prog *program.Program, name string) (Spec, error) {
 	var names []string
-	for _, spec := range app.Items[Spec](prog) {
+	for _, spec := range program.Items[Spec](prog) {
 		if spec.Name == name || spec.Topic == name {
 			return spec, nil
 		}

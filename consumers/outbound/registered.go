@@ -9,7 +9,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/consumers/registry"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/engine/reactors"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
@@ -69,10 +69,10 @@ func Registered[E proto.Message, V any](
 
 func (h Handler) isRegistered() bool { return h.kind == registeredHandler }
 
-// checkFormats implements app.Feature.Validate.
-func checkFormats(program *app.Program) error {
-	for _, spec := range app.Items[Spec](program) {
-		if err := spec.checkFormats(program); err != nil {
+// checkFormats implements program.Feature.Validate.
+func checkFormats(prog *program.Program) error {
+	for _, spec := range program.Items[Spec](prog) {
+		if err := spec.checkFormats(prog); err != nil {
 			return fmt.Errorf("%w: outbound topic %q: %w", event.ErrConfig, spec.Name, err)
 		}
 	}
@@ -80,13 +80,13 @@ func checkFormats(program *app.Program) error {
 	return nil
 }
 
-func (s Spec) checkFormats(program *app.Program) error {
+func (s Spec) checkFormats(prog *program.Program) error {
 	schemaOf := map[string]string{}
 	for i, handler := range s.On {
 		if !handler.isRegistered() {
 			continue
 		}
-		if program.Feature(serde.Feature) == nil {
+		if prog.Feature(serde.Feature) == nil {
 			return errors.New("it needs a schema registry: add registry.Part() to the application")
 		}
 		if handler.subject == "" {

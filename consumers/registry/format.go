@@ -35,7 +35,11 @@ func (f Format[V]) Decode(ctx context.Context, record *kgo.Record) (*V, error) {
 		return nil, fmt.Errorf("%w: %s", event.ErrUnavailable, err.Error())
 	}
 
-	client := app.SchemaRegistryOf(ctx)
+	client, err := app.SchemaRegistryOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	if client == nil {
 		return nil, fmt.Errorf("%w: Format.Decode needs the context of a handler, in an application with "+
 			"registry.Part()", event.ErrUnavailable)

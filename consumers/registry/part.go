@@ -12,10 +12,13 @@
 package registry
 
 import (
+	"context"
+
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
@@ -42,10 +45,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name:  serde.Feature,
 		Check: check,
-		Start: start,
+		Open:  open,
 		Settings: config.Section{
 			Title: "Schema registry of foreign topics",
 			About: "The registry with the schemas of inbound and outbound topics (registry.Part). See " +
@@ -55,7 +58,7 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-// check implements app.Feature.Check.
+// check implements program.Feature.Check.
 func check(settings *config.Settings, local bool) error {
 	if local || !deployment.HasRole(settings, config.RoleAPI, config.RoleReact) {
 		return nil
@@ -64,15 +67,15 @@ func check(settings *config.Settings, local bool) error {
 	return settings.RequireKeys("a program with registry.Part", "foreign_registry.url")
 }
 
-// start implements app.Feature.Start.
-func start(process *app.Process) (err error) {
-	settings := config.Of[Config](process.Settings)
-	process.SchemaRegistry, err = serde.NewClient(serde.Config{
+// open implements program.Feature.Open.
+func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
+	settings := config.Of[Config](env.Settings)
+	client, err := serde.NewClient(serde.Config{
 		URL:      settings.URL,
 		Username: settings.Username,
 		Password: settings.Password,
 		Register: settings.Register,
 		Section:  "foreign_registry",
 	})
-	return err
+	return program.Extension{SchemaRegistry: client}, err
 }

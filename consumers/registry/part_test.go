@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 )
 
@@ -71,7 +71,7 @@ func TestMistakesPreventTheStart(t *testing.T) {
 				parts = append(parts, registry.Part())
 			}
 
-			_, err := app.NewProgram(parts...)
+			_, err := program.New(parts...)
 			require.ErrorIs(t, err, event.ErrConfig)
 			require.ErrorContains(t, err, tc.want)
 		})
@@ -79,13 +79,13 @@ func TestMistakesPreventTheStart(t *testing.T) {
 }
 
 func TestRolesThatNeedTheURL(t *testing.T) {
-	program, err := app.NewProgram(cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()), registry.Part())
+	prog, err := program.New(cqrsflow.Aggregate(order.Aggregate, cqrsflow.List()), registry.Part())
 	require.NoError(t, err)
 
 	check := func(role string, local bool) error {
-		settings, err := config.Load(config.Input{Schema: program.Schema, Environ: []string{"CQRSFLOW_ROLES=" + role}})
+		settings, err := config.Load(config.Input{Schema: prog.Schema, Environ: []string{"CQRSFLOW_ROLES=" + role}})
 		require.NoError(t, err)
-		return program.Feature("registry").Check(settings, local)
+		return prog.Feature("registry").Check(settings, local)
 	}
 	require.ErrorContains(t, check("api", false), "foreign_registry.url")
 	require.ErrorContains(t, check("react", false), "foreign_registry.url")

@@ -11,15 +11,17 @@ import (
 	"errors"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
-	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/foreigntopic"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -36,11 +38,11 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name:      "replies",
 		Consumers: consumersOf,
 		Check:     check,
-		Start:     start,
+		Open:      open,
 		Doctor:    doctor,
 		Settings: config.Section{
 			Title:  "Replies",
@@ -66,9 +68,9 @@ func routesOf(settings *config.Settings) []route {
 
 // consumersOf returns a consumer for each service, so that one missing topic delays no other service. The consumers are
 // projections, because repeating their work is harmless.
-func consumersOf(p *app.Program, settings *config.Settings) (all []app.Consumer) {
+func consumersOf(_ *program.Program, settings *config.Settings) (all []consumerserver.Definition) {
 	for _, to := range routesOf(settings) {
-		all = append(all, app.Consumer{
+		all = append(all, consumerserver.Definition{
 			Projection: pgmodel.Projection{
 				Model:        model{to.consumerName()},
 				Sources:      []pgmodel.Source{pgmodel.Outcomes},
@@ -78,46 +80,59 @@ func consumersOf(p *app.Program, settings *config.Settings) (all []app.Consumer)
 			Kind:         contract.Projection,
 			Unverifiable: true,
 			IsOptional:   true,
-			Sink: func(process *app.Process, stored *pgstore.Versions, _ *runner.Config) rebuild.Store {
-				out := &writer{kafka: process.Kafka, topic: to.topic, personalLogs: p.PersonalLogs()}
-				process.Group.Defer("producer of "+to.topic, out.close)
-				return versions{Store: stored, writer: out}
-			},
 		})
 	}
 
 	return all
 }
 
-// start creates the topics in the embedded Kafka.
-func start(process *app.Process) error {
-	if !process.Local || !process.Has(config.RoleProject) {
+// open returns the writers of the consumers, and creates their topics in the embedded Kafka.
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	routes := routesOf(env.Settings)
+	sinks := map[string]consumerserver.Sink{}
+	for _, to := range routes {
+		sinks[to.consumerName()] = func(_ *pgstore.Store, stored *pgstore.Versions) rebuild.Store {
+			out := &writer{kafka: env.Kafka, topic: to.topic, personalLogs: prog.PersonalLogs()}
+			env.Group.Defer("producer of "+to.topic, out.close)
+			return versions{Store: stored, writer: out}
+		}
+	}
+
+	connect := func(ctx context.Context) ([]string, error) { return nil, createTopics(ctx, env, routes) }
+	return program.Extension{Sinks: sinks, Connect: connect}, nil
+}
+
+// createTopics creates the reply topics if Kafka is embedded.
+func createTopics(ctx context.Context, env *process.Env, routes []route) error {
+	if !env.Local || !env.Has(config.RoleProject) {
 		return nil
 	}
 
-	for _, to := range routesOf(process.Settings) {
-		process.At(app.Connect, func(ctx context.Context) error { return process.CreateForeignTopic(ctx, to.topic, 1) })
+	for _, to := range routes {
+		if err := env.CreateForeignTopic(ctx, to.topic, 1); err != nil {
+			return err
+		}
 	}
 
 	return nil
 }
 
 // doctor checks that the topics exist, and that the role "project" may write to them.
-func doctor(ctx context.Context, process *app.Process) (string, error) {
-	const subject = "replies"
-	routes := routesOf(process.Settings)
-	if len(routes) == 0 || !process.Has(config.RoleProject) {
-		return "", nil
+func doctor(ctx context.Context, _ *program.Program, settings *config.Settings) (program.Diagnosis, error) {
+	diagnosis := program.Diagnosis{Subject: "replies"}
+	routes := routesOf(settings)
+	if len(routes) == 0 || !deployment.HasRole(settings, config.RoleProject) {
+		return program.Diagnosis{}, nil
 	}
 
-	options, err := process.Settings.Kafka.Options()
+	options, err := settings.Kafka.Options()
 	if err != nil {
-		return subject, err
+		return diagnosis, err
 	}
 
 	client, err := kafkaclient.New(options...)
 	if err != nil {
-		return subject, err
+		return diagnosis, err
 	}
 	defer client.Close()
 
@@ -127,5 +142,5 @@ func doctor(ctx context.Context, process *app.Process) (string, error) {
 		problems = append(problems, err)
 	}
 
-	return subject, errors.Join(problems...)
+	return diagnosis, errors.Join(problems...)
 }

@@ -7,10 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
+	"github.com/cqrsflow/cqrsflow/internal/engine/runner"
 	"github.com/cqrsflow/cqrsflow/internal/engine/subscribers"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 )
@@ -97,4 +101,32 @@ func checkSubscriber(spec subscriber.Spec, events []string) error {
 	}
 
 	return contract.CheckBeginAt(spec.BeginAt)
+}
+
+// Definition returns the subscriber as a consumer of the role "project".
+func (s Subscriber) Definition() Definition {
+	return Definition{Projection: s.Projection, Kind: contract.Subscriber, Subscriber: &s.Spec}
+}
+
+// subscriberStore returns the store that turns the events of a subscriber into calls. It adapts runnerConfig to that.
+func (g *Groups) subscriberStore(
+	spec subscriber.Spec, versions *pgstore.Versions, runnerConfig *runner.Config,
+) rebuild.Store {
+	runnerConfig.Once = true
+	runnerConfig.Purpose = personal.ForEffects
+	runnerConfig.FromEnd = spec.BeginAt == consumers.End
+	runnerConfig.CheckPause = g.DatabaseAndPauseCheck(spec.Name)
+	runnerConfig.BatchRecords = subscribers.BatchRecords
+
+	return subscribers.NewVersions(versions, subscribers.Subscriber{
+		Spec:           spec,
+		CheckPause:     runnerConfig.CheckPause,
+		HandlerContext: g.cfg.HandlerContext,
+		Aggregates:     runnerConfig.Aggregates,
+		Cipher:         runnerConfig.Cipher,
+		Queue:          g.Queue,
+		Client:         g.Client,
+		IsPaused:       func() bool { return g.IsPaused(spec.Name) },
+		Log:            g.Log,
+	})
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"log/slog"
 	"net/http"
-	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,13 +14,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app/preparer"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
-	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
@@ -29,43 +28,50 @@ type Options struct {
 	// Standalone is true if cqrsflow controls the whole process and opens the public port. Otherwise, the application
 	// serves the App as an http.Handler.
 	Standalone bool
-	// Embed lets the "embedded" feature start Kafka and PostgreSQL, unless the settings contain their addresses. Reset
-	// deletes the data of these embedded servers first.
-	Embed, Reset bool
-	// ResetAggregates names the logs whose data the "embedded" feature deletes first.
-	ResetAggregates []string
+	// Embedding is nil if the process must not start servers.
+	Embedding *process.Embedding
 	// Login is the application's custom authentication. It may be nil.
 	Login  func(*http.Request) (principal.Principal, error)
 	Logger *slog.Logger
 	// Tracer and Metrics may be nil.
 	Tracer  trace.Tracer
 	Metrics prometheus.Registerer
-	// Started runs in a separate goroutine after the process has started. It may be nil.
-	Started func(context.Context, *Process) error
+	// Started runs in a separate goroutine after the process has started. It must call System.Finish. It may be nil.
+	Started func(context.Context, *System) error
 	// Restore runs after the embedded servers have started and their addresses are in the settings, but before the
 	// topics are created. It may be nil.
 	Restore func(context.Context) error
 }
 
-// local reports whether Kafka is embedded. The process is then the whole system, and creates its own topics and
-// secrets.
-func (o Options) local(s *config.Settings) bool { return o.Embed && !s.Has("kafka.brokers") }
-
 // App runs the roles of a program. It is the http.Handler of the public port, and safe for concurrent use.
 type App struct {
-	process *Process
-	// hasRun is set by the first call of Run.
-	hasRun *atomic.Bool
-	// started is closed when the roles have started. ended is closed when Run returns.
-	started, ended chan struct{}
+	program  *program.Program
+	settings *config.Settings
+	options  Options
+	// run is shared with the copies that Privileged returns.
+	run *run
 	// isPrivileged is true only in the result of Privileged.
 	isPrivileged bool
 }
 
+// run is the progress of App.Run.
+type run struct {
+	hasBegun atomic.Bool
+	// system is the result of the start. Read it through App.await.
+	system atomic.Pointer[System]
+	// started is closed when the system is set. ended is closed when Run returns.
+	started, ended chan struct{}
+}
+
+func (r *run) setStarted(system *System) {
+	r.system.Store(system)
+	close(r.started)
+}
+
 // New returns an App without starting it. The App takes ownership of the settings and may change them. New returns the
 // errors of Program.Check.
-func New(program *Program, settings *config.Settings, options Options) (*App, error) {
-	if err := program.Check(settings, options); err != nil {
+func New(prog *program.Program, settings *config.Settings, options Options) (*App, error) {
+	if err := prog.Check(settings, options.Embedding != nil); err != nil {
 		return nil, err
 	}
 
@@ -73,7 +79,7 @@ func New(program *Program, settings *config.Settings, options Options) (*App, er
 		return nil, err
 	}
 
-	return newApp(program, settings, options), nil
+	return newApp(prog, settings, options), nil
 }
 
 // IgnoreFields applies the setting ignore_fields to the whole process.
@@ -86,95 +92,106 @@ func IgnoreFields(settings *config.Settings) error {
 }
 
 // newApp is like New, but does not check the settings.
-func newApp(program *Program, settings *config.Settings, options Options) *App {
-	created := &App{hasRun: new(atomic.Bool), started: make(chan struct{}), ended: make(chan struct{})}
-	created.process = &Process{
-		Program:  program,
-		Settings: settings,
-		Options:  options,
-		Local:    options.local(settings),
-		Log:      options.Logger,
-		app:      created,
-		Group:    lifecycle.New(lifecycle.Config{Logger: options.Logger}),
-		Backends: map[string]http.Handler{},
-		mounted:  map[string]http.Handler{},
-	}
-	created.process.preparer = preparer.New(program.Prepares, created.newContext, options.Logger)
-	created.process.customPool = sync.OnceValues(created.process.openCustomPool)
-	return created
+func newApp(prog *program.Program, settings *config.Settings, options Options) *App {
+	progress := &run{started: make(chan struct{}), ended: make(chan struct{})}
+	return &App{program: prog, settings: settings, options: options, run: progress}
 }
 
 // Run runs the roles until ctx ends. It must be called only once.
 func (a *App) Run(ctx context.Context) error {
-	if a.hasRun.Swap(true) {
+	if a.run.hasBegun.Swap(true) {
 		return errors.New("cqrsflow: Run was called twice")
 	}
-	defer close(a.ended)
+	defer close(a.run.ended)
 
-	process := a.process
-	err := process.start(ctx)
+	group := lifecycle.New(lifecycle.Config{Logger: a.options.Logger})
+	system, err := a.start(ctx, group)
 	if err == nil {
-		close(a.started)
-		return process.Group.Wait(ctx)
+		a.run.setStarted(system)
+		group.Task(lifecycle.Intake, "after the start", func(ctx context.Context) error {
+			return a.afterStart(ctx, system)
+		})
+		return group.Wait(ctx)
 	}
 
-	// Waiting with a canceled context stops the components that have already started.
-	canceled, cancel := context.WithCancel(context.Background())
-	cancel()
-	if stopErr := process.Group.Wait(canceled); stopErr != nil {
-		process.Log.Error("while stopping", "error", stopErr)
+	if stopErr := stopNow(group); stopErr != nil {
+		a.options.Logger.Error("while stopping", "error", stopErr)
 	}
 
 	stoppedDuringStart := ctx.Err() != nil && errors.Is(err, context.Canceled)
-	if stoppedDuringStart && !process.Standalone {
+	if stoppedDuringStart && !a.options.Standalone {
 		return nil
 	}
 
 	return err
 }
 
-// ServeHTTP serves requests to the public port. It responds with 503 until the App has started.
-func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	select {
-	case <-a.started:
-		a.process.Handler.ServeHTTP(w, r)
-	default:
-		httpproblem.Unavailable("The service has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
-	}
+// stopNow stops the components that a group has started so far.
+func stopNow(group *lifecycle.Group) error {
+	canceled, cancel := context.WithCancel(context.Background())
+	cancel()
+	return group.Wait(canceled)
 }
 
-// AwaitStart waits until the App accepts commands and queries. A component that calls the application's code can
-// otherwise run while later steps of the start sequence still wait for a server.
-func (p *Process) AwaitStart(ctx context.Context) error { return p.app.awaitStart(ctx) }
-
-// awaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
-// Run has returned.
-func (a *App) awaitStart(ctx context.Context) error {
-	// Both channels may be closed, and select then picks either one. So the second select checks ended again.
-	select {
-	case <-a.started:
-	case <-a.ended:
-	case <-ctx.Done():
-		return ctx.Err()
+// afterStart runs Options.Started or, if that is nil, the last steps of the features.
+func (a *App) afterStart(ctx context.Context, system *System) error {
+	if a.options.Started != nil {
+		return a.options.Started(ctx, system)
 	}
 
-	select {
-	case <-a.ended:
-		return fmt.Errorf("%w: cqrsflow has stopped", event.ErrUnavailable)
-	default:
+	if len(system.finishers) == 0 {
 		return nil
 	}
+
+	_, err := system.Finish(ctx, func(int64, int64) {})
+	return err
 }
 
-// Ready waits until the process is ready. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if Run has
-// returned.
+// ServeHTTP serves requests to the public port. It responds with 503 until the App has started.
+func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	system := a.run.system.Load()
+	if system == nil {
+		httpproblem.Unavailable("The service has not started yet.").Write(w, r, httptrace.Of(r.Header).TraceID)
+		return
+	}
+
+	system.handler.ServeHTTP(w, r)
+}
+
+// AwaitStart waits until the roles have started. It returns ctx.Err(), or an error that wraps event.ErrUnavailable if
+// Run has returned.
+func (a *App) AwaitStart(ctx context.Context) error {
+	_, err := a.await(ctx)
+	return err
+}
+
+// await is like AwaitStart, and returns the running system.
+func (a *App) await(ctx context.Context) (*System, error) {
+	// Both channels may be closed, and select then picks either one. So the second select checks ended again.
+	select {
+	case <-a.run.started:
+	case <-a.run.ended:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+
+	select {
+	case <-a.run.ended:
+		return nil, fmt.Errorf("%w: cqrsflow has stopped", event.ErrUnavailable)
+	default:
+		return a.run.system.Load(), nil
+	}
+}
+
+// Ready waits until the process is ready. Its errors are those of AwaitStart.
 func (a *App) Ready(ctx context.Context) error {
 	for {
-		if err := a.awaitStart(ctx); err != nil {
+		system, err := a.await(ctx)
+		if err != nil {
 			return err
 		}
 
-		if a.process.Ops.Readiness().Ready {
+		if system.Ops.Readiness().Ready {
 			return nil
 		}
 
@@ -182,34 +199,4 @@ func (a *App) Ready(ctx context.Context) error {
 			return err
 		}
 	}
-}
-
-// appKey is the key under which a context contains the App.
-type appKey struct{}
-
-// newContext returns a context that contains the App.
-func (a *App) newContext(ctx context.Context) context.Context {
-	return context.WithValue(ctx, appKey{}, a)
-}
-
-// WithApp returns a context for code that works for the application itself, such as a subscriber. The context contains
-// the process's App, and acts as "service:app".
-func (p *Process) WithApp(ctx context.Context) context.Context {
-	return asApplication(p.app.newContext(ctx))
-}
-
-// FromContext returns the App that ctx contains, or nil.
-func FromContext(ctx context.Context) *App {
-	a, _ := ctx.Value(appKey{}).(*App)
-	return a
-}
-
-// SchemaRegistryOf returns Process.SchemaRegistry of the App in ctx, or nil.
-func SchemaRegistryOf(ctx context.Context) *serde.Client {
-	a := FromContext(ctx)
-	if a == nil {
-		return nil
-	}
-
-	return a.process.SchemaRegistry
 }

@@ -40,3 +40,22 @@ func asApplication(ctx context.Context) context.Context {
 	ctx = principal.NewContext(ctx, principal.Principal{Kind: principal.Service, ID: wire.AppService})
 	return reads.WithoutQuota(ctx)
 }
+
+// appKey is the key under which a context contains the App.
+type appKey struct{}
+
+// newContext returns a context that contains the App.
+func (a *App) newContext(ctx context.Context) context.Context {
+	return context.WithValue(ctx, appKey{}, a)
+}
+
+// FromContext returns the App that ctx contains, or nil.
+func FromContext(ctx context.Context) *App {
+	a, _ := ctx.Value(appKey{}).(*App)
+	return a
+}
+
+// AsApplication implements program.Application.
+func (a *App) AsApplication(ctx context.Context) context.Context {
+	return asApplication(a.newContext(ctx))
+}

@@ -7,63 +7,70 @@ import (
 	"sync"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
 )
 
 // CommandLineConfig contains the arguments of AsCommandLine.
 type CommandLineConfig struct {
-	Program  *Program
+	Program  *program.Program
 	Settings *config.Settings
 	// Keys sign the commands. If Keys is nil, commands are not signed.
 	Keys      *signature.Keyring
-	Publisher *publish.Publisher
+	Publisher *producerserver.Publisher
 	// Logger receives the errors of the functions of cqrsflow.Prepare.
 	Logger *slog.Logger
 }
 
-// AsCommandLine calls use with a sender that prepares commands, and signs them as the service CommandLine.
+// AsCommandLine calls use with a sender that prepares commands, and signs them as the service program.CommandLine.
 //
 // The functions of cqrsflow.Prepare get an App that runs no roles. It connects to PostgreSQL at its first query. It
 // enforces no policies, because the operator has the credentials of the database anyway.
-func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(Signing) error) error {
+func AsCommandLine(ctx context.Context, cfg CommandLineConfig, use func(producerserver.Sender) error) error {
 	a := newApp(cfg.Program, cfg.Settings, Options{Logger: cfg.Logger})
-	p := a.process
-	p.Group = lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
-	p.publisher = cfg.Publisher
-	p.commandKeys = cfg.Keys
-	p.reads = sync.OnceValues(func() (*queryserver.Service, error) { return p.connectQueries(ctx) })
-	close(a.started)
+	group := lifecycle.New(lifecycle.Config{Logger: slog.New(slog.DiscardHandler)})
+	host := &process.Host{Settings: cfg.Settings, Log: cfg.Logger, Group: group}
+	env := &process.Env{Host: host, Authorization: process.Authorization{CommandKeys: cfg.Keys}}
 
-	useErr := use(p.As(CommandLine))
+	senders := a.newSenders(env, func(context.Context) (*producerserver.Publisher, error) { return cfg.Publisher, nil })
+	database := sync.OnceValues(func() (pgschema.DB, error) { return connectDatabase(ctx, host) })
+	queries := sync.OnceValues(func() (*queryserver.Service, error) {
+		pool, err := database()
+		if err != nil {
+			return nil, err
+		}
 
-	// Waiting with a canceled context stops the components that queries have started.
-	canceled, cancel := context.WithCancel(ctx)
-	cancel()
-	stopErr := p.Group.Wait(canceled)
-	return cmp.Or(useErr, stopErr)
+		cipher, release := cfg.Program.OpenCipherIfConfigured(cfg.Settings)
+		group.Defer("keys of personal data", release)
+		return queryserver.New(group, a.queryConfig(env, pool, cipher))
+	})
+	a.run.setStarted(&System{
+		Services:   &program.Services{Env: env, Program: cfg.Program, App: a, Senders: senders, Queries: queries},
+		database:   database,
+		customPool: lazyCustomPool(host),
+	})
+
+	useErr := use(senders.ForService(program.CommandLine))
+	return cmp.Or(useErr, stopNow(group))
 }
 
-// connectQueries returns a query service for a process without roles. It changes nothing in the database.
-func (p *Process) connectQueries(ctx context.Context) (*queryserver.Service, error) {
-	if err := p.Settings.RequireKeys("a query in cqrsflow.Prepare", "postgres.url"); err != nil {
-		return nil, err
+// connectDatabase returns the database of the read models for a process without roles. It changes nothing in it.
+func connectDatabase(ctx context.Context, host *process.Host) (pgschema.DB, error) {
+	if err := host.Settings.RequireKeys("a query in cqrsflow.Prepare", "postgres.url"); err != nil {
+		return pgschema.DB{}, err
 	}
 
-	store, err := consumerserver.OpenStore(ctx, p.Settings, p.Log)
+	store, err := consumerserver.OpenStore(ctx, host.Settings, host.Log)
 	if err != nil {
-		return nil, err
+		return pgschema.DB{}, err
 	}
 
-	p.Store = store
-	p.Group.Defer("PostgreSQL connections", store.Close)
-
-	cipher, release := p.Program.OpenCipherIfConfigured(p.Settings)
-	p.Cipher = cipher
-	p.Group.Defer("keys of personal data", release)
-
-	return queryserver.New(p.Group, p.queryConfig())
+	host.Group.Defer("PostgreSQL connections", store.Close)
+	return store.Pool(), nil
 }

@@ -1,11 +1,8 @@
-// Package app assembles a program from its parts, and runs it. `cqrsflow serve`, `cqrsflow dev` and applications that
-// embed cqrsflow all use one start sequence, Process.start. Everything stops in the reverse order, in the stages of
-// package lifecycle.
+// Package app is the assembly: it connects the three stages and the features of a program, and runs them. `cqrsflow
+// serve`, `cqrsflow dev` and applications that embed cqrsflow all start through one function, in start.go. Read that file
+// first. Everything stops in the reverse order, in the stages of package lifecycle.
 //
-// The core does not import any feature. A feature describes itself in a Feature, and adds steps to the start sequence
-// with Process.At.
+// The assembly imports no feature. Package program defines what a feature gets, and what it can return.
 //
-// This package only connects components. Its subpackages contain the logic around them: program checks the
-// application's parts, deployment verifies the topics and the database, datadir manages the data directory, and
-// consumeradmin carries out the requests of operators.
+// [App] is also the entrance for calls from the application's own code, such as commands (commands.go).
 package app

@@ -5,27 +5,45 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/hidden"
-	queryserver "github.com/cqrsflow/cqrsflow/query/server"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
 )
 
 // Of returns the App inside a *cqrsflow.App.
 func Of(public hidden.Holder[*App]) *App { return hidden.Get(public) }
 
 // Enter begins a call from the application's code to a feature. Like Reads, it waits until the App has started, and
-// returns a context with the caller. The returned process has the role "api" or "project".
-func (a *App) Enter(ctx context.Context) (*Process, context.Context, error) {
-	_, ctx, err := a.Reads(ctx)
+// returns a context with the caller. The process has the role "api" or "project".
+func (a *App) Enter(ctx context.Context) (*program.Services, context.Context, error) {
+	system, ctx, err := a.beginRead(ctx)
 	if err != nil {
 		return nil, ctx, err
 	}
 
-	if a.process.consumers == nil { // see AsCommandLine
+	if _, err := system.Queries(); err != nil {
+		return nil, ctx, err
+	}
+
+	if system.Consumers == nil { // see AsCommandLine
 		return nil, ctx, fmt.Errorf("%w: this call needs a running process, not the command line", event.ErrConfig)
 	}
 
-	return a.process, ctx, nil
+	return system.Services, ctx, nil
 }
 
-// Queries returns the query service of a process that has started.
-func (p *Process) Queries() (*queryserver.Service, error) { return p.reads() }
+// SchemaRegistryOf returns the registry of foreign topics of the App in ctx, after that App has started. It returns nil
+// if ctx has no App, or the App has no registry.
+func SchemaRegistryOf(ctx context.Context) (*serde.Client, error) {
+	a := FromContext(ctx)
+	if a == nil {
+		return nil, nil
+	}
+
+	system, err := a.await(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	return system.schemaRegistry, nil
+}

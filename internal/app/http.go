@@ -3,63 +3,56 @@ package app
 import (
 	"context"
 	"fmt"
+	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/auth"
 	"github.com/cqrsflow/cqrsflow/internal/http/httpproblem"
-	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
-	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
 
-// Mount adds a backend: a handler behind the gateway. In a process without a gateway, the handler serves the given
-// paths. A path that ends in a slash includes all paths below it.
-func (p *Process) Mount(name string, h http.Handler, paths ...string) {
-	p.Backends[name] = h
-	for _, path := range paths {
-		p.mounted[path] = h
+// newPublicPort creates what the handlers on the public port share.
+func (a *App) newPublicPort(env *process.Env, ports *ports, verifiers []auth.Verifier) (program.PublicPort, error) {
+	streams, err := openStreams(env)
+	if err != nil {
+		return program.PublicPort{}, err
 	}
+
+	public := program.PublicPort{
+		Verifiers:     verifiers,
+		Login:         a.options.Login,
+		Streams:       streams,
+		AwaitRequests: ports.serving.Wait,
+	}
+	if env.Public() {
+		public.Authenticator, err = a.newAuthenticator(verifiers)
+	}
+
+	return public, err
 }
 
-// route passes a request to the handler that is mounted at its path, or at a path above it that ends in a slash. All
-// other requests go to the "api" role. route does not normalize paths.
-func (p *Process) route(w http.ResponseWriter, r *http.Request) {
-	for path, handler := range p.mounted {
-		isBelow := strings.HasSuffix(path, "/") && strings.HasPrefix(r.URL.Path, path)
-		if r.URL.Path == path || isBelow {
-			handler.ServeHTTP(w, r)
-			return
-		}
-	}
-
-	if p.Backends[config.RoleAPI] == nil {
-		httpproblem.NotFound("There is nothing at this path.").Write(w, r, trace.Of(r.Header).TraceID)
-		return
-	}
-
-	p.Backends[config.RoleAPI].ServeHTTP(w, r)
-}
-
-// openStreams creates p.Streams, which tracks the connections of live queries. When the process stops, these
+// openStreams returns the tracker for the connections of live queries. When the process stops, these
 // connections are closed first, and their clients reconnect to another process.
-func (p *Process) openStreams(context.Context) error {
-	p.Streams = sse.New(sse.Config{
-		Max:       p.Settings.Roles.MaxLiveQueries,
-		PerCaller: p.Settings.Roles.MaxLiveQueriesPerCaller,
-		Proxies:   p.Proxies(),
+func openStreams(env *process.Env) (*sse.Streams, error) {
+	streams := sse.New(sse.Config{
+		Max:       env.Settings.Roles.MaxLiveQueries,
+		PerCaller: env.Settings.Roles.MaxLiveQueriesPerCaller,
+		Proxies:   env.Proxies(),
 	})
-	p.Group.Go(lifecycle.Intake, "live queries", func(ctx context.Context) error {
+	env.Group.Go(lifecycle.Intake, "live queries", func(ctx context.Context) error {
 		<-ctx.Done()
-		p.Streams.Close()
+		streams.Close()
 		return nil
 	})
 
@@ -67,46 +60,24 @@ func (p *Process) openStreams(context.Context) error {
 		Name: "cqrsflow_live_queries",
 		Help: "Open live queries, and other server-sent events through the gateway.",
 	}
-	return p.Register(prometheus.NewGaugeFunc(opts, func() float64 { return float64(p.Streams.Len()) }))
+	return streams, env.Register(prometheus.NewGaugeFunc(opts, func() float64 { return float64(streams.Len()) }))
 }
 
-// startHTTP starts serving the backends on the public port. If the gateway runs in this process, it has already set
-// p.Handler. Otherwise, startHTTP creates a handler that passes requests directly to the backends.
-func (p *Process) startHTTP(context.Context) error {
-	if p.Handler == nil {
-		origins, err := auth.NewOrigins(p.Settings.Roles.Origins)
-		if err != nil {
-			return p.Settings.InvalidValue("http.origins", err)
-		}
-
-		backends := auth.Trust(p.Keys, p.Log, http.HandlerFunc(p.route))
-		p.Handler = origins.Protect(backends, p.isPublicRoute)
-	}
-
-	if p.public.server != nil { // Otherwise the application serves the handler.
-		p.public.start(p.Group)
-	}
-
-	return nil
-}
-
-// AwaitRequests waits until the public port has finished its last request. Call it while the process is stopping.
-func (p *Process) AwaitRequests() { p.public.serving.Wait() }
-
-// Authenticator returns the authenticator for requests on the public port. It accepts the tokens that p.Verifiers
+// newAuthenticator returns the authenticator for requests on the public port. It accepts the tokens that the verifiers
 // accept. It also uses the application's Login function or, if there is none, accepts the operator's token.
-func (p *Process) Authenticator() (auth.Authenticator, error) {
-	settings := p.Settings
-	cfg := auth.Config{Verifiers: p.Verifiers, Login: p.Login}
-	if p.Login == nil {
+func (a *App) newAuthenticator(verifiers []auth.Verifier) (auth.Authenticator, error) {
+	settings := a.settings
+	login := a.options.Login
+	cfg := auth.Config{Verifiers: verifiers, Login: login}
+	if login == nil {
 		cfg.Operator = secret.Of(settings.Client.Token)
-		cfg.Service = CommandLine
+		cfg.Service = program.CommandLine
 	}
 
-	cannotAuthenticate := p.Login == nil && settings.Client.Token == "" && len(p.Verifiers) == 0
+	cannotAuthenticate := login == nil && settings.Client.Token == "" && len(verifiers) == 0
 	if cannotAuthenticate {
 		var alternatives []string
-		if !p.Standalone {
+		if !a.options.Standalone {
 			alternatives = append(alternatives, "cqrsflow.Config.Authenticate")
 		}
 
@@ -129,27 +100,56 @@ func (p *Process) Authenticator() (auth.Authenticator, error) {
 	return authenticator, nil
 }
 
-// Authenticate returns the Authenticator as the function type that backends use.
-func (p *Process) Authenticate() (apicore.Authenticate, error) {
-	authenticator, err := p.Authenticator()
-	if err != nil {
-		return nil, err
+// handlersOf returns the handlers of backends by name.
+func handlersOf(backends []program.Backend) map[string]http.Handler {
+	handlers := map[string]http.Handler{}
+	for _, backend := range backends {
+		handlers[backend.Name] = backend.Handler
 	}
 
-	return func(r *http.Request) (context.Context, error) {
-		caller, err := authenticator.Authenticate(r.Context(), r)
-		return principal.NewContext(r.Context(), caller.Principal), err
-	}, nil
+	return handlers
 }
 
-// Proxies returns the trusted proxies in front of this process.
-func (p *Process) Proxies() httpserver.Proxies {
-	var proxies httpserver.Proxies
-	for _, text := range p.Settings.Roles.Proxies {
-		if network, err := config.ParseNetwork(text); err == nil { // The setting was validated when it was loaded.
-			proxies = append(proxies, network)
+// withoutGateway returns the handler of the public port for a process without the role "gateway".
+func withoutGateway(env *process.Env, backends []program.Backend) (http.Handler, error) {
+	origins, err := auth.NewOrigins(env.Settings.Roles.Origins)
+	if err != nil {
+		return nil, env.Settings.InvalidValue("http.origins", err)
+	}
+
+	direct := router{backends: backends}
+	direct.api, _ = handlersOf(backends)[config.RoleAPI].(*api.API)
+	return origins.Protect(auth.Trust(env.Keys, env.Log, direct), direct.isPublicRoute), nil
+}
+
+// router passes requests directly to the backends of the process.
+type router struct {
+	backends []program.Backend
+	// api is nil in a process without the role "api".
+	api *api.API
+}
+
+// ServeHTTP passes a request to the backend that has its path, or a path above it that ends in a slash. All other
+// requests go to the "api" role. It does not normalize paths.
+func (rt router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	matches := func(path string) bool {
+		isBelow := strings.HasSuffix(path, "/") && strings.HasPrefix(r.URL.Path, path)
+		return r.URL.Path == path || isBelow
+	}
+	for _, backend := range rt.backends {
+		if slices.ContainsFunc(backend.Paths, matches) {
+			backend.Handler.ServeHTTP(w, r)
+			return
 		}
 	}
 
-	return proxies
+	if rt.api == nil {
+		httpproblem.NotFound("There is nothing at this path.").Write(w, r, httptrace.Of(r.Header).TraceID)
+		return
+	}
+
+	rt.api.ServeHTTP(w, r)
 }
+
+// isPublicRoute reports whether a request is for a public route that this process serves.
+func (rt router) isPublicRoute(r *http.Request) bool { return rt.api != nil && rt.api.IsPublicRoute(r) }

@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
-	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
-	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/shoptest"
 )
 
@@ -24,24 +25,26 @@ func TestPoliciesAreEnforcedUnlessTurnedOff(t *testing.T) {
 	}{{"off", "", false}, {"off", keys, false}, {"enforce", keys, true}, {"enforce", "", true}} {
 		var log strings.Builder
 		settings, _ := config.Load(config.Input{})
-		p := &Process{
+		host := &process.Host{
 			Settings: settings,
 			Group:    lifecycle.New(lifecycle.Config{}),
-			Program:  orders(t),
 			Log:      slog.New(slog.NewTextHandler(&log, nil)),
-			metrics:  metrics.New(),
 		}
-		p.Settings.Roles.Roles = []string{config.RoleAPI}
-		p.Settings.Policies.Mode = tc.mode
-		p.Settings.Principals.Keys = tc.keys
-		if err := p.readPolicies(); err != nil {
+		settings.Roles.Roles = []string{config.RoleAPI}
+		settings.Policies.Mode = tc.mode
+		settings.Principals.Keys = tc.keys
+		authorization, err := readPolicies(orders(t), host, func(bool) {})
+		if err != nil {
 			t.Fatal(err)
 		}
-		if (p.Policies != nil) != tc.enforced || strings.Contains(log.String(), "level=WARN") == tc.enforced {
-			t.Errorf("%+v: enforced is %v\n%s", tc, p.Policies != nil, log.String())
+
+		env := &process.Env{Host: host, Authorization: authorization}
+		signer := env.Signer(principal.Principal{Kind: principal.Service, ID: "cli"})
+		if (env.Policies != nil) != tc.enforced || strings.Contains(log.String(), "level=WARN") == tc.enforced {
+			t.Errorf("%+v: enforced is %v\n%s", tc, env.Policies != nil, log.String())
 		}
-		if tc.mode == "off" && p.signer("cli") == nil || tc.keys == "" && p.Keys != nil {
-			t.Errorf("%+v: the signer is %v, and the keys for requests are %v", tc, p.signer("cli"), p.Keys)
+		if tc.mode == "off" && signer == nil || tc.keys == "" && env.Keys != nil {
+			t.Errorf("%+v: the signer is %v, and the keys for requests are %v", tc, signer, env.Keys)
 		}
 	}
 }
@@ -52,18 +55,17 @@ func TestRouteWithoutPermissionsIsReported(t *testing.T) {
 			var log strings.Builder
 			settings, _ := config.Load(config.Input{})
 			settings.Roles.Roles = []string{config.RoleAPI}
-			p := &Process{
+			host := &process.Host{
 				Settings: settings,
 				Group:    lifecycle.New(lifecycle.Config{}),
-				Program:  orders(t),
 				Log:      slog.New(slog.NewTextHandler(&log, nil)),
-				metrics:  metrics.New(),
 			}
-			p.Program.Routes = []routeapi.Route{{Method: "POST", Path: "/hook", Public: true, Service: service}}
-			p.Program.Policies = []string{
+			prog := orders(t)
+			prog.Routes = []routeapi.Route{{Method: "POST", Path: "/hook", Public: true, Service: service}}
+			prog.Policies = []string{
 				`@id("hook") permit (principal == Service::"signer", action == Action::"order.v1.PayOrder", resource);`,
 			}
-			if err := p.readPolicies(); err != nil {
+			if _, err := readPolicies(prog, host, func(bool) {}); err != nil {
 				t.Fatal(err)
 			}
 
@@ -74,31 +76,9 @@ func TestRouteWithoutPermissionsIsReported(t *testing.T) {
 	}
 }
 
-// The generated policy is valid for every legal name of a field or a reactor.
-func TestPolicyOfAnyName(t *testing.T) {
-	program := orders(t).Catalog
-	words, err := Vocabulary(program)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	long := "order.theVeryLongNameOfAFieldThatSaysWhenSomebodyHasToBeRemindedOfSomething"
-	var sources []policy.Source
-	for _, name := range []string{
-		"order.remindAt", "order.remind_at2", "order.URLExpiresAt", "order._x", long + "1",
-		long + "2",
-	} {
-		sources = append(sources, permitCommands("react", "deadline", name, "order.v1.PayOrder"))
-	}
-
-	if _, err := policy.Parse(words, sources); err != nil {
-		t.Error(err)
-	}
-}
-
-func orders(t *testing.T) *Program {
+func orders(t *testing.T) *program.Program {
 	t.Helper()
-	p, err := NewProgram(PartOf(catalog.Entry{Type: shoptest.Order}))
+	p, err := program.New(program.PartOf(catalog.Entry{Type: shoptest.Order}))
 	if err != nil {
 		t.Fatal(err)
 	}

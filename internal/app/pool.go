@@ -3,31 +3,39 @@ package app
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // Pool returns the PostgreSQL pool for the application's code. It waits until the App has started. The first call
 // creates the pool. It is separate from the store's pool, so that code that holds connections cannot stop queries or
 // projections.
 func (a *App) Pool(ctx context.Context) (*pgxpool.Pool, error) {
-	if err := a.awaitStart(ctx); err != nil {
+	system, err := a.await(ctx)
+	if err != nil {
 		return nil, err
 	}
 
-	return a.process.customPool()
+	return system.customPool()
+}
+
+// lazyCustomPool returns a function that calls openCustomPool once.
+func lazyCustomPool(host *process.Host) func() (*pgxpool.Pool, error) {
+	return sync.OnceValues(func() (*pgxpool.Pool, error) { return openCustomPool(host) })
 }
 
 // openCustomPool creates the pool that App.Pool returns. The pool connects when it is first used.
-func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
-	if err := p.Settings.RequireKeys("App.Pool", "postgres.url"); err != nil {
+func openCustomPool(host *process.Host) (*pgxpool.Pool, error) {
+	if err := host.Settings.RequireKeys("App.Pool", "postgres.url"); err != nil {
 		return nil, err
 	}
 
-	cfg, err := p.Settings.Postgres.Database().Config()
+	cfg, err := host.Settings.Postgres.Database().Config()
 	if err != nil {
 		return nil, err
 	}
@@ -38,6 +46,6 @@ func (p *Process) openCustomPool() (*pgxpool.Pool, error) {
 		return nil, fmt.Errorf("%w: PostgreSQL pool: %w", event.ErrConfig, err)
 	}
 
-	p.Group.Defer("the application's PostgreSQL connections", pool.Close)
+	host.Group.Defer("the application's PostgreSQL connections", pool.Close)
 	return pool, nil
 }

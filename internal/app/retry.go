@@ -3,13 +3,12 @@ package app
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/http/ops"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgerror"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
@@ -19,37 +18,38 @@ const (
 	maxRetryPause = 5 * time.Second
 )
 
-// retryStep runs a step of the start sequence. While a dependency is unavailable, it repeats the step until the timeout
-// has passed. In the meantime, /readyz shows the error. Errors that only a different configuration can fix are returned
-// immediately.
-//
-// opsServer is nil for the steps that start the embedded servers and the operations port. Those steps run only once.
-func retryStep(
-	ctx context.Context,
-	step func(context.Context) error,
-	timeout time.Duration,
-	opsServer *ops.Server,
-	log *slog.Logger,
-) error {
-	if opsServer == nil {
-		return step(ctx)
+// retry calls a constructor of the start. While a dependency is unavailable, it repeats the call until the time in the
+// setting "start_wait" has passed. In the meantime, /readyz shows the error. Errors that only a different configuration
+// can fix are returned immediately.
+func retry[T any](ctx context.Context, env *process.Env, construct func() (T, error)) (result T, err error) {
+	err = retryStep(ctx, env, func() (err error) {
+		result, err = construct()
+		return err
+	})
+	return result, err
+}
+
+// retryStep is like retry, for a step without a result.
+func retryStep(ctx context.Context, env *process.Env, step func() error) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 
-	deadline := time.Now().Add(timeout)
+	deadline := time.Now().Add(env.Settings.Roles.StartWait)
 	pause := minRetryPause
 	lastMessage := ""
 	for {
-		err := step(ctx)
+		err := step()
 		timeIsLeft := time.Now().Add(pause).Before(deadline)
 		if err == nil || !isTemporary(err) || !timeIsLeft {
-			opsServer.Starting("")
+			env.Ops.Starting("")
 			return err
 		}
 
 		if message := err.Error(); message != lastMessage {
-			log.Warn("waiting", "until", deadline.UTC().Format(time.RFC3339), "error", err)
+			env.Log.Warn("waiting", "until", deadline.UTC().Format(time.RFC3339), "error", err)
 			lastMessage = message
-			opsServer.Starting(message)
+			env.Ops.Starting(message)
 		}
 
 		if err := backoff.Sleep(ctx, pause); err != nil {

@@ -3,17 +3,15 @@ package app
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
-	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/routeapi"
 	"github.com/cqrsflow/cqrsflow/internal/http/trace"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 )
 
@@ -21,8 +19,8 @@ import (
 type routeTraceKey struct{}
 
 // routesConfig returns the API's configuration for the custom routes, and registers their metric.
-func (p *Process) routesConfig() (routeapi.Config, error) {
-	if len(p.Program.Routes) == 0 {
+func (a *App) routesConfig(env *process.Env) (routeapi.Config, error) {
+	if len(a.program.Routes) == 0 {
 		return routeapi.Config{}, nil
 	}
 
@@ -32,13 +30,13 @@ func (p *Process) routesConfig() (routeapi.Config, error) {
 		Buckets: metrics.DurationBuckets,
 	}, []string{"route", "status"})
 	cfg := routeapi.Config{
-		Routes:  p.Program.Routes,
-		Context: p.app.routeContext,
+		Routes:  a.program.Routes,
+		Context: a.routeContext,
 		Observe: func(pattern string, status int, took time.Duration) {
 			requests.WithLabelValues(pattern, strconv.Itoa(status)).Observe(took.Seconds())
 		},
 	}
-	return cfg, p.Register(requests)
+	return cfg, env.Register(requests)
 }
 
 // routeContext adds the App and the request's trace to the context of a custom route.
@@ -51,10 +49,4 @@ func continueTrace(ctx context.Context, command *wire.Command) {
 	traced, _ := ctx.Value(routeTraceKey{}).(trace.Context)
 	command.TraceParent = cmp.Or(command.TraceParent, traced.Parent)
 	command.CorrelationID = cmp.Or(command.CorrelationID, traced.RequestID)
-}
-
-// isPublicRoute reports whether a request is for a public route that this process serves.
-func (p *Process) isPublicRoute(r *http.Request) bool {
-	backend, hasAPI := p.Backends[config.RoleAPI].(*api.API)
-	return hasAPI && backend.IsPublicRoute(r)
 }

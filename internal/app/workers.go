@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
-	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/base/redact"
 	"github.com/cqrsflow/cqrsflow/internal/base/usercode"
 )
@@ -23,22 +23,9 @@ const (
 	maxRestartPause = time.Minute
 )
 
-// GoWhenReady runs the application's background work once the process is ready. The context contains the App. The work
-// is stopped before the roles, so that it can send commands until it has ended. run may return early.
-func (p *Process) GoWhenReady(name string, run func(context.Context)) {
-	p.Group.Task(lifecycle.Intake, name, func(ctx context.Context) error {
-		if err := p.app.Ready(ctx); err != nil {
-			return err
-		}
-
-		run(p.WithApp(ctx))
-		return nil
-	})
-}
-
 // startWorkers starts the application's workers, which belong to the "api" role.
-func (p *Process) startWorkers(context.Context) error {
-	if len(p.Program.Workers) == 0 {
+func startWorkers(services *program.Services) error {
+	if len(services.Program.Workers) == 0 {
 		return nil
 	}
 
@@ -46,21 +33,21 @@ func (p *Process) startWorkers(context.Context) error {
 		Name: "cqrsflow_worker_failures_total",
 		Help: "Errors and panics after which a worker was restarted.",
 	}, []string{"worker"})
-	if err := p.Register(failures); err != nil {
+	if err := services.Register(failures); err != nil {
 		return err
 	}
 
-	for _, worker := range p.Program.Workers {
+	for _, worker := range services.Program.Workers {
 		loop := &workerLoop{
 			worker:   worker,
-			log:      p.Log.With("worker", worker.Name),
+			log:      services.Log.With("worker", worker.Name),
 			failures: failures.WithLabelValues(worker.Name),
 		}
 		loop.setStatus("waiting until the process is ready")
 
 		// A worker that fails does so in every process, so it must not take the API out of service.
-		p.Ops.Register("worker/"+worker.Name, func() (bool, string) { return true, *loop.status.Load() })
-		p.GoWhenReady("worker "+worker.Name, loop.run)
+		services.Ops.Register("worker/"+worker.Name, func() (bool, string) { return true, *loop.status.Load() })
+		services.GoWhenReady("worker "+worker.Name, loop.run)
 	}
 
 	return nil

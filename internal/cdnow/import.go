@@ -11,15 +11,15 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/money"
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	typev1 "github.com/cqrsflow/cqrsflow/schemas/cqrsflow/type/v1"
 )
 
 // Part adds the subcommand `import cdnow FILE`, and `dev --import FILE`. Each purchase becomes an order that is placed
 // and paid on the date of the purchase.
 func Part() cqrsflow.Part {
-	return app.PartOf(catalog.Entry{Import: &catalog.Import{Name: "cdnow", Read: readCommands}})
+	return program.PartOf(catalog.Entry{Import: &catalog.Import{Name: "cdnow", Read: readCommands}})
 }
 
 func readCommands(r io.Reader) ([]catalog.Imported, error) {

@@ -13,7 +13,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/variants/compare/internal/replay"
 )
@@ -33,9 +33,9 @@ type Metric struct {
 
 // Part adds the subcommand, for applications that use package cli.
 func Part(metrics ...Metric) cqrsflow.Part {
-	commands := func(program *app.Program) []app.Command {
-		settings := subcommand.DecryptingSettings(program, "General", "Kafka")
-		return []app.Command{
+	commands := func(prog *program.Program) []program.Command {
+		settings := subcommand.DecryptingSettings(prog, "General", "Kafka")
+		return []program.Command{
 			{
 				Name:    "compare",
 				Group:   "Variants",
@@ -44,7 +44,7 @@ func Part(metrics ...Metric) cqrsflow.Part {
 			},
 		}
 	}
-	return app.FeaturePart(app.Feature{Name: "compare", Commands: commands})
+	return program.FeaturePart(program.Feature{Name: "compare", Commands: commands})
 }
 
 // metricsOf returns the application's metrics of an aggregate type.

@@ -11,14 +11,17 @@ import (
 	_ "embed"
 
 	"github.com/cqrsflow/cqrsflow"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
 	"github.com/cqrsflow/cqrsflow/internal/http/api/apicore"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/assignments"
 	"github.com/cqrsflow/cqrsflow/variants/experiments/internal/domain"
@@ -33,15 +36,15 @@ var routes string
 // Part returns the part that adds experiments to an application: the aggregate type "experiment", its projection, the
 // endpoints below /v1/experiments, and the subcommand `experiment`.
 func Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name:       "experiments",
 		Aggregates: []*aggregates.Type{aggregate},
-		Consumers: func(p *app.Program, _ *config.Settings) []app.Consumer {
-			return []app.Consumer{{Projection: projection(p.Open()), Kind: contract.Projection}}
+		Consumers: func(p *program.Program, _ *config.Settings) []consumerserver.Definition {
+			return []consumerserver.Definition{{Projection: projection(p.Open()), Kind: contract.Projection}}
 		},
 		Routes: routes,
-		Commands: func(*app.Program) []app.Command {
-			return []app.Command{
+		Commands: func(*program.Program) []program.Command {
+			return []program.Command{
 				{
 					Name:    "experiment",
 					Group:   "Variants",
@@ -50,13 +53,7 @@ func Part() cqrsflow.Part {
 				},
 			}
 		},
-		Start: func(p *app.Process) error {
-			if p.Has(config.RoleAPI) {
-				p.At(app.Serve, func(context.Context) error { return serve(p) })
-			}
-
-			return nil
-		},
+		Open: open,
 	})
 }
 
@@ -76,36 +73,49 @@ func projection(exposedTypes []*aggregates.Type) pgmodel.Projection {
 	return results.Projection(aggregate, others...)
 }
 
-// serve adds experiments to the API. The API becomes ready only after it has read the running experiments, so that a
-// restart does not change the variant of any unit.
-func serve(process *app.Process) error {
-	follower, err := assignments.New(assignments.Config{
-		Kafka:      process.Kafka,
-		Prefix:     process.Settings.General.Prefix,
-		Experiment: aggregate,
-		Types:      aggregates.ByName(process.Program.Types),
-		Logger:     process.Log,
-	})
-	if err != nil {
-		return err
+// open declares the read model of experiments, if the process has the role "api".
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	if !env.Has(config.RoleAPI) {
+		return program.Extension{}, nil
 	}
 
-	process.Group.Go(lifecycle.Last, "experiments", follower.Run)
-	process.Ops.Register("experiments", follower.Ready)
-	exposedTypes := process.Program.Open()
-	model := readstore.Model{Name: results.Name, Aggregates: projection(exposedTypes).Aggregates}
-	process.API.MoreModels = append(process.API.MoreModels, model)
-	reader := results.NewReader(process.Store.Pool())
-	process.API.Endpoints = append(process.API.Endpoints, endpoints(model, reader, follower)...)
-	process.API.Assigner = assigner{follower}
-	process.API.Check = func(t *aggregates.Type, command any) *event.FieldError {
+	return program.Extension{Models: []readstore.Model{readModel(prog)}, Serve: serve}, nil
+}
+
+// readModel returns the projection of experiments, as queries see it.
+func readModel(prog *program.Program) readstore.Model {
+	return readstore.Model{Name: results.Name, Aggregates: projection(prog.Open()).Aggregates}
+}
+
+// serve adds experiments to the API. The API becomes ready only after it has read the running experiments, so that a
+// restart does not change the variant of any unit.
+func serve(_ context.Context, services *program.Services) (program.Served, error) {
+	follower, err := assignments.New(assignments.Config{
+		Kafka:      services.Kafka,
+		Prefix:     services.Settings.General.Prefix,
+		Experiment: aggregate,
+		Types:      aggregates.ByName(services.Program.Types),
+		Logger:     services.Log,
+	})
+	if err != nil {
+		return program.Served{}, err
+	}
+
+	services.Group.Go(lifecycle.Last, "experiments", follower.Run)
+	services.Ops.Register("experiments", follower.Ready)
+	exposedTypes := services.Program.Open()
+	reader := results.NewReader(services.Consumers.Store.Pool())
+	var added api.Extensions
+	added.Endpoints = endpoints(readModel(services.Program), reader, follower)
+	added.Assigner = assigner{follower}
+	added.Check = func(t *aggregates.Type, command any) *event.FieldError {
 		if t != aggregate {
 			return nil
 		}
 
 		return plancheck.CheckCommand(command, t.Codec, exposedTypes)
 	}
-	return nil
+	return program.Served{API: added}, nil
 }
 
 // assigner is the apicore.Assigner of the running experiments.

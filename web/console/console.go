@@ -17,8 +17,9 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/security/token"
 	"github.com/cqrsflow/cqrsflow/web/console/internal/pages"
@@ -42,17 +43,11 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name:   "console",
 		Routes: routes,
-		Keys:   func(dir, id string) ([]string, error) { return app.MakeKey(dir, keysFile, id) },
-		Start: func(p *app.Process) error {
-			if servesConsole(p) {
-				p.At(app.Serve, func(context.Context) error { return mount(p) })
-			}
-
-			return nil
-		},
+		Keys:   func(dir, id string) ([]string, error) { return program.MakeKey(dir, keysFile, id) },
+		Open:   open,
 		Settings: config.Section{
 			Title:  "Console",
 			Struct: c,
@@ -62,29 +57,40 @@ func (c Config) Part() cqrsflow.Part {
 	})
 }
 
-// servesConsole reports whether this process serves the console. The pages call the API through the public port, so the
-// gateway serves them if the application has one.
-func servesConsole(p *app.Process) bool {
-	if p.Program.Feature("gateway") != nil {
-		return p.Has("gateway")
+func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
+	if !servesConsole(prog, env) {
+		return program.Extension{}, nil
 	}
 
-	return p.Has(config.RoleAPI)
+	return program.Extension{Serve: serve}, nil
 }
 
-func mount(p *app.Process) error {
-	s := p.Settings
+// servesConsole reports whether this process serves the console. The pages call the API through the public port, so the
+// gateway serves them if the application has one.
+func servesConsole(prog *program.Program, env *process.Env) bool {
+	if prog.Feature("gateway") != nil {
+		return env.Has("gateway")
+	}
+
+	return env.Has(config.RoleAPI)
+}
+
+// serve returns the pages of the console as a backend.
+func serve(_ context.Context, services *program.Services) (program.Served, error) {
+	s := services.Settings
 	c := pages.Config{
 		API: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			p.Handler.ServeHTTP(w, r)
+			// The port is served just before the start ends. If the wait fails, ServeHTTP responds with 503.
+			_ = services.App.AwaitStart(r.Context())
+			services.App.ServeHTTP(w, r)
 		}),
-		Login:              p.Login,
-		WithoutAccounts:    !p.Has("identity") && !s.Has("gateway.identity"),
-		WithoutExperiments: p.Program.Feature("experiments") == nil,
+		Login:              services.Login,
+		WithoutAccounts:    !services.Has("identity") && !s.Has("gateway.identity"),
+		WithoutExperiments: services.Program.Feature("experiments") == nil,
 		Product:            s.Text("identity.product"),
-		Logger:             p.Log,
+		Logger:             services.Log,
 	}
-	for _, v := range p.Verifiers {
+	for _, v := range services.Verifiers {
 		if oidc, ok := v.(interface{ Providers() []*token.Provider }); ok {
 			c.Providers = slices.DeleteFunc(slices.Clone(oidc.Providers()), func(provider *token.Provider) bool {
 				return provider.Console == nil
@@ -93,8 +99,8 @@ func mount(p *app.Process) error {
 	}
 
 	keys := &config.Of[Config](s).Keys
-	if err := p.Secret(keys, keysFile, "dev:"); err != nil {
-		return err
+	if err := services.Secret(keys, keysFile, "dev:"); err != nil {
+		return program.Served{}, err
 	}
 
 	// If Config.Authenticate is the only login, no cookie has to outlive the process, so a temporary key is enough.
@@ -103,20 +109,20 @@ func mount(p *app.Process) error {
 	}
 
 	if *keys == "" {
-		p.Log.Info("there is no console without keys for its cookies", "setting", s.Name("console.keys"))
-		return nil
+		services.Log.Info("there is no console without keys for its cookies", "setting", s.Name("console.keys"))
+		return program.Served{}, nil
 	}
 
 	var err error
 	if c.Keys, err = secret.ParseKeys(*keys); err != nil {
-		return s.InvalidValue("console.keys", err)
+		return program.Served{}, s.InvalidValue("console.keys", err)
 	}
 
 	console, err := pages.New(c)
 	if err != nil {
-		return err
+		return program.Served{}, err
 	}
 
-	p.Mount("console", console, pages.Root, pages.Root+"/", pages.Links+"/")
-	return nil
+	paths := []string{pages.Root, pages.Root + "/", pages.Links + "/"}
+	return program.Served{Backend: &program.Backend{Name: "console", Handler: console, Paths: paths}}, nil
 }

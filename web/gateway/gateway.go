@@ -18,9 +18,10 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/metrics"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/limit"
 	"github.com/cqrsflow/cqrsflow/web/gateway/internal/proxy"
@@ -42,16 +43,10 @@ func Part() cqrsflow.Part { return Config{}.Part() }
 
 // Part is like the function [Part], but uses this configuration.
 func (c Config) Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name: role,
 		Role: config.Role{Name: role, Public: true},
-		Start: func(p *app.Process) error {
-			if p.Has(role) {
-				p.At(app.Front, func(context.Context) error { return serve(p) })
-			}
-
-			return nil
-		},
+		Open: open,
 		Settings: config.Section{
 			Title:  "Gateway",
 			Struct: c,
@@ -63,23 +58,32 @@ func (c Config) Part() cqrsflow.Part {
 
 const role = "gateway"
 
-// serve puts the gateway in front of the other roles, in this process and in others.
-func serve(p *app.Process) error {
-	c := config.Of[Config](p.Settings)
+func open(_ context.Context, _ *program.Program, env *process.Env) (program.Extension, error) {
+	if !env.Has(role) {
+		return program.Extension{}, nil
+	}
+
+	return program.Extension{Front: front}, nil
+}
+
+// front returns the gateway, which stands in front of the other roles, in this process and in others.
+func front(services *program.Services, local map[string]http.Handler) (http.Handler, error) {
+	c := config.Of[Config](services.Settings)
 	requests := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "cqrsflow_gateway_request_seconds",
 		Help:    "Duration of requests at the gateway, by route, method and status.",
 		Buckets: metrics.DurationBuckets,
 	}, []string{"route", "method", "status"})
 	proxyConfig := proxy.Config{
-		Table:    routes(p.Program).WithBodies(int64(p.Settings.Roles.MaxBody)),
-		Backends: backends(p, c),
-		Origins:  p.Settings.Roles.Origins,
-		Proxies:  p.Proxies(),
-		Limiter:  limit.New(nil),
-		Streams:  p.Streams,
-		Tracer:   p.Tracer,
-		Logger:   p.Log,
+		Table:         routes(services.Program).WithBodies(int64(services.Settings.Roles.MaxBody)),
+		Backends:      backends(local, c, services.Keys),
+		Origins:       services.Settings.Roles.Origins,
+		Proxies:       services.Proxies(),
+		Authenticator: services.Authenticator,
+		Limiter:       limit.New(nil),
+		Streams:       services.Streams,
+		Tracer:        services.Tracer,
+		Logger:        services.Log,
 		OnResponse: func(a proxy.Response) {
 			requests.WithLabelValues(a.Route, a.Method, strconv.Itoa(a.Status)).Observe(a.Took.Seconds())
 		},
@@ -87,34 +91,28 @@ func serve(p *app.Process) error {
 	if c.Routes != "" {
 		t, err := proxy.ReadTable(c.Routes)
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		proxyConfig.Table = t.Over(proxyConfig.Table)
 	}
 
-	var err error
-	if proxyConfig.Authenticator, err = p.Authenticator(); err != nil {
-		return err
-	}
-
-	if err := checkBackendKeys(p.Keys, proxyConfig.Table.Backends); err != nil {
-		return fmt.Errorf("%s: %w", c.Routes, err)
+	if err := checkBackendKeys(services.Keys, proxyConfig.Table.Backends); err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Routes, err)
 	}
 
 	g, err := proxy.New(proxyConfig)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	p.Handler = g
-	p.Group.Defer("connections to backends", g.Close)
-	p.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
-	return p.Register(requests)
+	services.Group.Defer("connections to backends", g.Close)
+	services.Ops.Register(role, func() (bool, string) { return true, strconv.Itoa(len(g.Routes())) + " routes" })
+	return g, services.Register(requests)
 }
 
 // routes returns the routes of the core, the features and the application.
-func routes(p *app.Program) proxy.Table {
+func routes(p *program.Program) proxy.Table {
 	var features []string
 	for _, f := range p.Features {
 		features = append(features, f.Routes)
@@ -129,14 +127,14 @@ func routes(p *app.Program) proxy.Table {
 }
 
 // backends returns the backends in this process, and the configured addresses of the roles that run elsewhere.
-func backends(p *app.Process, c *Config) (out []proxy.Backend) {
-	for name, h := range p.Backends {
+func backends(local map[string]http.Handler, c *Config, keys *signature.Keyring) (out []proxy.Backend) {
+	for name, h := range local {
 		out = append(out, proxy.Backend{Name: name, Handler: h})
 	}
 
 	for name, url := range map[string]string{"api": c.API, "identity": c.Identity} {
-		if url != "" && p.Backends[name] == nil {
-			out = append(out, proxy.Backend{Name: name, URL: url, Keys: p.Keys, Trusted: true})
+		if url != "" && local[name] == nil {
+			out = append(out, proxy.Backend{Name: name, URL: url, Keys: keys, Trusted: true})
 		}
 	}
 

@@ -14,7 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/cqrsflow/cqrsflow/cmd/cqrsflow/internal/scaffold"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/cli/tool"
 )
@@ -25,7 +25,7 @@ func main() {
 		args[1] = "--help"
 	}
 
-	onlyInit := tool.Tool{Name: "cqrsflow", Grammar: func(*app.Program) (any, []kong.Option) {
+	onlyInit := tool.Tool{Name: "cqrsflow", Grammar: func(*program.Program) (any, []kong.Option) {
 		command := scaffold.Command()
 		option := kong.DynamicCommand(command.Name, command.Help, command.Group, command.Grammar)
 		return &struct{}{}, []kong.Option{option}

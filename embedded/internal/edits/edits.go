@@ -33,10 +33,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
@@ -49,51 +50,52 @@ const (
 	pendingFile = "pending-resets.json"
 )
 
-// CheckReset returns an error that wraps event.ErrConfig if a process is asked to reset an aggregate type, but uses an
-// external server. Call it before the embedded servers add their addresses to the settings.
-func CheckReset(p *app.Process) error {
-	if len(p.ResetAggregates) == 0 || ownsAllData(p) {
-		return nil
+// Plan returns the function that runs the steps 1 to 3 when the embedded Kafka has started. Call Plan before the embedded
+// servers add their addresses to the settings. The error wraps event.ErrConfig if the process is asked to reset an
+// aggregate type, but uses an external server.
+func Plan(prog *program.Program, host *process.Host) (func(context.Context) (notes []string, err error), error) {
+	ownsAllData := host.Standalone && host.Local && !host.Settings.Has("postgres.url")
+	if ownsAllData {
+		return func(ctx context.Context) ([]string, error) { return adapt(ctx, prog, host) }, nil
 	}
 
-	return fmt.Errorf("%w: --reset-aggregate changes only dev's embedded servers, but %s or %s names another server",
-		event.ErrConfig, p.Settings.Name("postgres.url"), p.Settings.Name("kafka.brokers"))
-}
-
-// ownsAllData reports whether the process is `cqrsflow dev`, and embeds both servers.
-func ownsAllData(p *app.Process) bool {
-	return p.Standalone && p.Local && !p.Settings.Has("postgres.url")
-}
-
-// Register adds the steps to a process with an embedded Kafka. Call it after the step that starts the servers has been
-// registered, and before that step runs.
-func Register(p *app.Process) {
-	d := &dev{Process: p, prefix: p.Settings.General.Prefix}
-	if !ownsAllData(p) {
-		p.At(app.Servers, d.leaveUnchanged)
-		return
+	if len(host.Embedding.ResetAggregates) > 0 {
+		return nil, fmt.Errorf(
+			"%w: --reset-aggregate changes only dev's embedded servers, but %s or %s names another server",
+			event.ErrConfig, host.Settings.Name("postgres.url"), host.Settings.Name("kafka.brokers"))
 	}
 
-	p.At(app.Servers, d.adapt)
-	p.At(app.Connect, d.finishResets)
+	return func(context.Context) ([]string, error) { return nil, leaveUnchanged(prog, host) }, nil
 }
 
 // dev is a process with an embedded Kafka.
 type dev struct {
-	*app.Process
-	prefix string
-	// client, admin and history are valid only during adapt. The client of the process does not exist yet, and must not
-	// see the topics that are about to be deleted.
+	*process.Host
+	Program *program.Program
+	prefix  string
+	pending pendingResets
+}
+
+// newDev reads the pending resets of a process.
+func newDev(prog *program.Program, host *process.Host) (*dev, error) {
+	d := &dev{Host: host, Program: prog, prefix: host.Settings.General.Prefix}
+	return d, d.readPending()
+}
+
+// editor changes the data of a dev before the process has its own Kafka client, which must not see the topics that are
+// about to be deleted.
+type editor struct {
+	*dev
 	client  *kgo.Client
 	admin   *kadm.Client
 	history evolution.History
-	pending pendingResets
 }
 
 // leaveUnchanged is the step of a process that does not adapt the data. It deletes the checksum, because the process is
 // about to store states that another executable must not trust.
-func (d *dev) leaveUnchanged(context.Context) error {
-	if err := d.readPending(); err != nil {
+func leaveUnchanged(prog *program.Program, host *process.Host) error {
+	d, err := newDev(prog, host)
+	if err != nil {
 		return err
 	}
 
@@ -106,64 +108,71 @@ func (d *dev) leaveUnchanged(context.Context) error {
 }
 
 // adapt runs the steps 1 to 3.
-func (d *dev) adapt(ctx context.Context) (err error) {
-	if d.client, err = d.newClient(); err != nil {
-		return err
+func adapt(ctx context.Context, prog *program.Program, host *process.Host) ([]string, error) {
+	data, err := newDev(prog, host)
+	if err != nil {
+		return nil, err
 	}
-	defer d.client.Close()
-	d.admin = kadm.NewClient(d.client)
-	d.history = evolution.History{Client: d.client, Prefix: d.prefix}
 
+	client, err := data.newClient()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+
+	history := evolution.History{Client: client, Prefix: data.prefix}
+	d := &editor{dev: data, client: client, admin: kadm.NewClient(client), history: history}
 	if err := d.addPending(ctx); err != nil {
-		return err
+		return nil, err
 	}
 
 	checksum, err := executableChecksum()
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	stored, err := d.readFile(checksumFile)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if string(stored) == checksum && len(d.pending) == 0 {
-		return nil
+		return nil, nil
 	}
 
 	// Without this, the former executable would trust the data that an interrupted run has left half discarded.
 	if err := d.removeFile(checksumFile); err != nil {
-		return err
+		return nil, err
 	}
 
-	if err := d.discard(ctx); err != nil {
-		return err
+	notes, err := d.discard(ctx)
+	if err != nil {
+		return nil, err
 	}
 
-	return nofollow.ReplaceFile(d.pathOf(checksumFile), []byte(checksum))
+	return notes, nofollow.ReplaceFile(d.pathOf(checksumFile), []byte(checksum))
 }
 
 // discard deletes the pending logs, and all data that was computed from events.
-func (d *dev) discard(ctx context.Context) error {
+func (d *editor) discard(ctx context.Context) (notes []string, err error) {
 	hasRun, err := topology.Exists(ctx, d.client, topology.SchemasTopic(d.prefix))
 	if err != nil {
-		return fmt.Errorf("look for the data of earlier runs: %w", err)
+		return nil, fmt.Errorf("look for the data of earlier runs: %w", err)
 	}
 	if !hasRun {
-		return nil
+		return nil, nil
 	}
 
 	for _, log := range d.pending.logs() {
 		if err := d.deleteLog(ctx, log); err != nil {
-			return fmt.Errorf("reset %s: %w", log, err)
+			return nil, fmt.Errorf("reset %s: %w", log, err)
 		}
 	}
 
 	if err := d.refold(ctx); err != nil {
-		return fmt.Errorf("discard the states and read models of the former program: %w", err)
+		return nil, fmt.Errorf("discard the states and read models of the former program: %w", err)
 	}
 
-	return nil
+	return []string{refoldNote}, nil
 }
 
 // newClient returns a client of the embedded Kafka that writes each record to the partition that the record names.

@@ -37,13 +37,13 @@ func (d *dev) readPending() error {
 	return nil
 }
 
-// addPending reads the pending resets, and adds those of the command line. It adds none unless all names are valid.
-func (d *dev) addPending(ctx context.Context) error {
-	if err := d.readPending(); err != nil || len(d.ResetAggregates) == 0 {
-		return err
+// addPending adds the resets of the command line to the pending ones. It adds none unless all names are valid.
+func (d *editor) addPending(ctx context.Context) error {
+	if len(d.Embedding.ResetAggregates) == 0 {
+		return nil
 	}
 
-	for _, log := range d.ResetAggregates {
+	for _, log := range d.Embedding.ResetAggregates {
 		if _, isPending := d.pending[log]; isPending {
 			continue
 		}
@@ -66,7 +66,7 @@ func (d *dev) addPending(ctx context.Context) error {
 
 // typesToReset returns the aggregate types that the program has in a log, and those that have events in it. The program
 // need not have the log any more. If the log may not be reset, the error wraps event.ErrConfig.
-func (d *dev) typesToReset(ctx context.Context, log string) ([]string, error) {
+func (d *editor) typesToReset(ctx context.Context, log string) ([]string, error) {
 	if slices.Contains(d.Program.BuiltIn, log) {
 		return nil, fmt.Errorf("%w: --reset-aggregate %s: this aggregate type belongs to cqrsflow; `dev --reset` "+
 			"deletes all data", event.ErrConfig, log)

@@ -47,7 +47,7 @@ func executableChecksum() (string, error) {
 }
 
 // refold discards the local stores, the snapshots and the read models, so that the roles build them from the events.
-func (d *dev) refold(ctx context.Context) error {
+func (d *editor) refold(ctx context.Context) error {
 	if err := datadir.ResetStores(d.Settings); err != nil {
 		return err
 	}
@@ -60,16 +60,11 @@ func (d *dev) refold(ctx context.Context) error {
 		return err
 	}
 
-	if err := d.history.ForgetStates(ctx); err != nil {
-		return err
-	}
-
-	d.Notes = append(d.Notes, refoldNote)
-	return nil
+	return d.history.ForgetStates(ctx)
 }
 
 // invalidateSnapshots makes the snapshots of all logs unusable. The topics stay, because they record the topology.
-func (d *dev) invalidateSnapshots(ctx context.Context) error {
+func (d *editor) invalidateSnapshots(ctx context.Context) error {
 	topics, err := d.admin.ListTopics(ctx)
 	if err != nil {
 		return err
@@ -101,7 +96,7 @@ func (d *dev) invalidateSnapshots(ctx context.Context) error {
 }
 
 // discardReadModels empties the projections and search indexes, and deletes all progress in the pending logs.
-func (d *dev) discardReadModels(ctx context.Context) error {
+func (d *editor) discardReadModels(ctx context.Context) error {
 	store, err := consumerserver.OpenMigratedStore(ctx, d.Settings, d.Log)
 	if err != nil {
 		return err
@@ -150,7 +145,7 @@ func (d *dev) discardReadModels(ctx context.Context) error {
 }
 
 // deleteGroupsBefore deletes the consumer groups of a read model's earlier versions, whose lag would grow for ever.
-func (d *dev) deleteGroupsBefore(ctx context.Context, model string, version int) error {
+func (d *editor) deleteGroupsBefore(ctx context.Context, model string, version int) error {
 	var groups []string
 	for earlier := 1; earlier < version; earlier++ {
 		groups = append(groups, contract.GroupID(d.prefix, model, earlier))

@@ -12,15 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
 // deleteLog deletes the topics of a pending log, and the data that refers to them, except for the data of projections
 // and subscribers, which refold deletes. Kafka deletes the offsets of consumer groups together with the topics.
-func (d *dev) deleteLog(ctx context.Context, log string) error {
+func (d *editor) deleteLog(ctx context.Context, log string) error {
 	deleted, err := d.admin.DeleteTopics(ctx, topology.TopicsOf(d.prefix, log).All()...)
 	if err != nil {
 		return fmt.Errorf("delete the topics: %w", err)
@@ -59,7 +61,7 @@ func (d *dev) deleteLog(ctx context.Context, log string) error {
 
 // dropCausedCommands drops the dead-lettered commands to other logs that the events of a log have caused. A retry would
 // derive such a command from whichever new event has the same offset.
-func (d *dev) dropCausedCommands(ctx context.Context, log string) error {
+func (d *editor) dropCausedCommands(ctx context.Context, log string) error {
 	var tombstones []*kgo.Record
 	for _, target := range d.Program.Names() {
 		topic := topology.TopicsOf(d.prefix, target).DeadLetters
@@ -78,7 +80,7 @@ func (d *dev) dropCausedCommands(ctx context.Context, log string) error {
 }
 
 // readTopic calls visit with the committed records of a topic. A missing topic has no records.
-func (d *dev) readTopic(ctx context.Context, topic string, visit func(*kgo.Record)) error {
+func (d *editor) readTopic(ctx context.Context, topic string, visit func(*kgo.Record)) error {
 	exists, err := topology.Exists(ctx, d.client, topic)
 	if err != nil || !exists {
 		return err
@@ -103,30 +105,35 @@ func (d *dev) readTopic(ctx context.Context, topic string, visit func(*kgo.Recor
 	return nil
 }
 
-// finishResets runs step 4.
-func (d *dev) finishResets(ctx context.Context) error {
+// FinishResets runs step 4.
+func FinishResets(ctx context.Context, prog *program.Program, env *process.Env) (notes []string, err error) {
+	d, err := newDev(prog, env.Host)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, log := range d.pending.logs() {
-		if err := d.positionAtStart(ctx, log); err != nil {
-			return fmt.Errorf("reset %s: position its consumers: %w", log, err)
+		if err := d.positionAtStart(ctx, env.Client, log); err != nil {
+			return nil, fmt.Errorf("reset %s: position its consumers: %w", log, err)
 		}
 	}
 
 	for _, log := range d.pending.logs() {
-		d.Notes = append(d.Notes, d.describeReset(log))
+		notes = append(notes, d.describeReset(log))
 	}
 
-	return d.removeFile(pendingFile)
+	return notes, d.removeFile(pendingFile)
 }
 
 // positionAtStart commits the start of a log for the consumers that could otherwise begin at its end. Such a consumer
 // would miss the events that are appended before it runs, for example while it is paused.
-func (d *dev) positionAtStart(ctx context.Context, log string) error {
+func (d *dev) positionAtStart(ctx context.Context, client *kgo.Client, log string) error {
 	names := d.consumersToPosition(log)
 	if len(names) == 0 {
 		return nil
 	}
 
-	admin := kadm.NewClient(d.Client)
+	admin := kadm.NewClient(client)
 	starts, err := admin.ListStartOffsets(ctx, topology.TopicsOf(d.prefix, log).Events)
 	if err := errors.Join(err, starts.Error()); err != nil {
 		return err

@@ -11,7 +11,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/integration/random/internal/bank"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
+	"github.com/cqrsflow/cqrsflow/internal/process"
 )
 
 // hasDefect reports whether the test wants the credits of an account to fail.
@@ -22,10 +23,10 @@ func hasDefect(tenant string, account event.StreamID) bool {
 
 // wrongClock lets the test change the clock of this process.
 func wrongClock() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name: "clock",
-		Start: func(p *app.Process) error {
-			p.Clock.Local = readClock
+		Override: func(host *process.Host) error {
+			host.Clock.Local = readClock
 			return nil
 		},
 	})
@@ -40,11 +41,11 @@ func readClock() time.Time {
 
 // shortWindow lets the test choose a deduplication window that is shorter than the settings allow.
 func shortWindow() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{
+	return program.FeaturePart(program.Feature{
 		Name: "window",
-		Start: func(p *app.Process) (err error) {
+		Override: func(host *process.Host) (err error) {
 			if age := os.Getenv(bank.WindowEnv); age != "" {
-				p.Settings.Processor.DedupAge, err = time.ParseDuration(age)
+				host.Settings.Processor.DedupAge, err = time.ParseDuration(age)
 			}
 
 			return err

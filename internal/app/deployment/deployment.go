@@ -24,3 +24,8 @@ func NeedsSetting(settings *config.Settings, key string) bool {
 func PublishesCommands(settings *config.Settings) bool {
 	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Public && r.Signs })
 }
+
+// IsPublic reports whether a selected role is served on the public port.
+func IsPublic(settings *config.Settings) bool {
+	return slices.ContainsFunc(settings.RunningRoles(), func(r config.Role) bool { return r.Public })
+}

@@ -230,3 +230,7 @@ type runningKey struct{}
 
 // IsRunning reports whether ctx is the context of a Func, or is derived from one.
 func IsRunning(ctx context.Context) bool { return ctx.Value(runningKey{}) != nil }
+
+// ErrSend is returned to a function of cqrsflow.Prepare that sends a command.
+var ErrSend = fmt.Errorf("%w: a function of cqrsflow.Prepare must not send commands, because it runs "+
+	"before the permission is checked, and again for each repetition", event.ErrConfig)

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/clock"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -58,7 +58,7 @@ type check func(context.Context, *Diagnosis) error
 
 // checker contains the inputs of the checks, and the connections that they open.
 type checker struct {
-	program  *app.Program
+	program  *program.Program
 	settings *config.Settings
 	log      *slog.Logger
 
@@ -73,11 +73,11 @@ type checker struct {
 }
 
 // Run checks the dependencies of the roles that the settings select. It returns within ten seconds.
-func Run(ctx context.Context, program *app.Program, settings *config.Settings) []Diagnosis {
+func Run(ctx context.Context, prog *program.Program, settings *config.Settings) []Diagnosis {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 
-	c := &checker{program: program, settings: settings, log: slog.New(slog.DiscardHandler)}
+	c := &checker{program: prog, settings: settings, log: slog.New(slog.DiscardHandler)}
 	defer c.close()
 
 	checks := []check{c.checkSettings, c.checkKafka, c.checkPostgres, c.checkSchemaRegistry}
@@ -117,10 +117,10 @@ func (c *checker) featureChecks() []check {
 			continue
 		}
 
-		checks = append(checks, func(ctx context.Context, d *Diagnosis) (err error) {
-			process := &app.Process{Program: c.program, Settings: c.settings, Log: c.log}
-			d.Subject, err = feature.Doctor(ctx, process)
-			for _, note := range process.Notes {
+		checks = append(checks, func(ctx context.Context, d *Diagnosis) error {
+			found, err := feature.Doctor(ctx, c.program, c.settings)
+			d.Subject = found.Subject
+			for _, note := range found.Notes {
 				d.addNote(note)
 			}
 
@@ -139,7 +139,7 @@ func (c *checker) usesServer(key string) bool {
 
 func (c *checker) checkSettings(_ context.Context, d *Diagnosis) error {
 	d.Subject = "settings of the roles " + strings.Join(c.settings.Roles.Roles, ",")
-	return c.program.Check(c.settings, app.Options{Standalone: true})
+	return c.program.Check(c.settings, false)
 }
 
 // checkKafka checks the login, the supported requests, the permissions, the racks, the topics and the recorded
@@ -275,8 +275,8 @@ func (c *checker) checkSchemas(ctx context.Context, topics *topology.Topology, d
 	d.addProblem(topics.CheckConsumersTopic(ctx))
 	d.addProblem(topics.CheckOperationsTopic(ctx))
 
-	program := c.program.Described(deployment.HasRole(c.settings, config.RoleCommand))
-	result, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, program)
+	prog := c.program.Described(deployment.HasRole(c.settings, config.RoleCommand))
+	result, err := deployment.SchemaHistory(c.client, c.settings).Check(ctx, prog)
 	d.addProblem(err)
 	for _, warning := range result.Warnings {
 		d.addNote(warning.Summary + ": " + warning.Detail)

@@ -16,11 +16,12 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/internal/wire/transport"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // Publish is the publish subcommand. Features also use it to send their commands.
@@ -40,8 +41,8 @@ type Publish struct {
 }
 
 // NewPublish returns the publish subcommand with the flags for its settings.
-func NewPublish(program *app.Program) Publish {
-	return Publish{Settings: DecryptingSettings(program, "General", "Kafka", "Postgres", "Principals", "Operator")}
+func NewPublish(prog *program.Program) Publish {
+	return Publish{Settings: DecryptingSettings(prog, "General", "Kafka", "Postgres", "Principals", "Operator")}
 }
 
 // publishResult is the output of the publish subcommand. Its JSON keys match the HTTP API.
@@ -141,7 +142,7 @@ func (c *Publish) Run(env *Env) error {
 		logs = env.Program.Names() // The awaited event may come from any aggregate.
 	}
 
-	return WithPublisher(env, settings, logs, func(publisher app.Signing) error {
+	return WithPublisher(env, settings, logs, func(publisher producerserver.Sender) error {
 		// The events name only the principal of the command line. The record leaves the stream out, because a backup
 		// that excludes the stream keeps all such records.
 		if err := Record(env.Ctx, settings, "publish", cmd.Type+" with the ID "+cmd.ID); err != nil {

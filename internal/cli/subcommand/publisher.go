@@ -8,11 +8,11 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/config"
-	"github.com/cqrsflow/cqrsflow/internal/publish"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 )
 
 // WithPublisher connects a publisher that prepares and signs commands, calls use with it, and closes the publisher.
-func WithPublisher(env *Env, settings *config.Settings, aggregates []string, use func(app.Signing) error) error {
+func WithPublisher(env *Env, settings *config.Settings, aggregates []string, use func(producerserver.Sender) error) error {
 	opts, err := settings.Kafka.Options()
 	if err != nil {
 		return err
@@ -23,7 +23,7 @@ func WithPublisher(env *Env, settings *config.Settings, aggregates []string, use
 		return err
 	}
 
-	publisher, err := publish.New(env.Ctx, publish.Config{
+	publisher, err := producerserver.NewPublisher(env.Ctx, producerserver.PublisherConfig{
 		Kafka:      opts,
 		Prefix:     settings.General.Prefix,
 		Aggregates: aggregates,

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -46,12 +47,12 @@ func SettingsOf(schema *config.Schema, sections ...string) Settings {
 
 // DecryptingSettings is like NewSettings, for a subcommand that reads events. In a program with personal data, it adds
 // the flags that Program.OpenCipher needs.
-func DecryptingSettings(program *app.Program, sections ...string) Settings {
-	if program.HasCipher() {
+func DecryptingSettings(prog *program.Program, sections ...string) Settings {
+	if prog.HasCipher() {
 		sections = slices.Concat(sections, []string{"Postgres", "personaldata"})
 	}
 
-	return SettingsOf(program.Schema, sections...)
+	return SettingsOf(prog.Schema, sections...)
 }
 
 // Load reads the settings. If useDevDefaults is true, the defaults are those of `cqrsflow dev`.

@@ -11,7 +11,7 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
 // Env contains the arguments, environment variables and standard streams of a subcommand. Tests replace them.
@@ -24,7 +24,7 @@ type Env struct {
 	Stdin   io.Reader
 	Stdout  io.Writer
 	Stderr  io.Writer
-	Program *app.Program
+	Program *program.Program
 	Ctx     context.Context // the context of the running subcommand
 }
 

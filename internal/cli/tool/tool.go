@@ -16,7 +16,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
@@ -34,7 +34,7 @@ type Tool struct {
 	Name        string
 	Description string
 	// Grammar returns a pointer to the struct with the subcommands, and additional options for the parser.
-	Grammar func(*app.Program) (any, []kong.Option)
+	Grammar func(*program.Program) (any, []kong.Option)
 	// Optional maps the name of each subcommand that only some programs have to the part that adds it.
 	Optional map[string]string
 	// isRenamed is true in the result of Renamed.
@@ -58,7 +58,7 @@ func (t Tool) Renamed(path string) Tool {
 // Main runs the subcommand in os.Args for the program that consists of parts, and exits with the subcommand's exit
 // code.
 func (t Tool) Main(parts ...cqrsflow.Part) {
-	program, err := app.NewProgram(parts...)
+	prog, err := program.New(parts...)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", t.Name, indent(err))
 		os.Exit(ExitFailure)
@@ -70,7 +70,7 @@ func (t Tool) Main(parts ...cqrsflow.Part) {
 		os.Exit(ExitFailure)
 	})
 	code := t.Run(ctx, &subcommand.Env{
-		Program: program,
+		Program: prog,
 		Args:    os.Args[1:],
 		Environ: os.Environ(),
 		Stdin:   os.Stdin,

@@ -18,7 +18,6 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/http/httpserver"
 	"github.com/cqrsflow/cqrsflow/internal/http/sse"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
-	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
 	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
 	queryserver "github.com/cqrsflow/cqrsflow/query/server"
@@ -124,8 +123,6 @@ type Extensions struct {
 	Endpoints []apicore.Endpoint
 	// Operations are additional operations for operators.
 	Operations []operator.Operation
-	// MoreModels are the read models that Endpoints read. Add them to the models of Config.Reads.
-	MoreModels []readstore.Model
 	// Check validates a decoded command before it is published. A non-nil result rejects the request.
 	Check func(t *aggregates.Type, command any) *event.FieldError
 	// Assigner chooses the variants that decide commands.
@@ -136,4 +133,20 @@ type Extensions struct {
 	Problems []apidoc.Problem
 	// Outbound are the outbound topics. The AsyncAPI document includes them.
 	Outbound []apidoc.OutboundTopic
+}
+
+// Add adds the extensions of another feature. Only one feature can have a Check or an Assigner.
+func (e *Extensions) Add(other Extensions) {
+	e.Endpoints = append(e.Endpoints, other.Endpoints...)
+	e.Operations = append(e.Operations, other.Operations...)
+	e.Described = append(e.Described, other.Described...)
+	e.Problems = append(e.Problems, other.Problems...)
+	e.Outbound = append(e.Outbound, other.Outbound...)
+	if other.Check != nil {
+		e.Check = other.Check
+	}
+
+	if other.Assigner != nil {
+		e.Assigner = other.Assigner
+	}
 }

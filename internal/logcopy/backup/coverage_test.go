@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/school"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/nofollow"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -25,7 +25,7 @@ import (
 func (l *fixture) withParts(parts ...cqrsflow.Part) System {
 	s := l.System
 	var err error
-	s.Program, err = app.NewProgram(parts...)
+	s.Program, err = program.New(parts...)
 	l.must(err)
 	return s
 }

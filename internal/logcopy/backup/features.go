@@ -12,15 +12,15 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 )
 
-// stateFileName returns the name of the file that contains a feature's state (app.Backup).
+// stateFileName returns the name of the file that contains a feature's state (program.Backup).
 func stateFileName(feature string) string { return feature + ".state.jsonl.zst" }
 
 // forFeatures returns the system as features see it.
-func (s *system) forFeatures() app.BackupSystem {
-	return app.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger, Local: s.Local}
+func (s *system) forFeatures() program.BackupSystem {
+	return program.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger, Local: s.Local}
 }
 
 // checkStateCanBeSaved fails if a subscriber or a feature has state in PostgreSQL, and the settings lack its address. A
@@ -69,7 +69,7 @@ func (t *incrementWriter) saveFeatures(ctx context.Context) error {
 	return nil
 }
 
-func (t *incrementWriter) saveFeature(ctx context.Context, feature *app.Feature) (file, error) {
+func (t *incrementWriter) saveFeature(ctx context.Context, feature *program.Feature) (file, error) {
 	out, err := createFile(filepath.Join(t.dir, stateFileName(feature.Name)), t.prefix)
 	if err != nil {
 		return file{}, err

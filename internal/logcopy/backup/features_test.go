@@ -15,7 +15,7 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event"
 	schoolv1 "github.com/cqrsflow/cqrsflow/examples/school/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/saga"
 )
 
@@ -24,7 +24,7 @@ const unusedPostgres = "CQRSFLOW_POSTGRES_URL=postgres://localhost/unused"
 
 // withCounters returns the saga with a feature whose state is the given numbers. onSave runs after they are saved.
 func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
-	save := func(_ context.Context, _ app.BackupSystem, write func(any) error) error {
+	save := func(_ context.Context, _ program.BackupSystem, write func(any) error) error {
 		for _, counter := range *counters {
 			if err := write(counter); err != nil {
 				return err
@@ -34,7 +34,7 @@ func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
 		onSave()
 		return nil
 	}
-	restore := func(_ context.Context, _ app.BackupSystem, values iter.Seq2[json.RawMessage, error]) ([]string, error) {
+	restore := func(_ context.Context, _ program.BackupSystem, values iter.Seq2[json.RawMessage, error]) ([]string, error) {
 		*counters = nil
 		for value, err := range values {
 			if err != nil {
@@ -52,9 +52,9 @@ func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
 		return []string{"The counters are back."}, nil
 	}
 
-	return append(saga.Parts(false), app.FeaturePart(app.Feature{
+	return append(saga.Parts(false), program.FeaturePart(program.Feature{
 		Name:   "counters",
-		Backup: &app.Backup{Description: "the counters", Save: save, Restore: restore},
+		Backup: &program.Backup{Description: "the counters", Save: save, Restore: restore},
 	}))
 }
 

@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers/enginetest"
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	embedded "github.com/cqrsflow/cqrsflow/internal/embedded/kafka"
@@ -69,7 +69,7 @@ func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ..
 	embedded.LimitByPartition(l.cluster)
 	t.Cleanup(l.cluster.Close)
 	s := System{Progress: func(string, int64, int64) {}, Logger: slog.New(slog.DiscardHandler)}
-	s.Program, err = app.NewProgram(parts...)
+	s.Program, err = program.New(parts...)
 	l.must(err)
 	if inbound := s.Program.Feature("inbound"); inbound != nil {
 		inbound.Backup = nil // the school has an inbound topic, but these tests have no PostgreSQL
@@ -77,7 +77,7 @@ func newFixture(t *testing.T, partitions int, parts []cqrsflow.Part, settings ..
 
 	// For the same reason, the school's personal data is not encrypted.
 	if feature := s.Program.Feature("personaldata"); feature != nil {
-		*feature = app.Feature{Name: feature.Name, Cipher: func(*config.Settings) (personal.Cipher, func(), error) {
+		*feature = program.Feature{Name: feature.Name, Cipher: func(*config.Settings) (personal.Cipher, func(), error) {
 			return cleartext.Cipher{}, func() {}, nil
 		}}
 	}

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
 )
@@ -55,7 +55,7 @@ type manifest struct {
 	Pauses map[string]consumerstate.Pause `json:"pauses,omitempty"`
 	// PersonalStores contains the names of the subscribers that have stored personal data in any release.
 	PersonalStores []string `json:"personalStores,omitempty"`
-	// Features contains the file with the state of each feature that has one (app.Backup), by the feature's name.
+	// Features contains the file with the state of each feature that has one (program.Backup), by the feature's name.
 	Features map[string]file `json:"features,omitempty"`
 	// Operations is nil if no operation was recorded since the previous increment. LastOperation is the ID of the
 	// operation after which the next increment continues.
@@ -128,7 +128,7 @@ type Increment struct {
 	// Warnings describes the unfinished work that a restore of the increment cannot continue.
 	Warnings []string `json:"warnings,omitempty"`
 	// KeyFile describes the key file that was written or verified. Only the latest increment has it.
-	KeyFile *app.KeyFile `json:"keyFile,omitempty"`
+	KeyFile *program.KeyFile `json:"keyFile,omitempty"`
 }
 
 // describe returns a summary of the increment, which has the given number.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 )
 
-// This file connects backups and restores with the feature that has the keys of personal data (app.KeyBackup).
+// This file connects backups and restores with the feature that has the keys of personal data (program.KeyBackup).
 
 // KeyOptions configures how the keys of personal data are saved and restored. In a program without personal data, it
 // must be the zero value.
@@ -149,7 +149,7 @@ func (t *incrementWriter) saveKeys(ctx context.Context) error {
 		return err
 	}
 
-	eventsSince := func(since time.Time) app.Events {
+	eventsSince := func(since time.Time) program.Events {
 		recent := slices.DeleteFunc(slices.Clone(earlier), func(m *manifest) bool { return m.Taken.Before(since) })
 		return eventsOf(ctx, append(recent, &t.manifest))
 	}
@@ -170,7 +170,7 @@ func (t *incrementWriter) saveKeys(ctx context.Context) error {
 }
 
 // eventsOf returns the events of some increments, one partition after the other.
-func eventsOf(ctx context.Context, manifests []*manifest) app.Events {
+func eventsOf(ctx context.Context, manifests []*manifest) program.Events {
 	return func(visit func(*event.Envelope) error) error {
 		for _, partition := range runsOf(manifests) {
 			for cmd, err := range partition.commands {
@@ -204,7 +204,7 @@ func visitEvents(cmd *command, events []event.Envelope, visit func(*event.Envelo
 }
 
 // verifyKeys checks the key file against the increments. It returns nil if there is no key file to check.
-func verifyKeys(ctx context.Context, s System, manifests []*manifest) (*app.KeyFile, error) {
+func verifyKeys(ctx context.Context, s System, manifests []*manifest) (*program.KeyFile, error) {
 	if s.Keys.File == "" {
 		return nil, nil
 	}
@@ -232,7 +232,7 @@ func (r *Restorer) checkKeys(ctx context.Context) (err error) {
 			return visitEvents(cmd, placed, visit)
 		})
 	}
-	source := app.KeySource{Path: r.Keys.File, AcceptLost: r.Keys.AcceptLost, Place: r.placeStream, Events: events}
+	source := program.KeySource{Path: r.Keys.File, AcceptLost: r.Keys.AcceptLost, Place: r.placeStream, Events: events}
 	var unreadable error
 	if r.lastManifest != nil {
 		source.Taken = r.lastManifest.Taken
@@ -295,7 +295,7 @@ func (r *Restorer) laterErasures(ctx context.Context) (found []*event.Envelope, 
 	return found, nil
 }
 
-// placeStream implements app.KeySource.Place.
+// placeStream implements program.KeySource.Place.
 func (r *Restorer) placeStream(stream event.Address) (_ event.Address, ok bool) {
 	if slices.Contains(r.WithoutTenants, stream.Tenant) || slices.Contains(r.WithoutAggregates, stream.Aggregate) {
 		return stream, false

@@ -11,7 +11,7 @@ import (
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/logcopy/recovery"
@@ -113,7 +113,7 @@ type Restorer struct {
 	// consumers is nil before Check.
 	consumers []resumedConsumer
 	// keys is nil before Check, and in a program without personal data.
-	keys app.KeyRestorer
+	keys program.KeyRestorer
 }
 
 // NewRestorer returns a Restorer, which must be closed.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -24,7 +24,7 @@ type Progress func(step string, done, total int64)
 
 // System is an application and the settings for its servers. All fields except Local and Keys are required.
 type System struct {
-	Program  *app.Program
+	Program  *program.Program
 	Settings *config.Settings
 	Progress Progress
 	Logger   *slog.Logger

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/dirlock"
 	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
 	"github.com/cqrsflow/cqrsflow/topology"
@@ -46,7 +46,7 @@ type incrementWriter struct {
 	// endsBeforeCut are the end offsets at the time when the progress of subscribers was read.
 	endsBeforeCut offsets
 	// keyFile is nil until the keys of personal data have been saved.
-	keyFile *app.KeyFile
+	keyFile *program.KeyFile
 	// mu guards the partitions of the manifest while they are copied.
 	mu sync.Mutex
 	manifest

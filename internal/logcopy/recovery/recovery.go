@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
@@ -33,17 +33,17 @@ type Result struct {
 func Recover(
 	ctx context.Context,
 	settings *config.Settings,
-	program *app.Program,
+	prog *program.Program,
 	client *kgo.Client,
 	knownLosses ...string,
 ) (*Result, error) {
-	survey, err := begin(ctx, app.BackupSystem{Program: program, Settings: settings, Client: client})
+	survey, err := begin(ctx, program.BackupSystem{Program: prog, Settings: settings, Client: client})
 	if err != nil {
 		return nil, err
 	}
 
 	result := &Result{Emptied: []string{}}
-	topics := program.Topology(client, settings)
+	topics := prog.Topology(client, settings)
 	topics.CheckLosses = func(ctx context.Context, losses []topology.Loss) error {
 		if err := survey.refuseTorn(ctx, losses); err != nil {
 			return err
@@ -86,12 +86,12 @@ func (s *survey) pauseConsumers(ctx context.Context, loss string) error {
 }
 
 // NeedsPostgres reports whether a feature of the program has to adapt its state in PostgreSQL to a recovery.
-func NeedsPostgres(program *app.Program) bool {
-	return slices.ContainsFunc(program.Features, func(f *app.Feature) bool { return f.Recovered != nil })
+func NeedsPostgres(prog *program.Program) bool {
+	return slices.ContainsFunc(prog.Features, func(f *program.Feature) bool { return f.Recovered != nil })
 }
 
 // begin checks that a recovery is possible, and notes the positions of the consumers before it.
-func begin(ctx context.Context, system app.BackupSystem) (*survey, error) {
+func begin(ctx context.Context, system program.BackupSystem) (*survey, error) {
 	action := jobs.Action{Verb: verb, Author: jobs.AuthorOf(ctx)}
 	if err := action.Check(); err != nil {
 		return nil, err
@@ -120,18 +120,18 @@ func begin(ctx context.Context, system app.BackupSystem) (*survey, error) {
 func RecoverCopy(
 	ctx context.Context,
 	settings *config.Settings,
-	program *app.Program,
+	prog *program.Program,
 	client *kgo.Client,
 	log *slog.Logger,
 ) (*Result, error) {
-	survey, err := begin(ctx, app.BackupSystem{Program: program, Settings: settings, Client: client, Log: log})
+	survey, err := begin(ctx, program.BackupSystem{Program: prog, Settings: settings, Client: client, Log: log})
 	if err != nil {
 		return nil, err
 	}
 
 	result := &Result{Emptied: []string{}}
 	if settings.Has("postgres.url") {
-		if result.Emptied, err = EmptyReadModels(ctx, settings, program, log); err != nil {
+		if result.Emptied, err = EmptyReadModels(ctx, settings, prog, log); err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +140,7 @@ func RecoverCopy(
 		return nil, err
 	}
 
-	if result.Lost, err = program.Topology(client, settings).RecoverCopy(ctx); err != nil {
+	if result.Lost, err = prog.Topology(client, settings).RecoverCopy(ctx); err != nil {
 		return result, err
 	}
 
@@ -160,13 +160,13 @@ func RecoverCopy(
 func EmptyReadModels(
 	ctx context.Context,
 	settings *config.Settings,
-	program *app.Program,
+	prog *program.Program,
 	log *slog.Logger,
 ) ([]string, error) {
-	consumers := slices.DeleteFunc(program.Consumers(settings), func(c app.Consumer) bool {
+	consumers := slices.DeleteFunc(prog.Consumers(settings), func(c consumerserver.Definition) bool {
 		return c.Off || !c.Kind.IsReadModel()
 	})
-	store, err := consumerserver.OpenMigratedStore(ctx, settings, log, app.ModelsOf(consumers)...)
+	store, err := consumerserver.OpenMigratedStore(ctx, settings, log, consumerserver.ModelsOf(consumers)...)
 	if err != nil {
 		return nil, err
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
 	"github.com/cqrsflow/cqrsflow/examples/shop/purchases"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/jobs"
@@ -40,10 +40,10 @@ func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // newSystem returns a stopped shop with a reactor and a subscriber. Its log has three events for both
 // consumers, which have read the first one.
-func newSystem(t *testing.T) app.BackupSystem {
+func newSystem(t *testing.T) program.BackupSystem {
 	t.Helper()
 	t.Parallel()
-	program, err := app.NewProgram(
+	prog, err := program.New(
 		cqrsflow.Aggregate(order.Aggregate), cqrsflow.Aggregate(customer.Aggregate),
 		reactor.Part(purchases.Reactor),
 		subscriber.Part(subscriber.Spec{Name: "mails", BeginAt: consumers.End, On: []subscriber.Handler{
@@ -52,7 +52,7 @@ func newSystem(t *testing.T) app.BackupSystem {
 	require.NoError(t, err)
 
 	log := logtest.New(t, 1, "order", "customer")
-	settings, err := config.Load(config.Input{Schema: program.Schema, Environ: []string{
+	settings, err := config.Load(config.Input{Schema: prog.Schema, Environ: []string{
 		"CQRSFLOW_POSTGRES_URL=" + pgtest.URL(t), "CQRSFLOW_PARTITIONS=1", "CQRSFLOW_REPLICATION=1",
 	}})
 	require.NoError(t, err)
@@ -69,7 +69,7 @@ func newSystem(t *testing.T) app.BackupSystem {
 	}
 
 	settings.Kafka.Brokers = client.OptValue(kgo.SeedBrokers).([]string)
-	return app.BackupSystem{Program: program, Settings: settings, Client: client}
+	return program.BackupSystem{Program: prog, Settings: settings, Client: client}
 }
 
 func TestRecoverCountsWhatConsumersSkipOrRepeat(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/contract"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/partitionlog"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/record"
@@ -22,9 +22,9 @@ import (
 
 // survey counts the remaining events of the partitions that a recovery affects, for the report.
 type survey struct {
-	app.BackupSystem
+	program.BackupSystem
 	admin     *kadm.Client
-	loss      app.LogLoss
+	loss      program.LogLoss
 	consumers []*consumer
 	// ends contains the end offsets of the events topics.
 	ends kadm.ListedOffsets
@@ -59,7 +59,7 @@ func (c *consumer) eventsSince(hour time.Time) (events int64) {
 }
 
 // newSurvey reads the offsets of the consumers. It must be called before the recovery, which removes offsets.
-func newSurvey(ctx context.Context, system app.BackupSystem) (*survey, error) {
+func newSurvey(ctx context.Context, system program.BackupSystem) (*survey, error) {
 	s := &survey{BackupSystem: system, admin: kadm.NewClient(system.Client)}
 	for _, effects := range s.Program.Effects() {
 		c := &consumer{Description: effects.Describe(), eventsByHour: map[int64]int64{}}

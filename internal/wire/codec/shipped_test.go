@@ -16,7 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/account"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
@@ -24,7 +24,7 @@ import (
 
 // shipped returns the aggregate types of the features and of the shop.
 func shipped() []*aggregates.Type {
-	p, err := app.NewProgram(append(shop.Parts(), accounts.Part(), experiments.Part())...)
+	p, err := program.New(append(shop.Parts(), accounts.Part(), experiments.Part())...)
 	if err != nil {
 		panic(err)
 	}

@@ -93,7 +93,7 @@ func (s *system) consumers() *consumeradmin.Admin {
 	s.t.Helper()
 	process, _, err := app.Of(s.app).Enter(s.t.Context())
 	require.NoError(s.t, err)
-	return process.Consumers()
+	return process.Consumers.Admin
 }
 
 // pause pauses a consumer, and waits until it has stopped.

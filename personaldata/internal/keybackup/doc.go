@@ -1,5 +1,5 @@
 // Package keybackup saves the data keys of personal data in a key file, and brings them back. It implements
-// app.KeyBackup. docs/guides/backup.md is the guide.
+// program.KeyBackup. docs/guides/backup.md is the guide.
 //
 // The events of a backup are encrypted, and never change. The key file is the only part that has to forget, so there is
 // exactly one, and each backup replaces it (save.go). These rules hold wherever two versions of a key meet:

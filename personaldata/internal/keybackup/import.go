@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/erasure"
@@ -29,7 +29,7 @@ type Imported struct {
 // source is a key file that is to be imported.
 type source struct {
 	*keyfile.File
-	// place is app.KeySource.Place.
+	// place is program.KeySource.Place.
 	place func(event.Address) (event.Address, bool)
 }
 
@@ -109,7 +109,7 @@ func devHint(row *keystore.Row) string {
 }
 
 // prepareTables creates the tables if necessary, and records the wrapping keys.
-func prepareTables(ctx context.Context, system app.BackupSystem, store *keystore.Store) error {
+func prepareTables(ctx context.Context, system program.BackupSystem, store *keystore.Store) error {
 	if err := keystore.Migrate(ctx, system.Settings.Postgres.Database(), namesOf(system)); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func prepareTables(ctx context.Context, system app.BackupSystem, store *keystore
 
 // importInto merges a checked file into the table, and applies the recorded erasures to its keys. It uses one
 // transaction, so no reader ever sees an imported key that is to be destroyed.
-func (s source) importInto(ctx context.Context, system app.BackupSystem, store *keystore.Store) (Imported, error) {
+func (s source) importInto(ctx context.Context, system program.BackupSystem, store *keystore.Store) (Imported, error) {
 	var result Imported
 	applyErasures := func(tx pgx.Tx) error {
 		destroyed, err := erasure.ApplyAgain(ctx, tx, namesOf(system))
@@ -169,7 +169,7 @@ func (s source) mergeRows(ctx context.Context, store *keystore.Store, tx pgx.Tx,
 // Import merges a key file into the table of a system, which may be running. It changes either everything or nothing.
 // Unless otherSystem is true, the file must have been written by a backup of the same system.
 func Import(
-	ctx context.Context, system app.BackupSystem, store *keystore.Store, path string, otherSystem bool,
+	ctx context.Context, system program.BackupSystem, store *keystore.Store, path string, otherSystem bool,
 ) (Imported, error) {
 	file, err := keyfile.Open(path)
 	if err != nil {
@@ -196,7 +196,7 @@ func Import(
 }
 
 // checkSameSystem fails if a file is not from a backup of the system.
-func checkSameSystem(ctx context.Context, system app.BackupSystem, file *keyfile.File) error {
+func checkSameSystem(ctx context.Context, system program.BackupSystem, file *keyfile.File) error {
 	header, err := identify(ctx, system)
 	if err != nil || isSameSystem(file.Header, header) {
 		return err

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/wire"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
@@ -59,8 +59,8 @@ func (l *lastErasures) covers(stream event.Address, erasedAt time.Time) bool {
 	return found && erasedAt.UnixMicro() <= last[0]
 }
 
-// Recovered implements app.Feature.Recovered.
-func Recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (notes []string, err error) {
+// Recovered implements program.Feature.Recovered.
+func Recovered(ctx context.Context, system program.BackupSystem, loss program.LogLoss) (notes []string, err error) {
 	if err := keystore.Migrate(ctx, system.Settings.Postgres.Database(), namesOf(system)); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func Recovered(ctx context.Context, system app.BackupSystem, loss app.LogLoss) (
 // further Forgotten events. It returns a sentence for the operator unless inLog has them all.
 func recordLostErasures(
 	ctx context.Context,
-	system app.BackupSystem,
+	system program.BackupSystem,
 	since time.Time,
 	forgotten []*event.Envelope,
 	inLog *lastErasures,

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
@@ -39,7 +39,7 @@ type unmarkedSource struct {
 	field     protoreflect.FullName
 }
 
-func newMigration(system app.BackupSystem) *migration {
+func newMigration(system program.BackupSystem) *migration {
 	return &migration{
 		types:      aggregates.ByName(system.Program.Types),
 		eventBytes: int(system.Settings.Processor.EventBytes),

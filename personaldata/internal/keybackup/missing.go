@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/spill"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
@@ -116,9 +116,9 @@ func alteredError(e *event.Envelope) error {
 	return fmt.Errorf("%w: version %d of %s: %w", event.ErrCorrupt, e.Version, e.Address(), encryption.ErrAltered)
 }
 
-// Verify implements app.KeyBackup.Verify.
-func Verify(ctx context.Context, path string, events app.Events) (app.KeyFile, error) {
-	described := app.KeyFile{Path: path}
+// Verify implements program.KeyBackup.Verify.
+func Verify(ctx context.Context, path string, events program.Events) (program.KeyFile, error) {
+	described := program.KeyFile{Path: path}
 	file, err := keyfile.Open(path)
 	if err != nil {
 		return described, err

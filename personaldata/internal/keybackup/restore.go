@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
@@ -15,14 +15,14 @@ import (
 
 // Target is the system into which a restore writes.
 type Target struct {
-	app.BackupSystem
+	program.BackupSystem
 	// Wrapper is nil if the settings have no wrapping key yet.
 	Wrapper *keystore.Wrapper
 	// OpenStore returns the key store that the settings describe.
 	OpenStore func(*config.Settings) (*keystore.Store, error)
 }
 
-// restorer implements app.KeyRestorer.
+// restorer implements program.KeyRestorer.
 type restorer struct {
 	Target
 	// keys has no file if the restore has no key file.
@@ -33,14 +33,14 @@ type restorer struct {
 	// store is nil before Import.
 	store *keystore.Store
 	// from is the input of the restore, and later indexes its field LaterErasures.
-	from  app.KeySource
+	from  program.KeySource
 	later laterErasures
 	// forgotten describes the restored events.
 	forgotten lastErasures
 }
 
-// Restore implements app.KeyBackup.Restore.
-func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyRestorer, err error) {
+// Restore implements program.KeyBackup.Restore.
+func Restore(ctx context.Context, target Target, from program.KeySource) (_ program.KeyRestorer, err error) {
 	r := &restorer{Target: target, keys: source{place: from.Place}, migration: newMigration(target.BackupSystem)}
 	r.from = from
 	r.later = newLaterErasures(from.LaterErasures)
@@ -59,7 +59,7 @@ func Restore(ctx context.Context, target Target, from app.KeySource) (_ app.KeyR
 }
 
 // check checks the wrapping keys, the key file and the events, in this order.
-func (r *restorer) check(ctx context.Context, from app.KeySource) (err error) {
+func (r *restorer) check(ctx context.Context, from program.KeySource) (err error) {
 	var missing missingKeys
 	defer missing.inFile.Close()
 	if r.Settings.Has("postgres.url") {
@@ -127,7 +127,7 @@ func (r *restorer) checkExistingKeys(ctx context.Context, table *keystore.Reader
 	return store.CheckWrappingKeys(ctx)
 }
 
-// Summary implements app.KeyRestorer.
+// Summary implements program.KeyRestorer.
 func (r *restorer) Summary() (encrypted int64, notes []string) {
 	if r.lost > 0 {
 		notes = append(notes, fmt.Sprintf("Warning: %d keys of personal data were missing. They are recorded as lost, "+
@@ -137,7 +137,7 @@ func (r *restorer) Summary() (encrypted int64, notes []string) {
 	return r.migration.events, append(notes, r.migration.warnings()...)
 }
 
-// Import implements app.KeyRestorer.
+// Import implements program.KeyRestorer.
 func (r *restorer) Import(ctx context.Context) (notes []string, err error) {
 	if r.store, err = r.OpenStore(r.Settings); err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (r *restorer) Import(ctx context.Context) (notes []string, err error) {
 	return recordLostErasures(ctx, r.BackupSystem, r.from.Taken, r.from.LaterErasures, &r.forgotten)
 }
 
-// Prepare implements app.KeyRestorer.
+// Prepare implements program.KeyRestorer.
 func (r *restorer) Prepare(ctx context.Context, events []*event.Envelope) error {
 	var rows []keystore.Row
 	var erasures keystore.Erasures
@@ -198,7 +198,7 @@ func (r *restorer) Prepare(ctx context.Context, events []*event.Envelope) error 
 	return r.store.DestroyCovered(ctx, &erasures)
 }
 
-// Close implements app.KeyRestorer.
+// Close implements program.KeyRestorer.
 func (r *restorer) Close() {
 	r.forgotten.Close()
 	if r.keys.File != nil {

@@ -10,27 +10,27 @@ import (
 	"time"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/encryption"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
 )
 
-// Save implements app.KeyBackup.Save.
+// Save implements program.KeyBackup.Save.
 func Save(
-	ctx context.Context, system app.BackupSystem, path string, eventsSince func(time.Time) app.Events,
-) (app.KeyFile, error) {
+	ctx context.Context, system program.BackupSystem, path string, eventsSince func(time.Time) program.Events,
+) (program.KeyFile, error) {
 	header, err := identify(ctx, system)
 	if err != nil {
-		return app.KeyFile{}, err
+		return program.KeyFile{}, err
 	}
 
 	// The increments from before the old file were checked when that file was written, and it contains their erasures.
 	var since time.Time
 	old, err := openOld(path, header)
 	if err != nil {
-		return app.KeyFile{}, err
+		return program.KeyFile{}, err
 	}
 	if old != nil {
 		since = old.Taken
@@ -39,14 +39,14 @@ func Save(
 
 	table, err := newReader(ctx, system)
 	if err != nil {
-		return app.KeyFile{}, err
+		return program.KeyFile{}, err
 	}
 	defer table.Close(ctx)
 
 	header.Taken = time.Now().UTC()
-	next := &successor{header: header, described: app.KeyFile{Path: path}}
+	next := &successor{header: header, described: program.KeyFile{Path: path}}
 	if err := next.checkEvents(ctx, table, eventsSince(since)); err != nil {
-		return app.KeyFile{}, err
+		return program.KeyFile{}, err
 	}
 
 	err = table.WithSnapshot(ctx, next.write)
@@ -76,14 +76,14 @@ func openOld(path string, system keyfile.Header) (*keyfile.File, error) {
 // successor creates the next version of a key file.
 type successor struct {
 	header    keyfile.Header
-	described app.KeyFile
+	described program.KeyFile
 	// covered contains the keys that a Forgotten event of the backup covers, but that the read model has not destroyed
 	// yet. They are saved as erased, because the backup would otherwise record an erasure and still keep its keys.
 	covered map[encryption.KeyID]bool
 }
 
 // checkEvents fails if the table lacks a key of the events. It also sets s.covered.
-func (s *successor) checkEvents(ctx context.Context, table *keystore.Reader, events app.Events) error {
+func (s *successor) checkEvents(ctx context.Context, table *keystore.Reader, events program.Events) error {
 	s.covered = map[encryption.KeyID]bool{}
 	missing := missingKeys{table: table}
 	var erasures keystore.Erasures

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keyfile"
 	"github.com/cqrsflow/cqrsflow/personaldata/internal/keystore"
@@ -15,17 +15,17 @@ import (
 // batchSize is the number of keys or events for which one statement is sent to PostgreSQL.
 const batchSize = 5000
 
-func namesOf(system app.BackupSystem) pgschema.Names {
+func namesOf(system program.BackupSystem) pgschema.Names {
 	return pgschema.Names{Prefix: system.Settings.General.Prefix}
 }
 
-func newReader(ctx context.Context, system app.BackupSystem) (*keystore.Reader, error) {
+func newReader(ctx context.Context, system program.BackupSystem) (*keystore.Reader, error) {
 	return keystore.NewReader(ctx, system.Settings.Postgres.Database(), namesOf(system))
 }
 
 // identify returns a header with the fields that identify a system. The prefix is not enough, because a copy for tests
 // usually has the same prefix and the same keys, but other erasures.
-func identify(ctx context.Context, system app.BackupSystem) (keyfile.Header, error) {
+func identify(ctx context.Context, system program.BackupSystem) (keyfile.Header, error) {
 	header := keyfile.Header{Prefix: system.Settings.General.Prefix}
 	ids, err := system.Program.Topology(system.Client, system.Settings).RecordedTopicIDs(ctx)
 	if err != nil {
@@ -48,7 +48,7 @@ func isSameSystem(a, b keyfile.Header) bool {
 }
 
 // count adds a row to the description of its file.
-func count(file *app.KeyFile, row *keystore.Row) {
+func count(file *program.KeyFile, row *keystore.Row) {
 	switch {
 	case row.IsLive():
 		file.Live++

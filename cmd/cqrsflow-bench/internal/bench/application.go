@@ -9,8 +9,8 @@ import (
 
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/event/principal"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 )
@@ -87,16 +87,16 @@ func runApplication(
 
 // applyTopology creates the topics as `cqrsflow topology apply` does, so that they have the product's defaults.
 func applyTopology(ctx context.Context, env *environment, cfg cqrsflow.Config, parts []cqrsflow.Part) error {
-	program, err := app.NewProgram(parts...)
+	prog, err := program.New(parts...)
 	if err != nil {
 		return err
 	}
 
-	settings, err := config.Load(config.Input{Schema: program.Schema, AppConfig: cfg, Environ: os.Environ()})
+	settings, err := config.Load(config.Input{Schema: prog.Schema, AppConfig: cfg, Environ: os.Environ()})
 	if err != nil {
 		return err
 	}
 
-	_, err = deployment.ApplyTopology(ctx, settings, program.Topology(env.client, settings), program.Logs)
+	_, err = deployment.ApplyTopology(ctx, settings, prog.Topology(env.client, settings), prog.Logs)
 	return err
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/progress"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
@@ -25,8 +25,8 @@ type benchCmd struct {
 }
 
 // Grammar returns the kong grammar of cqrsflow-bench.
-func Grammar(program *app.Program) any {
-	allServers := subcommand.SettingsOf(program.Schema, "General", "Kafka", "Postgres", "elasticsearch")
+func Grammar(prog *program.Program) any {
+	allServers := subcommand.SettingsOf(prog.Schema, "General", "Kafka", "Postgres", "elasticsearch")
 	return &benchCmd{
 		Pipeline: benchPipelineCmd{Settings: allServers},
 		Queries:  benchQueriesCmd{Settings: subcommand.NewSettings("General", "Kafka", "Postgres")},
@@ -213,7 +213,7 @@ func (c *benchShopCmd) Run(env *subcommand.Env) error {
 	}
 
 	// Experiments are the only feature that takes part in processing the shop's commands.
-	shop.Features = slices.DeleteFunc(slices.Clone(env.Program.Features), func(f *app.Feature) bool {
+	shop.Features = slices.DeleteFunc(slices.Clone(env.Program.Features), func(f *program.Feature) bool {
 		return f.Name != "experiments"
 	})
 	return c.Measure(env, func(run Run) (Result, error) {

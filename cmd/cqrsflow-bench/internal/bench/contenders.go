@@ -17,7 +17,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/examples/shop"
 	shoporder "github.com/cqrsflow/cqrsflow/examples/shop/order"
 	orderv1 "github.com/cqrsflow/cqrsflow/examples/shop/order/v1"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
 )
@@ -63,7 +63,7 @@ func startOrdersWithPolicies(ctx context.Context, s *setup) (http.Handler, error
 func startShop(ctx context.Context, s *setup) (http.Handler, error) {
 	var features []cqrsflow.Part
 	for _, feature := range s.cfg.Features {
-		features = append(features, app.FeaturePart(*feature))
+		features = append(features, program.FeaturePart(*feature))
 	}
 
 	return s.startShopWith(ctx, features)

@@ -3,8 +3,8 @@ package bench
 import (
 	"github.com/cqrsflow/cqrsflow/event/principal"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/app"
 	"github.com/cqrsflow/cqrsflow/internal/app/catalog"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/security/policy"
 	"github.com/cqrsflow/cqrsflow/internal/security/secret"
 	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
@@ -32,7 +32,7 @@ func (t *traffic) enableGuard() error {
 		Prefix: t.prefix,
 		As:     principal.Principal{Kind: principal.User, ID: "bench", Session: "bench", Roles: []string{"admin"}},
 	}
-	vocabulary, err := app.Vocabulary(&catalog.Catalog{Types: []*aggregates.Type{t.typ}})
+	vocabulary, err := program.Vocabulary(&catalog.Catalog{Types: []*aggregates.Type{t.typ}})
 	if err != nil {
 		return err
 	}
@@ -52,5 +52,5 @@ func (g *guard) configure(c *producerserver.ProcessorConfig) {
 	}
 
 	c.Principals = g.keys
-	c.Authorize = app.Authorizer{Policies: g.policies}
+	c.Authorize = producerserver.Authorizer{Policies: g.policies}
 }

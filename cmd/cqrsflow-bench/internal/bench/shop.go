@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/cqrsflow/cqrsflow/event"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
 	"github.com/cqrsflow/cqrsflow/internal/config"
 	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
@@ -34,7 +34,7 @@ type Shop struct {
 	// Kafka contains the options for connecting to Kafka. Required.
 	Kafka []kgo.Opt
 	// Features are added to the contender "shop".
-	Features []*app.Feature
+	Features []*program.Feature
 	// Contenders are the names of the programs to measure. Required.
 	Contenders []string
 	// Loads are measured one after the other. Required.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/topology"
 	"github.com/cqrsflow/cqrsflow/variants/experiments"
 )
@@ -22,7 +22,7 @@ import (
 // What an everyday load costs is the number of small things. A slow machine makes batches larger, so these numbers do
 // not grow, except for the requests that the idle system makes while a turn takes longer.
 func TestCountsOfEverydayLoad(t *testing.T) {
-	program, err := app.NewProgram(experiments.Part())
+	prog, err := program.New(experiments.Part())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestCountsOfEverydayLoad(t *testing.T) {
 	r, err := RunShop(t.Context(), Shop{
 		SQL:        SQL{Run: quiet(&steps), URL: server(t)},
 		Kafka:      kafka(t),
-		Features:   program.Features,
+		Features:   prog.Features,
 		Loads:      []Load{{Rate: 20}, {}},
 		Contenders: []string{"shop"},
 		WarmUp:     time.Second,

@@ -24,7 +24,7 @@ import (
 	"golang.org/x/mod/module"
 
 	"github.com/cqrsflow/cqrsflow"
-	"github.com/cqrsflow/cqrsflow/internal/app"
+	"github.com/cqrsflow/cqrsflow/internal/app/program"
 	"github.com/cqrsflow/cqrsflow/internal/cli/subcommand"
 )
 
@@ -36,14 +36,14 @@ var templates embed.FS
 
 // Part adds the init subcommand.
 func Part() cqrsflow.Part {
-	return app.FeaturePart(app.Feature{Name: "init", Commands: func(*app.Program) []app.Command {
-		return []app.Command{Command()}
+	return program.FeaturePart(program.Feature{Name: "init", Commands: func(*program.Program) []program.Command {
+		return []program.Command{Command()}
 	}})
 }
 
 // Command returns the init subcommand. It needs no program.
-func Command() app.Command {
-	return app.Command{Name: "init", Group: "Run", Help: initHelp, Grammar: &initCmd{}}
+func Command() program.Command {
+	return program.Command{Name: "init", Group: "Run", Help: initHelp, Grammar: &initCmd{}}
 }
 
 const initHelp = "Write a new Go module with an aggregate, its tests, a policy, a program, a Dockerfile and " +

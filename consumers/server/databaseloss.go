@@ -1,0 +1,98 @@
+package server
+
+import (
+	"context"
+
+	"github.com/cqrsflow/cqrsflow/internal/base/backoff"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/engine/pgstore"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/consumerstate"
+)
+
+// watchDatabase pauses the consumers with effects whenever PostgreSQL has been lost or restored. The first check comes
+// before any consumer of this process starts.
+func (g *Groups) watchDatabase(ctx context.Context) {
+	if len(g.cfg.NamesWithEffects) == 0 {
+		return
+	}
+
+	check := func(ctx context.Context) {
+		if err := g.checkDatabase(ctx); err != nil { // Other components report an outage of a server.
+			g.env.Log.Debug("cannot check whether PostgreSQL was lost", "error", err)
+		}
+	}
+	check(ctx)
+	g.env.Group.Go(lifecycle.Drain, "identity of the database", func(ctx context.Context) error {
+		for backoff.Sleep(ctx, lossCheckInterval) == nil {
+			check(ctx)
+		}
+
+		return nil
+	})
+}
+
+// DatabaseAndPauseCheck is like pauseCheck, for a consumer whose progress is in PostgreSQL. Such a consumer must not
+// work on a restored database until the next check of watchDatabase.
+func (g *Groups) DatabaseAndPauseCheck(consumer string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := g.checkDatabase(ctx); err != nil {
+			return err
+		}
+
+		return g.supervisor.CheckPause(ctx, consumer)
+	}
+}
+
+// checkDatabase compares the identity of the database with its copy in Kafka, and updates both.
+func (g *Groups) checkDatabase(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lossCheckInterval)
+	defer cancel()
+
+	identity, err := g.Store.Identity(ctx)
+	if err != nil {
+		return err
+	}
+
+	_, state := g.supervisor.snapshot()
+	if isRecorded(identity, state) {
+		return g.Store.RenewIdentity(ctx, identity)
+	}
+
+	return g.recordDatabase(ctx)
+}
+
+func isRecorded(identity pgstore.Identity, state *consumerstate.State) bool {
+	return identity.ID == state.Database.ID && identity.SettledAt.Equal(state.Database.SettledAt)
+}
+
+// recordDatabase replaces the copy of the identity. If that copy shows a loss, it also pauses the consumers.
+func (g *Groups) recordDatabase(ctx context.Context) error {
+	g.recordingDatabase.Lock()
+	defer g.recordingDatabase.Unlock()
+
+	// The copy is read first. Otherwise it could be newer than the identity, which would look like a loss.
+	state, err := g.supervisor.Refresh(ctx)
+	if err != nil {
+		return err
+	}
+
+	identity, err := g.Store.Identity(ctx)
+	if err != nil || isRecorded(identity, state) {
+		return err
+	}
+
+	pauses := state.Pauses
+	known := state.Database
+	if known.ID != "" && (identity.ID != known.ID || identity.RenewedAt.Before(known.SettledAt)) {
+		const loss = "PostgreSQL was lost, or restored to an earlier time"
+		pauses = consumerstate.AfterLoss(pauses, g.cfg.NamesWithEffects, loss)
+	}
+
+	current := consumerstate.Database{ID: identity.ID, SettledAt: identity.SettledAt.UTC()}
+	if err := g.States.RecordDatabase(ctx, state, current, pauses); err != nil {
+		return err
+	}
+
+	_, err = g.supervisor.Refresh(ctx)
+	return err
+}

@@ -1,0 +1,51 @@
+package app
+
+import (
+	"os"
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/base/gitignore"
+	"github.com/cqrsflow/cqrsflow/internal/config/devfile"
+)
+
+// DevFile returns the addresses and secrets that the command line needs to use a Local process and its servers.
+func (s *System) DevFile() devfile.File {
+	settings := s.Settings
+	secrets := map[string]string{}
+	for _, feature := range s.Program.Features {
+		for key := range feature.ClientSecrets {
+			secrets[key] = settings.Text(key)
+		}
+	}
+
+	return devfile.File{
+		PID:           os.Getpid(),
+		Server:        s.URL,
+		Ops:           s.opsURL,
+		Kafka:         settings.Kafka.Brokers[0],
+		Prefix:        settings.General.Prefix,
+		Postgres:      settings.Postgres.URL,
+		Token:         settings.Client.Token,
+		PrincipalKeys: settings.Principals.Keys,
+		Secrets:       secrets,
+		Started:       time.Now().UTC(),
+	}
+}
+
+// writeDevFile writes the DevFile to the data directory. The file is removed after the roles have stopped. It
+// also keeps that file, the secrets and the data of the process out of Git.
+func (s *System) writeDevFile() error {
+	dir := s.Settings.General.Data
+	private := []string{devfile.Name, datadir.Secrets, datadir.Outbox, datadir.Kafka, datadir.Postgres, datadir.Stores}
+	if err := gitignore.Entries(dir, private...); err != nil {
+		return err
+	}
+
+	if err := devfile.Write(dir, s.DevFile()); err != nil {
+		return err
+	}
+
+	s.Group.OnClose(devfile.Name, func() error { return devfile.Remove(dir) })
+	return nil
+}

@@ -1,0 +1,134 @@
+package program
+
+import (
+	"errors"
+	"slices"
+
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/schema/evolution"
+	"github.com/cqrsflow/cqrsflow/internal/wire/codec"
+)
+
+// Effects returns the program's consumers whose work cannot be rebuilt from the log. personalStores names the
+// subscribers that store personal data in another release, and therefore skip no erasure in this one.
+func (p *Program) Effects(personalStores ...string) (all []contract.Effects) {
+	for _, r := range p.Reactors {
+		all = append(all, r.Effects())
+	}
+
+	for _, s := range p.Subscribers {
+		if slices.Contains(personalStores, s.Name) {
+			s = s.KeepingErasures(p.Types)
+		}
+
+		all = append(all, s.Effects())
+	}
+
+	for _, feature := range p.Features {
+		if feature.Effects != nil {
+			all = append(all, feature.Effects(p)...)
+		}
+	}
+
+	return all
+}
+
+// Descriptions describes all consumers of the program, except for read models, which depend on the settings.
+func (p *Program) Descriptions() (all []contract.Description) {
+	for _, consumer := range p.Effects() {
+		all = append(all, consumer.Describe())
+	}
+
+	for _, d := range p.Deadlines {
+		all = append(all, contract.Description{
+			Name:      d.Name(),
+			Kind:      contract.Deadline,
+			Service:   consumerserver.ReactorService,
+			Commands:  []string{codec.Name(d.Command)},
+			AfterLoss: "Deadlines of the affected streams wait until their lists are rebuilt.",
+		})
+	}
+
+	for _, feature := range p.Features {
+		if feature.Describe != nil {
+			all = append(all, feature.Describe(p)...)
+		}
+	}
+
+	return all
+}
+
+// NamesWithEffects returns the names of the Descriptions. A loss pauses these consumers.
+func (p *Program) NamesWithEffects() (names []string) {
+	for _, description := range p.Descriptions() {
+		names = append(names, description.Name)
+	}
+
+	return names
+}
+
+// StoresForeignRecords reports whether any consumer has contract.Description.StoresForeignRecords.
+func (p *Program) StoresForeignRecords() bool {
+	return slices.ContainsFunc(p.Descriptions(), func(d contract.Description) bool { return d.StoresForeignRecords })
+}
+
+// ConsumerNames returns the names of the consumers of all kinds that the program can have.
+func (p *Program) ConsumerNames(settings *config.Settings) (names []string) {
+	for _, c := range p.Consumers(settings) {
+		if c.Kind.IsReadModel() {
+			names = append(names, c.Model.Name())
+		}
+	}
+
+	return append(names, p.NamesWithEffects()...)
+}
+
+// CheckConsumerName returns an error if a feature's consumer has an invalid name, or shares its name with another
+// consumer. Operators select all kinds of consumers by their names.
+func (p *Program) CheckConsumerName(name string) error {
+	if err := contract.CheckName(name); err != nil {
+		return err
+	}
+
+	defaults, err := config.Load(config.Input{Schema: p.Schema})
+	if err != nil {
+		return err
+	}
+
+	others := slices.DeleteFunc(p.ConsumerNames(defaults), func(other string) bool { return other != name })
+	if len(others) > 1 {
+		return errors.New("it needs another Name: another consumer has this one")
+	}
+
+	return nil
+}
+
+// Described returns the program as the history of schemas records it. decides is true for the "command" role.
+func (p *Program) Described(decides bool) evolution.Program {
+	consumers := map[string][]string{}
+	var personalStores []string
+	for _, d := range p.Descriptions() {
+		if d.IsNameRecorded {
+			consumers[d.Kind.Noun()] = append(consumers[d.Kind.Noun()], d.Name)
+		}
+		if d.PassesErasures && !d.IsTransactional {
+			personalStores = append(personalStores, d.Name)
+		}
+	}
+
+	listVersions := map[string]int{}
+	for _, list := range p.Lists {
+		listVersions[list.Type.Name] = list.Version
+	}
+
+	return evolution.Program{
+		Types:          p.Types,
+		ListVersions:   listVersions,
+		Consumers:      consumers,
+		PersonalStores: personalStores,
+		Removed:        p.Removed,
+		Decides:        decides,
+	}
+}

@@ -1,0 +1,80 @@
+package program
+
+import (
+	"context"
+	"net/http"
+
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/http/api"
+	"github.com/cqrsflow/cqrsflow/internal/http/auth"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/schema/serde"
+)
+
+// Extension is what a feature adds to one process. Feature.Open returns it. The zero value adds nothing.
+//
+// The values are passed to the constructors of the stages. The functions are called in the order of their fields. If one
+// of Connect, Serve and Front fails because a server is unavailable, it is called again until the time in the setting
+// "start_wait" has passed. It must therefore start its goroutines and register its metrics last.
+type Extension struct {
+	// Verifier checks access tokens.
+	Verifier auth.Verifier
+	// Vault encrypts, decrypts and erases personal fields. It is not used before Connect has succeeded.
+	Vault Vault
+	// SchemaRegistry has the schemas of foreign topics.
+	SchemaRegistry *serde.Client
+	// Sinks contains the stores of those of Feature.Consumers that write elsewhere than to their tables, by name.
+	Sinks map[string]consumerserver.Sink
+	// Models are the feature's read models that its endpoints query.
+	Models []readstore.Model
+	// Notes are lines for the first screen of `cqrsflow dev`.
+	Notes []string
+
+	// Connect creates the feature's tables and topics. The topics of the logs exist by then, and no role is running.
+	Connect func(context.Context) (notes []string, err error)
+	// Searcher returns the replacement for PostgreSQL's full-text search. It receives the database of the read models.
+	Searcher func(pgschema.DB) reads.Searcher
+	// Serve starts the feature's work while the stages are running, and returns what the process must serve for it.
+	Serve func(context.Context, *Services) (Served, error)
+	// Front returns the handler of the public port, which passes requests on to the backends.
+	Front func(services *Services, backends map[string]http.Handler) (http.Handler, error)
+}
+
+// Vault is the store of the keys of personal data.
+type Vault interface {
+	personal.Vault
+	// EraseSubject erases the personal data of a subject in the streams that belong to no tenant. It checks no
+	// permission, and needs the "api" role. After an error, the caller must try again.
+	EraseSubject(ctx context.Context, services *Services, subject string) error
+}
+
+// Served is the result of Extension.Serve. The zero value adds nothing.
+type Served struct {
+	// API contains the additions to the HTTP API of the role "api".
+	API api.Extensions
+	// Backend is served on the public port, behind the gateway if there is one.
+	Backend *Backend
+	// OnOperationsPort contains handlers for the operations port, by their patterns.
+	OnOperationsPort map[string]http.Handler
+	// Consumers are the feature's consumers that have their own engine.
+	Consumers consumerserver.Addition
+	// Finish runs when all components are ready, while the process is already serving. An error stops the process.
+	Finish func(context.Context) (notes []string, err error)
+}
+
+// Finishing is the name prefix of readiness checks that pass only after Served.Finish. The process does not wait for
+// these checks before it calls that function.
+const Finishing = "after the start: "
+
+// Backend is a handler behind the gateway.
+type Backend struct {
+	// Name identifies the backend in the routes of the gateway.
+	Name    string
+	Handler http.Handler
+	// Paths are those that the handler serves in a process without a gateway. A path that ends in a slash includes all
+	// paths below it.
+	Paths []string
+}

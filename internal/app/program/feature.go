@@ -1,0 +1,111 @@
+package program
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/trace"
+
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/contract"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+)
+
+// Feature describes an extension of cqrsflow. It is the only way in which a package can extend the core, which is
+// cqrsflow without any feature. All fields except Name are optional. A Feature must not have state, because several
+// Apps may share it.
+type Feature struct {
+	// Name is the name of the feature's package.
+	Name string
+	// Settings is the feature's section of the settings. Leave its Name empty. config.Of returns the values.
+	Settings config.Section
+	// Role is the role that the feature adds.
+	Role config.Role
+	// RequiredKeys lists settings that roles of the core require only in a program with this feature, by role.
+	RequiredKeys map[string][]string
+	// Validate returns an error that wraps event.ErrConfig if the feature's items (see ItemPart) are invalid, or do not
+	// fit the other parts of the program.
+	Validate func(*Program) error
+	// Check returns an error if the settings are incomplete for the roles of a process. local is true if missing
+	// secrets will be generated.
+	Check func(s *config.Settings, local bool) error
+	// Aggregates are served by the HTTP API like the application's aggregates. Closed aggregates are not served.
+	Aggregates, Closed []*aggregates.Type
+	// Consumers returns the feature's consumers of the log.
+	Consumers func(*Program, *config.Settings) []consumerserver.Definition
+	// Effects returns the feature's consumers of events that cannot be rebuilt.
+	Effects func(*Program) []contract.Effects
+	// Describe returns the feature's other consumers, such as those of foreign topics.
+	Describe func(*Program) []contract.Description
+	// Policies are added to the built-in policies.
+	Policies []policy.Source
+	// Routes are the feature's routes at the gateway, in YAML. Other parts cannot use the same paths.
+	Routes string
+	// Commands returns the feature's subcommands, for package cli. See package subcommand.
+	Commands func(*Program) []Command
+	// Keys creates the feature's keys in dir, unless they exist, and returns their paths. New keys get the given ID.
+	Keys func(dir, id string) ([]string, error)
+	// ClientSecrets lists the secret settings that subcommands take from `cqrsflow dev`. It maps the key of each
+	// setting to the file that the feature passes to process.Host.Secret.
+	ClientSecrets map[string]string
+	// Doctor checks the feature's dependencies for the roles that the settings select, without changing anything. It
+	// returns the problem that it has found as the error.
+	Doctor func(context.Context, *Program, *config.Settings) (Diagnosis, error)
+	// Cipher returns the cipher of personal data for a subcommand, and a function that closes its connections. A
+	// program with personal fields needs a feature that has it. The feature must also return an Extension.Vault.
+	Cipher func(*config.Settings) (cipher personal.Cipher, release func(), err error)
+	// Backup saves the state that the feature has outside the log into backups, and restores it.
+	Backup *Backup
+	// KeyBackup saves and restores the keys of the feature's Cipher.
+	KeyBackup *KeyBackup
+	// Recovered adapts the feature's state in PostgreSQL to a log that `cqrsflow recover` has recovered. No role is
+	// running. It can be called again for the same loss. The notes are sentences for the operator.
+	Recovered func(context.Context, BackupSystem, LogLoss) (notes []string, err error)
+	// ResetAggregates deletes the feature's state for aggregate types whose events `cqrsflow dev` has deleted. No role
+	// is running. After an interruption, it is called again.
+	ResetAggregates func(ctx context.Context, settings *config.Settings, types []string) error
+
+	// The following functions are called when a process starts, in this order. See app.App.start.
+
+	// Override changes the clock or the settings before anything has used them. It is for tests.
+	Override func(*process.Host) error
+	// Servers opens the ports of the servers that the feature provides, and returns the function that starts them. That
+	// function may be nil.
+	Servers func(*Program, *process.Host) (StartServers, error)
+	// Tracer starts the export of telemetry, and returns the tracer or nil. The application's own tracer has priority.
+	Tracer func(ctx context.Context, host *process.Host, metrics prometheus.Gatherer) trace.Tracer
+	// Open reads the feature's files and creates its clients, so that no role starts after a mistake in them. It is
+	// called once, and must not fail because a server is unavailable.
+	Open func(context.Context, *Program, *process.Env) (Extension, error)
+
+	// Offline starts the embedded Kafka of a process that is not running, for subcommands such as `cqrsflow recover`,
+	// and sets the broker's address in the settings. OfflinePostgres does the same for PostgreSQL. Call it only after
+	// Offline has started a broker, which proves that the process is not running.
+	Offline, OfflinePostgres func(context.Context, *config.Settings, *slog.Logger) (stop func() error, err error)
+}
+
+// Command is a subcommand of the command line.
+type Command struct {
+	Name, Help string
+	// Group is the heading under which --help lists the command, such as "Security".
+	Group string
+	// Grammar points to a struct that declares the flags and arguments for kong, the command-line parser.
+	Grammar any
+}
+
+// Diagnosis is the result of Feature.Doctor.
+type Diagnosis struct {
+	// Subject names the checked dependency. It is empty if there is nothing to check.
+	Subject string
+	// Notes are hints for the operator, which are not problems.
+	Notes []string
+}
+
+// StartServers starts servers, and sets their addresses in the settings. The notes are lines for the first screen of
+// `cqrsflow dev`.
+type StartServers func(context.Context) (notes []string, err error)

@@ -1,0 +1,145 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
+	"github.com/cqrsflow/cqrsflow/event"
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/config"
+	"github.com/cqrsflow/cqrsflow/internal/postgres/pgschema"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/reads"
+	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
+	"github.com/cqrsflow/cqrsflow/internal/readside/readstore"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	producerserver "github.com/cqrsflow/cqrsflow/producer/server"
+	queryserver "github.com/cqrsflow/cqrsflow/query/server"
+)
+
+// databaseOf returns a function that returns the database of the read models. It fails if store is nil.
+func databaseOf(env *process.Env, store *consumerserver.Store) func() (pgschema.DB, error) {
+	return func() (pgschema.DB, error) {
+		if store == nil {
+			return pgschema.DB{}, fmt.Errorf("%w: queries need the role api or project in this process: see %s",
+				event.ErrConfig, env.Settings.Name("roles"))
+		}
+
+		return store.Pool(), nil
+	}
+}
+
+// lazyQueries returns a function that creates the query service at its first call. A process without the role "api"
+// needs the service only if the application runs queries from Go.
+func (a *App) lazyQueries(
+	ctx context.Context,
+	env *process.Env,
+	database func() (pgschema.DB, error),
+	features *features,
+	searcher reads.Searcher,
+	publisher producerserver.PublisherFunc,
+) func() (*queryserver.Service, error) {
+	return sync.OnceValues(func() (*queryserver.Service, error) {
+		pool, err := database()
+		if err != nil {
+			return nil, err
+		}
+
+		cfg := a.queryConfig(env, pool, features.vault)
+		cfg.Models = slices.Concat(features.models, cfg.Models)
+		cfg.Searcher = searcher
+		if env.Has(config.RoleAPI) {
+			started, err := publisher(ctx) // In this role, it is running already.
+			if err != nil {
+				return nil, err
+			}
+
+			cfg.Partitions = started.Partitions
+			cfg.HasLogin = true
+		}
+
+		return queryserver.New(env.Group, cfg)
+	})
+}
+
+// queryConfig returns the configuration of the query service, without the additions of features and of the role "api".
+func (a *App) queryConfig(env *process.Env, pool pgschema.DB, cipher personal.Cipher) queryserver.Config {
+	return queryserver.Config{
+		Aggregates: a.program.Open(),
+		Lists:      a.program.Lists,
+		Models:     a.program.Models(),
+		Indexes:    a.program.IndexModels(),
+		Queries:    a.program.Queries,
+		Pool:       pool,
+		Direct:     env.Settings.Postgres.Direct(),
+		Cipher:     cipher,
+		Policies:   env.Policies,
+		Logger:     env.Log,
+	}
+}
+
+// Reads returns the service that runs queries from Go, and the context for those queries. That context always has a
+// principal. Reads waits until the App has started.
+func (a *App) Reads(ctx context.Context) (*queryserver.Service, context.Context, error) {
+	system, ctx, err := a.beginRead(ctx)
+	if err != nil {
+		return nil, ctx, err
+	}
+
+	service, err := system.Queries()
+	return service, ctx, err
+}
+
+// beginRead checks the caller of a read, and waits until the App has started.
+func (a *App) beginRead(ctx context.Context) (*System, context.Context, error) {
+	ctx, err := a.withCaller(ctx)
+	if err != nil {
+		return nil, ctx, err
+	}
+
+	system, err := a.await(ctx)
+	if err != nil {
+		return nil, ctx, err
+	}
+
+	if !a.program.Tenants && principal.Tenant(ctx) != "" {
+		return nil, ctx, errNoTenants
+	}
+
+	return system, ctx, nil
+}
+
+// Tenants returns the tenants that have rows in the list of an aggregate type. The principal in ctx must be a service
+// that may choose its tenant, and may read all rows.
+func (a *App) Tenants(ctx context.Context, aggregate string) ([]string, error) {
+	system, ctx, err := a.beginRead(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	service, err := system.Queries()
+	if err != nil {
+		return nil, err
+	}
+
+	lists := a.program.Lists
+	i := slices.IndexFunc(lists, func(list *listing.List) bool { return list.Type.Name == aggregate })
+	if i < 0 {
+		return nil, fmt.Errorf("%w: the aggregate type %s has no list: add cqrsflow.List", event.ErrConfig, aggregate)
+	}
+
+	caller := principal.FromContext(ctx)
+	if !caller.MayChooseTenant() || !service.Scope(caller, lists[i].Type.Plural+"."+actionRead).IsAll() {
+		return nil, &reads.DeniedError{Detail: "You may not see this."}
+	}
+
+	pool, err := system.database()
+	if err != nil {
+		return nil, err
+	}
+
+	return readstore.NewStates(pool, lists[i]).Tenants(ctx)
+}

@@ -1,0 +1,51 @@
+package process
+
+import (
+	"time"
+
+	"github.com/cqrsflow/cqrsflow/event/principal"
+	"github.com/cqrsflow/cqrsflow/internal/kafka/kafkaclient"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+	"github.com/cqrsflow/cqrsflow/internal/wire/signature"
+)
+
+// Authorization contains what proves who has sent a command, and what decides whether they may.
+type Authorization struct {
+	// Keys sign and verify principals. The field is nil if no keys are configured.
+	Keys *signature.Keyring
+	// CommandKeys sign and verify commands. The field equals Keys, but is signature.Unkeyed if policies are off and no
+	// keys are configured.
+	CommandKeys *signature.Keyring
+	// Policies authorize requests. The field is nil if policies are turned off.
+	Policies *policy.Engine
+}
+
+// Signer returns a signer that signs commands as a principal. It returns nil if there are no keys, which happens only
+// in roles that do not need keys.
+func (e *Env) Signer(as principal.Principal) *signature.Signer {
+	if e.CommandKeys == nil {
+		return nil
+	}
+
+	return &signature.Signer{
+		Keys:   e.CommandKeys,
+		Prefix: e.Settings.General.Prefix,
+		As:     as,
+		Valid:  e.SignatureValidity(),
+		Clock:  kafkaclient.Now,
+	}
+}
+
+// devSignatureValidity is how long signatures are valid in `cqrsflow dev`. A signature's expiry is normally checked
+// against the time at which Kafka received the command. The embedded Kafka does not record that time, so with the
+// normal validity, a waiting command would expire while `cqrsflow dev` is stopped.
+const devSignatureValidity = 24 * time.Hour
+
+// SignatureValidity returns how long the signatures of this process are valid.
+func (h *Host) SignatureValidity() time.Duration {
+	if h.Local {
+		return devSignatureValidity
+	}
+
+	return signature.DefaultValid
+}

@@ -1,0 +1,26 @@
+package server
+
+import (
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/security/policy"
+)
+
+// Authorizer authorizes the commands of a command processor with policies.
+type Authorizer struct{ Policies *policy.Engine }
+
+// Authorize implements processor.Authorizer.
+func (a Authorizer) Authorize(request *processor.AuthorizationRequest) processor.Decision {
+	decision := a.Policies.Command(&policy.Request{
+		Principal:  request.Principal,
+		Command:    request.Command,
+		Tenant:     request.Tenant,
+		Aggregate:  request.Aggregate,
+		Stream:     request.Stream,
+		Exists:     request.Exists,
+		Attributes: request.Attributes,
+		Members:    request.Members,
+		Assigned:   request.Assigned,
+		Backdated:  request.Backdated,
+	})
+	return processor.Decision{Allowed: decision.Allowed, Policy: decision.Policy}
+}

@@ -1,0 +1,119 @@
+// Package server contains the constructors of the write side. [Start] starts the role "command", whose processor
+// decides commands. [LazyPublisher] and [Senders] send commands, and [HTTPRoutes] accepts them over HTTP.
+//
+// It is only for cqrsflow's own assembly, which cannot import the internal packages of the folder producer.
+// Applications must not use it: it can change in any release.
+package server
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/cqrsflow/cqrsflow/internal/aggregates"
+	"github.com/cqrsflow/cqrsflow/internal/app/datadir"
+	"github.com/cqrsflow/cqrsflow/internal/app/deployment"
+	"github.com/cqrsflow/cqrsflow/internal/base/lifecycle"
+	"github.com/cqrsflow/cqrsflow/internal/process"
+	"github.com/cqrsflow/cqrsflow/internal/processor"
+	"github.com/cqrsflow/cqrsflow/internal/schema/personal"
+	"github.com/cqrsflow/cqrsflow/topology"
+)
+
+// Config contains what the role "command" needs besides the settings.
+type Config struct {
+	// Logs are the aggregate types and boundaries whose commands are decided.
+	Logs []*aggregates.Type
+	// Topics are their topics, and TopicIDs the recorded IDs of these topics, by name.
+	Topics   *topology.Topology
+	TopicIDs map[string][16]byte
+	// Vault encrypts personal fields. It is nil in a program without personal data.
+	Vault personal.Vault
+}
+
+// Start starts the role "command". If a server is unavailable, nothing has been started, and Start can be called again.
+func Start(ctx context.Context, env *process.Env, role Config) error {
+	cfg, err := processorConfig(ctx, env, role)
+	if err != nil {
+		return err
+	}
+
+	measured := newProcessorMetrics(env.TornTransactions)
+	cfg.Hooks = measured.hooks(aggregates.Names(role.Logs))
+	proc, err := processor.NewProcessor(cfg)
+	if err != nil {
+		return err
+	}
+
+	if err := env.Register(measured.collectors()...); err != nil {
+		return err
+	}
+
+	env.Group.Go(lifecycle.Drain, "command processor", proc.Run)
+	registerReadiness(env, proc)
+	if !cfg.Follow {
+		return nil
+	}
+
+	env.Members.WatchBeforeJoining(topology.ProcessorGroup(cfg.Prefix), func() bool {
+		_, joined, joinErr := proc.Status()
+		return !joined && joinErr == nil
+	})
+	return reportStores(env, proc)
+}
+
+// processorConfig returns the configuration of the processor, without its hooks.
+func processorConfig(ctx context.Context, env *process.Env, role Config) (processor.Config, error) {
+	settings := &env.Settings.Processor
+	format, err := deployment.RecordFormat(ctx, env.Settings, role.Logs)
+	if err != nil {
+		return processor.Config{}, err
+	}
+
+	services, err := env.Settings.Principals.Services()
+	if err != nil {
+		return processor.Config{}, err
+	}
+
+	// The memory for caches is split evenly between the processor's cache and the cache of its local store.
+	cfg := processor.Config{
+		Kafka:           env.Kafka,
+		Prefix:          env.Settings.General.Prefix,
+		Types:           role.Logs,
+		TopicIDs:        role.TopicIDs,
+		Truncations:     role.Topics.Truncations,
+		Dir:             filepath.Join(env.Settings.General.Data, datadir.Stores, env.Settings.General.Prefix),
+		Instance:        settings.Instance,
+		SessionTimeout:  settings.SessionTimeout,
+		Follow:          settings.Follow,
+		Workers:         settings.Workers,
+		BatchRecords:    settings.BatchRecords,
+		WindowCount:     settings.DedupCount,
+		WindowAge:       settings.DedupAge,
+		EventBytes:      int(settings.EventBytes),
+		RoundEvents:     settings.SnapshotEvents,
+		CacheBytes:      int(settings.CacheBytes / 2),
+		StoreCacheBytes: int64(settings.CacheBytes / 2),
+		Principals:      env.CommandKeys,
+		Services:        services,
+		Reject:          settings.Reject,
+		Cipher:          role.Vault,
+		SignatureValid:  env.SignatureValidity(),
+		Format:          format,
+		Clock:           env.Clock,
+		Isolated:        env.Isolated,
+		Tracer:          env.Tracer,
+		Logger:          env.Log,
+	}
+	if env.Policies != nil {
+		cfg.Authorize = Authorizer{Policies: env.Policies}
+	}
+
+	if role.Vault == nil {
+		return cfg, nil
+	}
+
+	cfg.FindErasures = role.Vault.FindErasures
+	cfg.HasLiveKeys = role.Vault.HasLiveKeys
+	cfg.LostErasures, err = role.Vault.LostErasures(ctx)
+	return cfg, err
+}
