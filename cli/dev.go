@@ -197,7 +197,8 @@ func (d *devSession) importAll(ctx context.Context, system *app.System) (*import
 		return consumerlag.Wait(ctx, system.Client, groups, isPublishing, projectionsBar.Set)
 	})
 
-	report, err := importer.Run(ctx, system.Senders.ForService(program.CommandLine), system.Program.Types, d.commands, importBar.Add)
+	sender := system.Senders.ForService(program.CommandLine)
+	report, err := importer.Run(ctx, sender, system.Program.Types, d.commands, importBar.Add)
 	if err == nil {
 		importBar.Done()
 	}

@@ -43,7 +43,7 @@ func TestKafkaOptionsDoNotApplyToDev(t *testing.T) {
 	testmode.RequireServers(t)
 	prog, err := shopWithKafkaOptions(kgo.DialTLS())
 	require.NoError(t, err)
-	system := &testSystem{t: t, prog: prog}
+	system := &testSystem{t: t, program: prog}
 	dir := t.TempDir()
 
 	ctx, stop := context.WithCancel(t.Context())

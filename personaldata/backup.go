@@ -11,7 +11,9 @@ import (
 )
 
 // restoreKeys implements program.KeyBackup.Restore.
-func restoreKeys(ctx context.Context, system program.BackupSystem, source program.KeySource) (program.KeyRestorer, error) {
+func restoreKeys(
+	ctx context.Context, system program.BackupSystem, source program.KeySource,
+) (program.KeyRestorer, error) {
 	target := keybackup.Target{BackupSystem: system, OpenStore: openStore}
 	settings := system.Settings
 	if system.Local && !settings.Has(keystore.KeysSetting) { // dev has not generated its wrapping key yet

@@ -39,7 +39,8 @@ func startRecoveringKeys(services *program.Services, store *keystore.Store) erro
 		Log:        services.Log,
 	}
 	services.Group.Go(lifecycle.Intake, "missing keys of personal data", recovery.Run)
-	services.Consumers.RecreateWhenLost(keystore.KeysTable(namesOf(services.Settings)), func(ctx context.Context) error {
+	table := keystore.KeysTable(namesOf(services.Settings))
+	services.Consumers.RecreateWhenLost(table, func(ctx context.Context) error {
 		return createTables(ctx, services.Settings, store)
 	})
 	return nil

@@ -23,7 +23,8 @@ const recentOffsets = 1000
 // doctor implements program.Feature.Doctor.
 func doctor(ctx context.Context, prog *program.Program, settings *config.Settings) (program.Diagnosis, error) {
 	// The general checks report missing settings.
-	if !deployment.HasRole(settings, keyRoles...) || !settings.Has("postgres.url") || !settings.Has(keystore.KeysSetting) {
+	isConfigured := settings.Has("postgres.url") && settings.Has(keystore.KeysSetting)
+	if !isConfigured || !deployment.HasRole(settings, keyRoles...) {
 		return program.Diagnosis{}, nil
 	}
 

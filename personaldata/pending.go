@@ -49,7 +49,7 @@ func (a *attempt) awaitReadModels(ctx, waitCtx context.Context) error {
 
 	_, err := pollUntil(waitCtx, func() (bool, error) {
 		a.behind = nil
-		for _, projection := range a.Consumers.Stored() {
+		for _, projection := range a.Consumers.Versioned() {
 			if !a.isReadModel(projection.Name()) || projection.Name() == erasure.Name {
 				continue
 			}

@@ -37,7 +37,9 @@ const backgroundDelay = 24 * time.Hour
 // and backups. logs are the names of the logs with erased streams (aggregates.Type.Log), and erasedAt is the recorded
 // time of the last Forgotten event. The process must have a Kafka client, which it has in all roles but the gateway.
 // The error wraps event.ErrUnavailable if Kafka or PostgreSQL cannot be reached.
-func findRemainders(ctx context.Context, services *program.Services, logs []string, erasedAt time.Time) ([]Remainder, error) {
+func findRemainders(
+	ctx context.Context, services *program.Services, logs []string, erasedAt time.Time,
+) ([]Remainder, error) {
 	if len(logs) == 0 {
 		return nil, nil
 	}
@@ -112,7 +114,9 @@ func inboundRemainders(services *program.Services) []Remainder {
 // findTopicRemainders returns one remainder each for commands and outcomes, and, if there are any logs, one each for
 // their snapshots and the copies of their keys. The first two also cover all other logs with personal data, which may
 // have rejected commands.
-func findTopicRemainders(ctx context.Context, services *program.Services, logs []string, erasedAt time.Time) ([]Remainder, error) {
+func findTopicRemainders(
+	ctx context.Context, services *program.Services, logs []string, erasedAt time.Time,
+) ([]Remainder, error) {
 	lifetimes, err := services.Program.Topology(services.Client, services.Settings).Lifetimes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the retention of the topics: %w", err)

@@ -129,7 +129,9 @@ func abandonedIndexRemainders(ctx context.Context, services *program.Services) [
 
 // versionRemainder returns the remainder in a version of a read model, or false if the version follows erasures and
 // keeps nothing. consumer is nil if the program no longer has the read model.
-func versionRemainder(version consumerserver.Copy, consumer *consumerserver.Definition, now time.Time) (Remainder, bool) {
+func versionRemainder(
+	version consumerserver.Copy, consumer *consumerserver.Definition, now time.Time,
+) (Remainder, bool) {
 	name := version.Projection
 	describe := func(format string, args ...any) (Remainder, bool) {
 		subject := fmt.Sprintf("Version %d of %s ", version.Version, name)

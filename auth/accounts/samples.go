@@ -26,8 +26,8 @@ const (
 	maxRetryDelay = 2 * time.Second
 )
 
-// addSampleUsers returns the function that creates the sample users when the process is ready. Until they exist, /readyz
-// reports them as pending.
+// addSampleUsers returns the function that creates the sample users when the process is ready. Until they exist,
+// /readyz reports them as pending.
 func addSampleUsers(
 	services *program.Services, cfg *Config, service *identity.Service,
 ) func(context.Context) ([]string, error) {

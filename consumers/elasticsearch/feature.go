@@ -123,7 +123,9 @@ func open(ctx context.Context, prog *program.Program, env *process.Env) (program
 	env.Group.Defer("Elasticsearch connections", client.Close)
 
 	indexes := allIndexes(prog, client)
-	extension.Searcher = func(db pgschema.DB) reads.Searcher { return searcher{client: client, db: db, indexes: indexes} }
+	extension.Searcher = func(db pgschema.DB) reads.Searcher {
+		return searcher{client: client, db: db, indexes: indexes}
+	}
 	extension.Sinks = map[string]consumerserver.Sink{}
 	for _, index := range indexes {
 		extension.Sinks[index.Name()] = func(store *pgstore.Store, recorded *pgstore.Versions) rebuild.Store {

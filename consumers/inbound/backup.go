@@ -74,7 +74,9 @@ func saveDoubts(ctx context.Context, system program.BackupSystem, write func(any
 }
 
 // restore implements program.Backup.Restore.
-func restore(ctx context.Context, system program.BackupSystem, values iter.Seq2[json.RawMessage, error]) ([]string, error) {
+func restore(
+	ctx context.Context, system program.BackupSystem, values iter.Seq2[json.RawMessage, error],
+) ([]string, error) {
 	database := system.Settings.Postgres.Database()
 	names := namesOf(system.Settings)
 	if err := store.Migrate(ctx, database, names); err != nil {

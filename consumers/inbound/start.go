@@ -30,8 +30,8 @@ const (
 	beginTimeout = 5 * time.Second
 )
 
-// open implements program.Feature.Open. The role "project" reads no inbound topic, but serves the requests of operators,
-// as it does for the other dead letters in PostgreSQL.
+// open implements program.Feature.Open. The role "project" reads no inbound topic, but serves the requests of
+// operators, as it does for the other dead letters in PostgreSQL.
 func open(_ context.Context, prog *program.Program, env *process.Env) (program.Extension, error) {
 	for _, spec := range program.Items[Spec](prog) {
 		if err := spec.checkForeign(env.Settings.General.Prefix); err != nil {

@@ -157,8 +157,9 @@ func doctor(ctx context.Context, prog *program.Program, settings *config.Setting
 		}
 
 		if topic.Unreadable {
-			diagnosis.Notes = append(diagnosis.Notes, fmt.Sprintf("%s: this Kafka user may not read %s, so a torn transaction can "+
-				"lose its records unnoticed; ask for the permission Read", spec.Name, spec.Topic))
+			note := fmt.Sprintf("%s: this Kafka user may not read %s, so a torn transaction can "+
+				"lose its records unnoticed; ask for the permission Read", spec.Name, spec.Topic)
+			diagnosis.Notes = append(diagnosis.Notes, note)
 		}
 	}
 

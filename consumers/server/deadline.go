@@ -29,7 +29,7 @@ func (g *Groups) StartDeadlines(deadlines []Deadline, send SendFunc) {
 			Now:      g.ReachedTime,
 			Logger:   g.Log,
 		}
-		consumer := consumeradmin.Due{Scheduler: scheduler}
+		consumer := consumeradmin.Deadline{Scheduler: scheduler}
 		g.Consumers = append(g.Consumers, consumer)
 		g.run(Running{Consumer: consumer, Stage: lifecycle.Drain, Run: scheduler.Run, Report: consumer.Report})
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/engine/rebuild"
 )
 
-// Definition defines a projection, a search index or a subscriber. The "project" role runs it. Its versions, offsets and dead
-// letters are in PostgreSQL, under the name of its Model.
+// Definition defines a projection, a search index or a subscriber. The "project" role runs it. Its versions, offsets
+// and dead letters are in PostgreSQL, under the name of its Model.
 type Definition struct {
 	pgmodel.Projection
 	Kind contract.Kind

@@ -73,7 +73,7 @@ func (g *Groups) openProjections() error {
 		}
 	}
 
-	g.Finders = append(g.Finders, g.RemovedStored)
+	g.Finders = append(g.Finders, g.RemovedVersioned)
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (g *Groups) openProjection(definition Definition, shared runner.Config) (*V
 		store = sink(g.Store, versions)
 	}
 
-	consumer := g.NewStored(definition.Kind, store, runnerConfig)
+	consumer := g.NewVersioned(definition.Kind, store, runnerConfig)
 	consumer.SchemaVersion = model.SchemaVersion()
 	consumer.IsOptional = definition.IsOptional
 	consumer.StoresPersonalData = definition.Subscriber != nil && definition.Subscriber.StoresPersonalData

@@ -67,8 +67,8 @@ func (g *Groups) openReactors() error {
 	return nil
 }
 
-// maxTracedCommands is how many of a reactor's commands for one event and stream ReactionIDs returns. Most reactors send
-// only one.
+// maxTracedCommands is how many of a reactor's commands for one event and stream ReactionIDs returns. Most reactors
+// send only one.
 const maxTracedCommands = 8
 
 // ReactionIDs returns the IDs of commands that reactors and deadlines may have sent because of an event. The IDs are

@@ -59,7 +59,7 @@ type (
 	// Admin shows consumers to operators, and carries out their requests.
 	Admin = consumeradmin.Admin
 	// Versioned is a projection, a search index or a subscriber, as an Admin has it.
-	Versioned = consumeradmin.Stored
+	Versioned = consumeradmin.Versioned
 	// Checkpoint is the position of a version in a partition.
 	Checkpoint = rebuild.Checkpoint
 )

@@ -39,8 +39,8 @@ func kafkaOptions(host *process.Host, self deadmembers.Process, members *deadmem
 	)), nil
 }
 
-// connectKafka creates the Kafka client that the roles share for administrative requests. It returns nil if no role uses
-// Kafka.
+// connectKafka creates the Kafka client that the roles share for administrative requests. It returns nil if no role
+// uses Kafka.
 func connectKafka(host *process.Host, options []kgo.Opt, members *deadmembers.Watcher) (*kgo.Client, error) {
 	if !deployment.NeedsSetting(host.Settings, "kafka.brokers") {
 		return nil, nil

@@ -80,7 +80,12 @@ func (a *App) start(ctx context.Context, group *lifecycle.Group) (*System, error
 
 	// 5. The roles "command", "project" and "react".
 	if env.Has(config.RoleCommand) {
-		role := producerserver.Config{Logs: prog.Logs, Topics: log.topics, TopicIDs: log.topicIDs, Vault: features.vault}
+		role := producerserver.Config{
+			Logs:     prog.Logs,
+			Topics:   log.topics,
+			TopicIDs: log.topicIDs,
+			Vault:    features.vault,
+		}
 		if err := retryStep(ctx, env, func() error { return startProcessor(ctx, env, role) }); err != nil {
 			return nil, err
 		}
@@ -226,8 +231,11 @@ func (s *System) announce(ports *ports) error {
 		}
 	}
 
-	groups := s.Consumers
-	forOperators := consumerserver.HTTPConfig{Admin: groups.Admin, Monitor: groups.Monitor, Aggregates: s.Program.Open()}
+	forOperators := consumerserver.HTTPConfig{
+		Admin:      s.Consumers.Admin,
+		Monitor:    s.Consumers.Monitor,
+		Aggregates: s.Program.Open(),
+	}
 	consumerserver.MountOnOperationsPort(s.Ops, forOperators, s.Log)
 	s.Ops.Started()
 	s.Log.Info("started", attrs...)

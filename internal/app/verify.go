@@ -57,7 +57,12 @@ func (a *App) verifyLog(ctx context.Context, env *process.Env, measured *process
 	}
 
 	schemas, err := retry(ctx, env, func() (evolution.Result, error) { return a.checkSchemas(ctx, env, topics) })
-	return verifiedLog{topics: topics, topicIDs: ids, newLogs: schemas.NewLogs, personalStores: schemas.PersonalStores}, err
+	return verifiedLog{
+		topics:         topics,
+		topicIDs:       ids,
+		newLogs:        schemas.NewLogs,
+		personalStores: schemas.PersonalStores,
+	}, err
 }
 
 // checkTopics restores a backup if there is one, verifies the topics, and returns their recorded IDs.

@@ -85,8 +85,8 @@ var (
 		"1 if the part is not ready only because its local stores are catching up, otherwise 0.", []string{"part"}, nil)
 )
 
-// storeCollector is the prometheus.Collector of the local stores that a command processor follows. Its functions are called at
-// each scrape, and must not do I/O.
+// storeCollector is the prometheus.Collector of the local stores that a command processor follows. Its functions are
+// called at each scrape, and must not do I/O.
 type storeCollector struct {
 	followed    func() []processor.FollowedStore
 	isWarmingUp func() bool

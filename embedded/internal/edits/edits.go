@@ -50,9 +50,9 @@ const (
 	pendingFile = "pending-resets.json"
 )
 
-// Plan returns the function that runs the steps 1 to 3 when the embedded Kafka has started. Call Plan before the embedded
-// servers add their addresses to the settings. The error wraps event.ErrConfig if the process is asked to reset an
-// aggregate type, but uses an external server.
+// Plan returns the function that runs the steps 1 to 3 when the embedded Kafka has started. Call Plan before the
+// embedded servers add their addresses to the settings. The error wraps event.ErrConfig if the process is asked to
+// reset an aggregate type, but uses an external server.
 func Plan(prog *program.Program, host *process.Host) (func(context.Context) (notes []string, err error), error) {
 	ownsAllData := host.Standalone && host.Local && !host.Settings.Has("postgres.url")
 	if ownsAllData {

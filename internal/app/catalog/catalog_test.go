@@ -16,6 +16,7 @@ import (
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/projection"
 	"github.com/cqrsflow/cqrsflow/consumers/reactor"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/event"
 	customerv1 "github.com/cqrsflow/cqrsflow/examples/shop/customer/v1"
@@ -23,7 +24,6 @@ import (
 	orderv2 "github.com/cqrsflow/cqrsflow/examples/shop/order/v2"
 	"github.com/cqrsflow/cqrsflow/examples/shop/sales"
 	"github.com/cqrsflow/cqrsflow/internal/aggregates"
-	"github.com/cqrsflow/cqrsflow/internal/engine/custom"
 	"github.com/cqrsflow/cqrsflow/internal/engine/pgmodel"
 	"github.com/cqrsflow/cqrsflow/internal/readside/listing"
 	benchv1 "github.com/cqrsflow/cqrsflow/internal/schemas/cqrsflow/bench/v1"
@@ -132,7 +132,7 @@ import "elsewhere.proto";
 message Open {
   // Why.
   string why = 1 [(rule).max = 3];
-  message Entry {
+  message Part {
     /* A number. */
     int32 n = 1;
   }
@@ -294,8 +294,8 @@ func TestMistakes(t *testing.T) {
 	} {
 		_, err := resolve(Builtins{
 			Projections: []pgmodel.Projection{
-				{Model: custom.FromSpec(sales.Daily)},
-				{Model: claims{custom.FromSpec(sales.Daily)}},
+				{Model: consumerserver.CustomModel(sales.Daily)},
+				{Model: claims{consumerserver.CustomModel(sales.Daily)}},
 			},
 			ReservedNames: []string{"purchases"},
 			Paths:         []string{"/v1/users/{id}"},

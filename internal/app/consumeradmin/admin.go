@@ -117,10 +117,10 @@ func (a *Admin) unknownConsumer(name string) error {
 		event.ErrNotFound, name, strings.Join(slices.Sorted(slices.Values(a.Names)), ", "))
 }
 
-// Stored returns the consumers whose progress is stored with package pgstore.
-func (a *Admin) Stored() (stored []*Stored) {
+// Versioned returns the consumers whose progress is stored with package pgstore.
+func (a *Admin) Versioned() (stored []*Versioned) {
 	for _, consumer := range a.Consumers {
-		if s, ok := consumer.(*Stored); ok {
+		if s, ok := consumer.(*Versioned); ok {
 			stored = append(stored, s)
 		}
 	}
@@ -130,7 +130,7 @@ func (a *Admin) Stored() (stored []*Stored) {
 
 // ReadModel returns the projection or search index with a name. The error wraps event.ErrInvalid if the name is empty
 // or belongs to another kind of consumer, and event.ErrNotFound if the process has no such consumer.
-func (a *Admin) ReadModel(name string) (*Stored, error) {
+func (a *Admin) ReadModel(name string) (*Versioned, error) {
 	if name == "" {
 		return nil, fmt.Errorf("%w: projection is missing", event.ErrInvalid)
 	}
@@ -140,7 +140,7 @@ func (a *Admin) ReadModel(name string) (*Stored, error) {
 		isReadModel := consumer.Kind().IsReadModel()
 		switch {
 		case consumer.Name() == name && isReadModel:
-			return consumer.(*Stored), nil
+			return consumer.(*Versioned), nil
 		case consumer.Name() == name:
 			return nil, fmt.Errorf("%w: %s is a consumer of the kind %s, not a read model: it has nothing to rebuild",
 				event.ErrInvalid, name, consumer.Kind())
@@ -156,7 +156,7 @@ func (a *Admin) ReadModel(name string) (*Stored, error) {
 // Progress returns the sum of the checkpoints and the sum of the end offsets of the stored consumers that this process
 // runs.
 func (a *Admin) Progress() (done, total int64) {
-	for _, stored := range a.Stored() {
+	for _, stored := range a.Versioned() {
 		for _, partition := range stored.Report().Partitions {
 			done += partition.Next
 			total += partition.Next + partition.Lag

@@ -17,11 +17,11 @@ import (
 const awaitInterval = 100 * time.Millisecond
 
 // AwaitProjection waits until the active version of a projection has applied the events that the log has now.
-func (a *Admin) AwaitProjection(ctx context.Context, projection *Stored) error {
+func (a *Admin) AwaitProjection(ctx context.Context, projection *Versioned) error {
 	return a.awaitSource(ctx, projection, pgmodel.Events)
 }
 
-func (a *Admin) awaitSource(ctx context.Context, projection *Stored, source pgmodel.Source) error {
+func (a *Admin) awaitSource(ctx context.Context, projection *Versioned, source pgmodel.Source) error {
 	ends, err := projection.Runner.Ends(ctx, a.Kafka)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (a *Admin) awaitSource(ctx context.Context, projection *Stored, source pgmo
 }
 
 // awaitEnd waits until the active version has applied the events of one partition.
-func (s *Stored) awaitEnd(ctx context.Context, end runner.End) error {
+func (s *Versioned) awaitEnd(ctx context.Context, end runner.End) error {
 	// wanted is the offset of an event that the projection must apply. Kafka is read again only after that.
 	wanted := int64(-1)
 	for {
@@ -67,7 +67,7 @@ func (s *Stored) awaitEnd(ctx context.Context, end runner.End) error {
 }
 
 // nextOffset returns the stored checkpoint of the active version in a partition.
-func (s *Stored) nextOffset(ctx context.Context, end runner.End) (int64, error) {
+func (s *Versioned) nextOffset(ctx context.Context, end runner.End) (int64, error) {
 	versions, err := s.Store.Versions(ctx)
 	if err != nil {
 		return 0, err

@@ -12,23 +12,23 @@ import (
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 )
 
-// Due is the Consumer for a deadline. A deadline stores nothing: the rows of its list say which streams are due. Every
-// process with the role "api" runs it.
-type Due struct {
+// Deadline is the Consumer for a deadline. A deadline stores nothing: the rows of its list say which streams are due.
+// Every process with the role "api" runs it.
+type Deadline struct {
 	Scheduler *deadline.Scheduler
 }
 
 // Name implements Consumer.
-func (d Due) Name() string { return d.Scheduler.Deadline.Name() }
+func (d Deadline) Name() string { return d.Scheduler.Deadline.Name() }
 
 // Kind implements Consumer.
-func (Due) Kind() contract.Kind { return contract.Deadline }
+func (Deadline) Kind() contract.Kind { return contract.Deadline }
 
 // Groups implements Consumer.
-func (Due) Groups() []consumerstate.Group { return nil }
+func (Deadline) Groups() []consumerstate.Group { return nil }
 
 // Status implements Consumer.
-func (d Due) Status(_ context.Context, m *Measurement) (operator.ConsumerStatus, error) {
+func (d Deadline) Status(_ context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	// A deadline follows its log through the list, so it has no partitions and no lag of its own.
 	log := d.Scheduler.Deadline.List.Type.Log()
 	status := operator.ConsumerStatus{Reads: []operator.ConsumerOf{newInput(log, []operator.FlowPartition{})}}
@@ -41,17 +41,17 @@ func (d Due) Status(_ context.Context, m *Measurement) (operator.ConsumerStatus,
 }
 
 // Report returns the state of the consumer in this process.
-func (d Due) Report() Report {
+func (d Deadline) Report() Report {
 	status := d.Scheduler.Status()
 	return Report{Problem: status.Problem, Waiting: status.Waiting}
 }
 
 // Seek implements Consumer.
-func (d Due) Seek(context.Context, seek.Request) (operator.SeekPlan, error) {
+func (d Deadline) Seek(context.Context, seek.Request) (operator.SeekPlan, error) {
 	return operator.SeekPlan{}, fmt.Errorf(
 		"%w: %s is a deadline, which has no position; only an event can move the due time "+
 			"of a stream", event.ErrInvalid, d.Name())
 }
 
 // Forget implements Consumer.
-func (Due) Forget(context.Context) error { return nil }
+func (Deadline) Forget(context.Context) error { return nil }

@@ -45,7 +45,7 @@ func (a *Admin) AwaitIdle(ctx context.Context) ([]operator.ConsumerStatus, error
 // checkIdle makes one measurement, and returns an error if it finds work.
 func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.ConsumerStatus, error) {
 	// The stored consumers come first, because their events move from the log to their jobs.
-	for _, stored := range a.Stored() {
+	for _, stored := range a.Versioned() {
 		if err := stored.checkCaughtUp(ctx); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", stored.Name(), err)
 		}
@@ -77,7 +77,7 @@ func (a *Admin) checkIdle(ctx context.Context) (*Measurement, []operator.Consume
 	}
 
 	for i, status := range statuses {
-		_, isStored := a.Consumers[i].(*Stored) // Its lag includes the records that it skips.
+		_, isStored := a.Consumers[i].(*Versioned) // Its lag includes the records that it skips.
 		if status.Rebuild != nil || (status.Lag > 0 && !isStored) {
 			details, _ := json.Marshal(status) // the API encodes the same value
 			return nil, nil, fmt.Errorf("%s is busy: %s", status.Name, details)
@@ -118,7 +118,7 @@ func (a *Admin) checkNoneWaiting(ctx context.Context, status operator.ConsumerSt
 // checkNoneDue returns an error if a deadline has yet to send a command.
 func (a *Admin) checkNoneDue(ctx context.Context) error {
 	for _, consumer := range a.Consumers {
-		deadline, ok := consumer.(Due)
+		deadline, ok := consumer.(Deadline)
 		if !ok {
 			continue
 		}
@@ -153,7 +153,7 @@ func (a *Admin) checkStable(ctx context.Context, m *Measurement, topic string) e
 }
 
 // checkCaughtUp returns an error if the log has a record that the active version has yet to apply.
-func (s *Stored) checkCaughtUp(ctx context.Context) error {
+func (s *Versioned) checkCaughtUp(ctx context.Context) error {
 	ends, err := s.Runner.Ends(ctx, s.admin.Kafka)
 	if err != nil {
 		return err

@@ -75,7 +75,7 @@ func (a *Admin) Measure(ctx context.Context, scope Scope) (*Measurement, error) 
 // readStore reads the progress before the jobs, because events move in that direction.
 func (m *Measurement) readStore(ctx context.Context) (err error) {
 	isStored := func(c Consumer) bool {
-		_, ok := c.(*Stored)
+		_, ok := c.(*Versioned)
 		return ok
 	}
 	if !slices.ContainsFunc(m.Consumers, isStored) {

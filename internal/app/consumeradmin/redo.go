@@ -53,7 +53,7 @@ func (r *redo) open(ctx context.Context) error {
 	case consumer.Kind() == contract.Reactor:
 		r.engine, err = newReactorRedo(ctx, consumer.(*Transactional))
 	default:
-		r.engine, err = newSubscriberRedo(ctx, consumer.(*Stored))
+		r.engine, err = newSubscriberRedo(ctx, consumer.(*Versioned))
 	}
 	if err != nil {
 		return err

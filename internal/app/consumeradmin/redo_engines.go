@@ -105,15 +105,15 @@ func (r reactorRedo) apply(ctx context.Context, events []*event.Envelope) error 
 
 // subscriberRedo has the queue create jobs.
 type subscriberRedo struct {
-	*Stored
+	*Versioned
 	// next contains the checkpoint of each partition.
 	next map[event.Position]int64
 	// database identifies the database in which the events were checked.
 	database string
 }
 
-func newSubscriberRedo(ctx context.Context, consumer *Stored) (s subscriberRedo, err error) {
-	s = subscriberRedo{Stored: consumer, next: map[event.Position]int64{}}
+func newSubscriberRedo(ctx context.Context, consumer *Versioned) (s subscriberRedo, err error) {
+	s = subscriberRedo{Versioned: consumer, next: map[event.Position]int64{}}
 	if err := s.admin.Queue.Sync(ctx); err != nil {
 		return s, err
 	}

@@ -43,7 +43,7 @@ func TestARedoTakesItsEventsFromTheLog(t *testing.T) {
 	c.redo = redo{
 		admin:     admin,
 		name:      "mails",
-		engine:    subscriberRedo{Stored: admin.NewStored(contract.Subscriber, nil, cfg)},
+		engine:    subscriberRedo{Versioned: admin.NewVersioned(contract.Subscriber, nil, cfg)},
 		isVisible: func(subject jobs.Subject) bool { return subject.Stream != "hidden" },
 	}
 

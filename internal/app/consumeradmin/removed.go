@@ -92,14 +92,14 @@ func (a *Admin) withdraw(ctx context.Context, name string) error {
 	return nil
 }
 
-// RemovedStored returns the projections, search indexes and subscribers that are in the database, but not in the
+// RemovedVersioned returns the projections, search indexes and subscribers that are in the database, but not in the
 // program.
-func (a *Admin) RemovedStored(ctx context.Context) (removed []Consumer, err error) {
+func (a *Admin) RemovedVersioned(ctx context.Context) (removed []Consumer, err error) {
 	versions, err := a.Store.OtherVersions(ctx, a.Names)
-	var last *Stored
+	var last *Versioned
 	for _, version := range versions {
 		if last == nil || last.Name() != version.Consumer {
-			last = a.NewStored(removedKind(version), nil, runner.Config{Name: version.Consumer})
+			last = a.NewVersioned(removedKind(version), nil, runner.Config{Name: version.Consumer})
 			removed = append(removed, last)
 		}
 

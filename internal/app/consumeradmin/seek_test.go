@@ -13,7 +13,7 @@ import (
 
 // plannedConsumer answers each seek with one move.
 type plannedConsumer struct {
-	*Stored
+	*Versioned
 	move operator.Move
 }
 
@@ -36,7 +36,7 @@ func TestASeekDoesNotReplaceARedo(t *testing.T) {
 		"a subscriber skips":          {contract.Subscriber, operator.Move{From: back.From, To: 9, Skips: 4}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := planSeek(t.Context(), plannedConsumer{&Stored{kind: test.kind}, test.move}, seek.Request{})
+			_, err := planSeek(t.Context(), plannedConsumer{&Versioned{kind: test.kind}, test.move}, seek.Request{})
 			if test.isRefused {
 				assert.ErrorContains(t, err, "jobs redo")
 			} else {

@@ -54,7 +54,7 @@ func TestAReadModelDoesNotDropAnErasure(t *testing.T) {
 	events := log.Append(t, "order",
 		logtest.Raw("o-1", "order.v1.OrderPaid", []byte{}), logtest.Raw("o-2", personal.ForgottenType, []byte{}))
 	admin := &Admin{Logs: []string{"order"}, Client: log.Admin, Kafka: kadm.NewClient(log.Admin)}
-	stored := admin.NewStored(contract.Projection, nil, runner.Config{Name: "orders"})
+	stored := admin.NewVersioned(contract.Projection, nil, runner.Config{Name: "orders"})
 	deadAt := func(id jobs.ID, offset int64) jobs.Job {
 		subject := jobs.Subject{Source: jobs.SourceEvents, Log: "order", Offset: offset}
 		return jobs.Job{Ref: jobs.Ref{ID: id}, Subject: subject, State: jobs.Dead}

@@ -15,7 +15,7 @@ import (
 // ListVersions returns the versions of all projections and search indexes.
 func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion, error) {
 	list := []operator.ProjectionVersion{}
-	for _, stored := range a.Stored() {
+	for _, stored := range a.Versioned() {
 		if !stored.Kind().IsReadModel() {
 			continue
 		}
@@ -32,7 +32,7 @@ func (a *Admin) ListVersions(ctx context.Context) ([]operator.ProjectionVersion,
 }
 
 // versionsOf returns the versions of one projection, without the states of their consumer groups.
-func (a *Admin) versionsOf(ctx context.Context, projection *Stored) ([]operator.ProjectionVersion, error) {
+func (a *Admin) versionsOf(ctx context.Context, projection *Versioned) ([]operator.ProjectionVersion, error) {
 	versions, err := projection.Store.Versions(ctx)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (a *Admin) addGroupStates(ctx context.Context, versions []operator.Projecti
 
 // Rebuild requests a new version of a projection for the author of ctx, unless a version is already being built.
 func (a *Admin) Rebuild(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
-	return a.changeVersion(ctx, "projection rebuild", request, (*Stored).beginRebuild)
+	return a.changeVersion(ctx, "projection rebuild", request, (*Versioned).beginRebuild)
 }
 
 // RebuildUnrecorded is like Rebuild, for a rebuild that no operator has asked for.
@@ -120,12 +120,12 @@ func (a *Admin) RebuildUnrecorded(
 
 // RollBack requests that queries return to the previous version of a projection.
 func (a *Admin) RollBack(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
-	return a.changeVersion(ctx, "projection rollback", request, (*Stored).rollBack)
+	return a.changeVersion(ctx, "projection rollback", request, (*Versioned).rollBack)
 }
 
 // CancelRebuild cancels the version of a projection that is being built.
 func (a *Admin) CancelRebuild(ctx context.Context, request operator.VersionRequest) (operator.VersionResult, error) {
-	return a.changeVersion(ctx, "projection cancel", request, (*Stored).cancelRebuild)
+	return a.changeVersion(ctx, "projection cancel", request, (*Versioned).cancelRebuild)
 }
 
 // changeVersion records a verb, and applies it to the projection of a request.
@@ -133,7 +133,7 @@ func (a *Admin) changeVersion(
 	ctx context.Context,
 	verb jobs.Verb,
 	request operator.VersionRequest,
-	change func(*Stored, context.Context) (operator.VersionResult, error),
+	change func(*Versioned, context.Context) (operator.VersionResult, error),
 ) (result operator.VersionResult, _ error) {
 	projection, err := a.ReadModel(request.Projection)
 	if err != nil {
@@ -148,17 +148,17 @@ func (a *Admin) changeVersion(
 	return result, err
 }
 
-func (s *Stored) beginRebuild(ctx context.Context) (operator.VersionResult, error) {
+func (s *Versioned) beginRebuild(ctx context.Context) (operator.VersionResult, error) {
 	version, began, err := s.Store.Begin(ctx)
 	return operator.VersionResult{Projection: s.Name(), Version: version.Number, Began: began}, err
 }
 
-func (s *Stored) rollBack(ctx context.Context) (operator.VersionResult, error) {
+func (s *Versioned) rollBack(ctx context.Context) (operator.VersionResult, error) {
 	version, err := s.Store.Rollback(ctx)
 	return operator.VersionResult{Projection: s.Name(), Version: version, Began: true}, err
 }
 
-func (s *Stored) cancelRebuild(ctx context.Context) (operator.VersionResult, error) {
+func (s *Versioned) cancelRebuild(ctx context.Context) (operator.VersionResult, error) {
 	version, err := s.Store.Cancel(ctx)
 	return operator.VersionResult{Projection: s.Name(), Version: version}, err
 }
@@ -214,7 +214,7 @@ func (a *Admin) deleteGroup(ctx context.Context, projection string, version int)
 }
 
 // wakeDriver makes the driver in this process check for requests immediately. Other processes check periodically.
-func (s *Stored) wakeDriver() {
+func (s *Versioned) wakeDriver() {
 	if s.Driver != nil {
 		s.Driver.Wake()
 	}

@@ -75,7 +75,7 @@ func (m *Monitor) timeVisibility(ctx context.Context, outcome wire.Outcome, prog
 	defer cancel()
 
 	var waiting sync.WaitGroup
-	for _, projection := range m.consumers.Stored() {
+	for _, projection := range m.consumers.Versioned() {
 		name := projection.Runner.Name
 		readsLog := projection.Runner.Aggregates[outcome.Address().Log()] != nil
 		if progress[name] == nil || !readsLog {

@@ -16,9 +16,9 @@ import (
 
 // Extension is what a feature adds to one process. Feature.Open returns it. The zero value adds nothing.
 //
-// The values are passed to the constructors of the stages. The functions are called in the order of their fields. If one
-// of Connect, Serve and Front fails because a server is unavailable, it is called again until the time in the setting
-// "start_wait" has passed. It must therefore start its goroutines and register its metrics last.
+// The values are passed to the constructors of the stages. The functions are called in the order of their fields. If
+// one of Connect, Serve and Front fails because a server is unavailable, it is called again until the time in the
+// setting "start_wait" has passed. It must therefore start its goroutines and register its metrics last.
 type Extension struct {
 	// Verifier checks access tokens.
 	Verifier auth.Verifier

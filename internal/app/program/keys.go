@@ -70,7 +70,8 @@ func MakeKey(dir, file, id string) ([]string, error) {
 	return []string{path}, err
 }
 
-// LocalSecrets returns the features' ClientSecrets that a process with an embedded Kafka has created in a data directory, by key.
+// LocalSecrets returns the features' ClientSecrets that a process with an embedded Kafka has created in a data
+// directory, by key.
 func (p *Program) LocalSecrets(dataDir string) (map[string]string, error) {
 	secrets := map[string]string{}
 	for _, feature := range p.Features {

@@ -20,7 +20,13 @@ func stateFileName(feature string) string { return feature + ".state.jsonl.zst" 
 
 // forFeatures returns the system as features see it.
 func (s *system) forFeatures() program.BackupSystem {
-	return program.BackupSystem{Program: s.Program, Settings: s.Settings, Client: s.client, Log: s.Logger, Local: s.Local}
+	return program.BackupSystem{
+		Program:  s.Program,
+		Settings: s.Settings,
+		Client:   s.client,
+		Log:      s.Logger,
+		Local:    s.Local,
+	}
 }
 
 // checkStateCanBeSaved fails if a subscriber or a feature has state in PostgreSQL, and the settings lack its address. A

@@ -34,7 +34,9 @@ func withCounters(counters *[]int, onSave func()) []cqrsflow.Part {
 		onSave()
 		return nil
 	}
-	restore := func(_ context.Context, _ program.BackupSystem, values iter.Seq2[json.RawMessage, error]) ([]string, error) {
+	restore := func(
+		_ context.Context, _ program.BackupSystem, values iter.Seq2[json.RawMessage, error],
+	) ([]string, error) {
 		*counters = nil
 		for value, err := range values {
 			if err != nil {

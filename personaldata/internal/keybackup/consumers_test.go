@@ -16,11 +16,11 @@ import (
 	"github.com/cqrsflow/cqrsflow"
 	"github.com/cqrsflow/cqrsflow/consumers"
 	"github.com/cqrsflow/cqrsflow/consumers/outbound"
+	consumerserver "github.com/cqrsflow/cqrsflow/consumers/server"
 	"github.com/cqrsflow/cqrsflow/consumers/subscriber"
 	"github.com/cqrsflow/cqrsflow/decider"
 	"github.com/cqrsflow/cqrsflow/event"
 	"github.com/cqrsflow/cqrsflow/internal/app"
-	"github.com/cqrsflow/cqrsflow/internal/app/consumeradmin"
 	"github.com/cqrsflow/cqrsflow/internal/operator"
 	"github.com/cqrsflow/cqrsflow/internal/testkit/hotel"
 	hotelv1 "github.com/cqrsflow/cqrsflow/internal/testkit/hotel/v1"
@@ -89,7 +89,7 @@ func startWithContact(t *testing.T, stream event.StreamID) *system {
 	return s
 }
 
-func (s *system) consumers() *consumeradmin.Admin {
+func (s *system) consumers() *consumerserver.Admin {
 	s.t.Helper()
 	process, _, err := app.Of(s.app).Enter(s.t.Context())
 	require.NoError(s.t, err)

@@ -31,7 +31,7 @@ func TestADropOfAReadModelSurvivesAFailover(t *testing.T) {
 	_, err = kadm.NewClient(log.Admin).CreateTopic(ctx, 1, 1, nil, topology.OperationsTopic("shop"))
 	require.NoError(t, err)
 	admin := &Admin{Store: store, Operations: operations.New(log.Admin, log.Client(), "shop")}
-	stored := admin.NewStored(contract.Projection, nil, runner.Config{Name: "history"})
+	stored := admin.NewVersioned(contract.Projection, nil, runner.Config{Name: "history"})
 	_, err = store.Pool().Exec(ctx,
 		`INSERT INTO {meta}.dead_letters VALUES ('history', 1, 'order', 'events', 0, 3, 'o-1', 'no', 1, false, now())`)
 	require.NoError(t, err)

@@ -29,10 +29,10 @@ func TestAbandonedRebuildIsReported(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			admin := &Admin{Prefix: "shop"}
-			stored := admin.NewStored(contract.Projection, new(pgstore.Versions), runner.Config{Name: "orders"})
+			stored := admin.NewVersioned(contract.Projection, new(pgstore.Versions), runner.Config{Name: "orders"})
 			stored.SchemaVersion = ownSchemaVersion
 			if c.isRemoved {
-				stored = admin.NewStored(contract.Projection, nil, runner.Config{Name: "orders"})
+				stored = admin.NewVersioned(contract.Projection, nil, runner.Config{Name: "orders"})
 			}
 
 			measured := &Measurement{

@@ -15,7 +15,7 @@ import (
 // These methods serve read models. The jobs of a subscriber are in Admin.Queue.
 
 // EachJob implements JobSource. It first applies the recorded drops that PostgreSQL lacks, as it can after a failover.
-func (s *Stored) EachJob(ctx context.Context, _ jobs.Filter, visit func(jobs.Job)) error {
+func (s *Versioned) EachJob(ctx context.Context, _ jobs.Filter, visit func(jobs.Job)) error {
 	ledger, err := s.admin.ledger(ctx)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s *Stored) EachJob(ctx context.Context, _ jobs.Filter, visit func(jobs.Job
 	return nil
 }
 
-func (s *Stored) readJobs(ctx context.Context) (all []jobs.Job, err error) {
+func (s *Versioned) readJobs(ctx context.Context) (all []jobs.Job, err error) {
 	err = s.admin.Store.EachJob(ctx, s.Name(), func(job jobs.Job) { all = append(all, job) })
 	return all, err
 }
@@ -78,7 +78,7 @@ func leadingJobs(all []jobs.Job, isSelected func(jobs.ID) bool) (leading []jobs.
 }
 
 // CheckJobs implements JobSource.
-func (s *Stored) CheckJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) (map[jobs.ID]string, error) {
+func (s *Versioned) CheckJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) (map[jobs.ID]string, error) {
 	refusals := map[jobs.ID]string{}
 	if verb == jobs.Drop {
 		if err := s.refuseErasures(ctx, selected, refusals); err != nil {
@@ -98,7 +98,7 @@ func (s *Stored) CheckJobs(ctx context.Context, verb jobs.Verb, selected []jobs.
 }
 
 // refuseErasures reads the events from the log, because their dead letters lack their types.
-func (s *Stored) refuseErasures(ctx context.Context, selected []jobs.Job, refusals map[jobs.ID]string) error {
+func (s *Versioned) refuseErasures(ctx context.Context, selected []jobs.Job, refusals map[jobs.ID]string) error {
 	ids := map[event.Position][]jobs.ID{} // Each version has its own job.
 	for _, job := range selected {
 		if job.Source == jobs.SourceEvents {
@@ -120,7 +120,7 @@ func (s *Stored) refuseErasures(ctx context.Context, selected []jobs.Job, refusa
 }
 
 // refuseGaps adds the jobs that follow an event which is not dropped.
-func (s *Stored) refuseGaps(ctx context.Context, selected []jobs.Job, refusals map[jobs.ID]string) error {
+func (s *Versioned) refuseGaps(ctx context.Context, selected []jobs.Job, refusals map[jobs.ID]string) error {
 	if !slices.ContainsFunc(selected, func(job jobs.Job) bool { return job.State != jobs.Dead }) {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (s *Stored) refuseGaps(ctx context.Context, selected []jobs.Job, refusals m
 }
 
 // ChangeJobs implements JobSource.
-func (s *Stored) ChangeJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) error {
+func (s *Versioned) ChangeJobs(ctx context.Context, verb jobs.Verb, selected []jobs.Job) error {
 	return s.admin.Store.ChangeJobs(ctx, verb, selected)
 }
 
@@ -160,7 +160,7 @@ const dropCheckInterval = 15 * time.Second
 // an operator to list their jobs. It returns nil when ctx ends.
 func (a *Admin) KeepDrops(ctx context.Context) error {
 	for backoff.Sleep(ctx, dropCheckInterval) == nil {
-		for _, stored := range a.Stored() {
+		for _, stored := range a.Versioned() {
 			if err := stored.keepDrops(ctx); err != nil && ctx.Err() == nil {
 				a.Log.Warn("cannot look for lost drops; trying again", "consumer", stored.Name(), "error", err)
 			}
@@ -170,7 +170,7 @@ func (a *Admin) KeepDrops(ctx context.Context) error {
 	return nil
 }
 
-func (s *Stored) keepDrops(ctx context.Context) error {
+func (s *Versioned) keepDrops(ctx context.Context) error {
 	if !s.kind.IsReadModel() || s.Report().DeadLetters == 0 {
 		return nil
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/cqrsflow/cqrsflow/topology"
 )
 
-// Stored is a Consumer whose progress is stored with package pgstore: a projection, a search index or a subscriber.
-type Stored struct {
+// Versioned is a Consumer whose progress is stored with package pgstore: a projection, a search index or a subscriber.
+type Versioned struct {
 	// Store contains the consumer's versions. It is nil if the consumer was removed from the program.
 	Store rebuild.Store
 	// SchemaVersion is the schema version that this release builds. It is 0 if the consumer was removed.
@@ -43,19 +43,19 @@ type Stored struct {
 	removedVersions []int
 }
 
-// NewStored returns a Stored without a Driver.
-func (a *Admin) NewStored(kind contract.Kind, store rebuild.Store, cfg runner.Config) *Stored {
-	return &Stored{Store: store, Runner: cfg, admin: a, kind: kind}
+// NewVersioned returns a Versioned without a Driver.
+func (a *Admin) NewVersioned(kind contract.Kind, store rebuild.Store, cfg runner.Config) *Versioned {
+	return &Versioned{Store: store, Runner: cfg, admin: a, kind: kind}
 }
 
 // Name implements Consumer.
-func (s *Stored) Name() string { return s.Runner.Name }
+func (s *Versioned) Name() string { return s.Runner.Name }
 
 // Kind implements Consumer.
-func (s *Stored) Kind() contract.Kind { return s.kind }
+func (s *Versioned) Kind() contract.Kind { return s.kind }
 
 // Groups implements Consumer. The offsets of a read model need not be kept, because nothing reads them.
-func (s *Stored) Groups() (groups []consumerstate.Group) {
+func (s *Versioned) Groups() (groups []consumerstate.Group) {
 	versions := s.removedVersions
 	if !s.kind.IsReadModel() {
 		versions = []int{contract.EffectVersion}
@@ -68,12 +68,12 @@ func (s *Stored) Groups() (groups []consumerstate.Group) {
 	return groups
 }
 
-func (s *Stored) groupID(version int) string {
+func (s *Versioned) groupID(version int) string {
 	return contract.GroupID(s.admin.Prefix, s.Name(), version)
 }
 
 // Status implements Consumer.
-func (s *Stored) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
+func (s *Versioned) Status(ctx context.Context, m *Measurement) (operator.ConsumerStatus, error) {
 	status := operator.ConsumerStatus{Rebuildable: s.kind.IsReadModel() && s.Store != nil}
 	s.addProgress(ctx, m, &status)
 	if s.kind == contract.Subscriber && m.IsFresh && m.state.Pauses[s.Name()].Loss != "" {
@@ -112,7 +112,7 @@ func (s *Stored) Status(ctx context.Context, m *Measurement) (operator.ConsumerS
 }
 
 // addProgress sets the fields Running, Reads, Rebuild and Problem.
-func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) {
+func (s *Versioned) addProgress(ctx context.Context, m *Measurement, status *operator.ConsumerStatus) {
 	// A partition's lag is the sum over its sources, events and outcomes.
 	byAggregate := map[string]map[int32]operator.FlowPartition{}
 	for _, progress := range m.progress {
@@ -164,7 +164,7 @@ func (s *Stored) addProgress(ctx context.Context, m *Measurement, status *operat
 }
 
 // belongsToAnotherRelease reports whether the program has the consumer, but cannot update this version of it.
-func (s *Stored) belongsToAnotherRelease(progress pgstore.Progress) bool {
+func (s *Versioned) belongsToAnotherRelease(progress pgstore.Progress) bool {
 	return s.Store != nil && progress.SchemaVersion != s.SchemaVersion
 }
 
@@ -190,7 +190,7 @@ func sourceTopic(topics topology.Topics, source pgmodel.Source) string {
 }
 
 // Report returns the state of the consumer in this process.
-func (s *Stored) Report() Report {
+func (s *Versioned) Report() Report {
 	if s.Driver == nil {
 		return Report{}
 	}
@@ -222,7 +222,7 @@ func (s *Stored) Report() Report {
 }
 
 // Seek implements Consumer.
-func (s *Stored) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
+func (s *Versioned) Seek(ctx context.Context, request seek.Request) (operator.SeekPlan, error) {
 	if s.kind.IsReadModel() {
 		return operator.SeekPlan{}, fmt.Errorf(
 			"%w: %[2]s is a read model, whose rows would no longer match its position; to "+
@@ -246,7 +246,7 @@ func (s *Stored) Seek(ctx context.Context, request seek.Request) (operator.SeekP
 	return plan, err
 }
 
-func (s *Stored) subscriberConfig(ctx context.Context) (cfg runner.Config, err error) {
+func (s *Versioned) subscriberConfig(ctx context.Context) (cfg runner.Config, err error) {
 	cfg = s.Runner
 	cfg.Version = contract.EffectVersion
 	cfg.Sink, err = s.Store.Prepare(ctx, contract.EffectVersion)
@@ -254,7 +254,7 @@ func (s *Stored) subscriberConfig(ctx context.Context) (cfg runner.Config, err e
 }
 
 // findDoubt returns the reason why a paused subscriber needs a seek, so that the operator learns it before the resume.
-func (s *Stored) findDoubt(ctx context.Context) (doubt string) {
+func (s *Versioned) findDoubt(ctx context.Context) (doubt string) {
 	if s.Store == nil {
 		return ""
 	}
@@ -272,7 +272,7 @@ func (s *Stored) findDoubt(ctx context.Context) (doubt string) {
 
 // checkErasures returns an error if a seek would make a subscriber that stores personal data skip an erasure. The
 // erasure's receipt would then be complete, although the data remains.
-func (s *Stored) checkErasures(ctx context.Context, cfg runner.Config, request seek.Request) error {
+func (s *Versioned) checkErasures(ctx context.Context, cfg runner.Config, request seek.Request) error {
 	if !s.StoresPersonalData {
 		return nil
 	}
@@ -301,4 +301,4 @@ func (s *Stored) checkErasures(ctx context.Context, cfg runner.Config, request s
 }
 
 // Forget implements Consumer.
-func (s *Stored) Forget(ctx context.Context) error { return s.admin.Store.Remove(ctx, s.Name()) }
+func (s *Versioned) Forget(ctx context.Context) error { return s.admin.Store.Remove(ctx, s.Name()) }
