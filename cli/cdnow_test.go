@@ -77,8 +77,9 @@ func TestParseRealData(t *testing.T) {
 const head = "customer_id date number_of_cds dollar_value\n"
 
 func TestParsePlain(t *testing.T) {
-	all, err := cdnow.Parse(strings.NewReader(" customer_id  date number_of_cds  dollar_value\r\n 00001 19970101  1   " +
-		"11.77\r\n\r\n2 19980630 3 0\n003 19970102 1000000 0.5"))
+	all, err := cdnow.Parse(strings.NewReader(
+		" customer_id  date number_of_cds  dollar_value\r\n 00001 19970101  1   " +
+			"11.77\r\n\r\n2 19980630 3 0\n003 19970102 1000000 0.5"))
 	if err != nil {
 		t.Fatal(err)
 	}
