@@ -31,7 +31,8 @@ func (f failing) Do(context.Context, wire.Command, string, string, []byte) (wire
 
 func TestErrorsOfAClientHaveOneCategory(t *testing.T) {
 	var publisher producer.Publisher
-	hidden.Set[transport.Transport](&publisher, failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)})
+	hidden.Set[transport.Transport](&publisher,
+		failing{err: errors.Join(event.ErrOutcomeUnknown, event.ErrUnavailable)})
 	client, err := producer.NewClient(&publisher, order.Aggregate)
 	if err != nil {
 		t.Fatal(err)

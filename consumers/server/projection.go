@@ -35,8 +35,9 @@ func ResolveProjection(spec projection.Spec, types, logs []*aggregates.Type) (pg
 		var events []string
 		for _, handler := range spec.On {
 			if hidden.Get(handler) == nil {
-				return pgmodel.Projection{}, configErrorf("the read model %s has no function for %s: pass one to projection.On",
-					name, handler.Event)
+				return pgmodel.Projection{},
+					configErrorf("the read model %s has no function for %s: pass one to projection.On",
+						name, handler.Event)
 			}
 
 			events = append(events, handler.Event)

@@ -52,14 +52,16 @@ func ResolveReactor(spec reactor.Spec, types, logs []*aggregates.Type) (Reactor,
 			}
 
 			if command.Step {
-				return Reactor{}, configErrorf("the reactor %s sends %s, which is only a decider.Step: send a transaction",
-					resolved.Name, handler.Command)
+				return Reactor{},
+					configErrorf("the reactor %s sends %s, which is only a decider.Step: send a transaction",
+						resolved.Name, handler.Command)
 			}
 
 			if command.Prepared != "" {
-				return Reactor{}, configErrorf("the reactor %s sends %s, which has prepared fields, but a reactor cannot do I/O: "+
-					"send it from a subscriber, or send a decider.Internal command without prepared fields",
-					resolved.Name, handler.Command)
+				return Reactor{},
+					configErrorf("the reactor %s sends %s, which has prepared fields, but a reactor cannot do I/O: "+
+						"send it from a subscriber, or send a decider.Internal command without prepared fields",
+						resolved.Name, handler.Command)
 			}
 
 			if other := resolved.Targets[handler.Command]; other != nil && other != aggregateType {
@@ -79,9 +81,10 @@ func ResolveReactor(spec reactor.Spec, types, logs []*aggregates.Type) (Reactor,
 
 		for _, source := range sourcesOf(types, events, handler.Event) {
 			if target.Tenanted && !source.Tenanted {
-				return Reactor{}, configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
-					"subscriber with principal.WithTenant",
-					resolved.Name, handler.Command, handler.Event, target.Plural, source.Plural)
+				return Reactor{},
+					configErrorf("the reactor %s cannot send %s for %s: %s belong to tenants, but %s do not; use a "+
+						"subscriber with principal.WithTenant",
+						resolved.Name, handler.Command, handler.Event, target.Plural, source.Plural)
 			}
 		}
 	}

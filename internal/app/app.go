@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
+
+	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"

@@ -3,10 +3,11 @@ package app
 import (
 	"context"
 	"fmt"
-	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 	"net/http"
 	"slices"
 	"strings"
+
+	httptrace "github.com/cqrsflow/cqrsflow/internal/http/trace"
 
 	"github.com/prometheus/client_golang/prometheus"
 

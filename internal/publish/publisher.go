@@ -229,7 +229,8 @@ func (p *Publisher) Publish(
 // Kind.
 //
 // The errors are the same as for [Publisher.Publish]. In addition, if no outcome arrives in time, the error wraps
-// [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps [transport.ErrPending].
+// [event.ErrOutcomeUnknown]. If the broker has acknowledged the command by then, the error also wraps
+// [transport.ErrPending].
 func (p *Publisher) Do(
 	ctx context.Context,
 	cmd wire.Command,

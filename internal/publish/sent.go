@@ -33,7 +33,10 @@ func (p *Publisher) Sent(ctx context.Context, outcome wire.Outcome) (*transport.
 		var names record.Names
 		inBoundary := outcome.Boundary != ""
 		cmd, contentType, err := record.ParseCommand(r, aggregate, inBoundary, &names)
-		found = &transport.Sent{Command: cmd, ContentType: contentType, Data: append([]byte{}, r.Value...), At: r.Timestamp}
+		found = &transport.Sent{
+			Command: cmd, ContentType: contentType, Data: append([]byte{}, r.Value...),
+			At: r.Timestamp,
+		}
 		parseErr = err
 		return nil
 	})

@@ -26,7 +26,8 @@ type Deadline struct {
 	Command proto.Message
 }
 
-// Entry is one addition to an application: the content of a cqrsflow.Part, apart from a feature. Only the fields for that kind of addition are set.
+// Entry is one addition to an application: the content of a cqrsflow.Part, apart from a feature. Only the fields for
+// that kind of addition are set.
 type Entry struct {
 	// Type is an aggregate type.
 	Type *aggregates.Type

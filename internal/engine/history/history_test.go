@@ -149,7 +149,10 @@ func TestRepeatedOrSkippedVersionIsCorrupt(t *testing.T) {
 	}
 
 	batch := func(from int64, versions ...event.Version) *pgmodel.Batch {
-		b := &pgmodel.Batch{Partition: part, From: pgmodel.Checkpoint{Next: from}, To: pgmodel.Checkpoint{Next: from + 1}}
+		b := &pgmodel.Batch{
+			Partition: part, From: pgmodel.Checkpoint{Next: from},
+			To: pgmodel.Checkpoint{Next: from + 1},
+		}
 		for _, v := range versions {
 			b.Events = append(b.Events, event.Recorded{
 				Envelope: event.Envelope{

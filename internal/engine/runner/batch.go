@@ -213,7 +213,8 @@ func (w *worker) addOutcomes(batch *pgmodel.Batch, records []*kgo.Record) {
 				batch.Outcomes = append(batch.Outcomes, outcome)
 			}
 		case verdictDeadLetter:
-			batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(record.KeyOf(rec), rec.Offset, err, firstAttempt))
+			batch.AddDeadLetters = append(batch.AddDeadLetters,
+				rejectedLetter(record.KeyOf(rec), rec.Offset, err, firstAttempt))
 			w.log.Error("outcome cannot be decoded; it is dead-lettered",
 				"stream", record.KeyOf(rec), "offset", rec.Offset, "error", err)
 		default:
@@ -256,7 +257,8 @@ func (w *worker) deadLetter(rejections []*pgmodel.RejectionError) {
 			kept = append(kept, recorded)
 		case recorded.Offset == rejection.Offset:
 			previous, _ := w.deadLetters.find(stream, recorded.Offset)
-			batch.AddDeadLetters = append(batch.AddDeadLetters, rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
+			batch.AddDeadLetters = append(batch.AddDeadLetters,
+				rejectedLetter(stream, recorded.Offset, rejection.Err, previous.Attempts+1))
 		default:
 			previous, _ := w.deadLetters.find(stream, recorded.Offset)
 			letter := blockedLetter(stream, recorded.Offset, rejection.Offset)

@@ -69,7 +69,9 @@ func (d *deadLetterIndex) remove(stream event.StreamKey, offsets []int64) {
 
 	isRemoved := func(offset int64) bool { return slices.Contains(offsets, offset) }
 	wasBlocked := len(entry.letters) > 0
-	entry.letters = slices.DeleteFunc(entry.letters, func(letter pgmodel.DeadLetter) bool { return isRemoved(letter.Offset) })
+	entry.letters = slices.DeleteFunc(entry.letters, func(letter pgmodel.DeadLetter) bool {
+		return isRemoved(letter.Offset)
+	})
 	entry.dropped = slices.DeleteFunc(entry.dropped, isRemoved)
 
 	if wasBlocked && len(entry.letters) == 0 {

@@ -109,7 +109,9 @@ func (r *Runner) describeDoubt(p pgmodel.Partition, point resumePoint) string {
 }
 
 // findResumePoint compares the checkpoint of a session with the state in the consumer group. It changes nothing.
-func (r *Runner) findResumePoint(ctx context.Context, session Session, p pgmodel.Partition, log logRange) (resumePoint, error) {
+func (r *Runner) findResumePoint(
+	ctx context.Context, session Session, p pgmodel.Partition, log logRange,
+) (resumePoint, error) {
 	stored, found := session.Checkpoint()
 	committed, err := r.kafka.committed(ctx, r.cfg.group(), p)
 	if err != nil {
@@ -178,7 +180,8 @@ func (r *Runner) findResumePoint(ctx context.Context, session Session, p pgmodel
 // afterRecovery completes a point whose stored checkpoint refers to the log as it was before a loss. hasState is false
 // if the recovery has left no committed offset.
 func (r *Runner) afterRecovery(
-	ctx context.Context, p pgmodel.Partition, point *resumePoint, log logRange, state topology.SubscriberState, hasState bool,
+	ctx context.Context, p pgmodel.Partition, point *resumePoint, log logRange, state topology.SubscriberState,
+	hasState bool,
 ) error {
 	// The records that were written after the recovery are new, although they may have the offsets of lost ones.
 	since, err := partitionlog.Since(ctx, r.kafka.adm, p.Number, log.recoveredAt, p.Topic)
@@ -253,7 +256,9 @@ func IsRecentOffset(
 
 // markDoubt records that the events from point.next up to end may or may not have been handled. If the sink wants none
 // of them, the point moves to end instead.
-func (r *Runner) markDoubt(ctx context.Context, p pgmodel.Partition, point *resumePoint, end int64, reason string) error {
+func (r *Runner) markDoubt(
+	ctx context.Context, p pgmodel.Partition, point *resumePoint, end int64, reason string,
+) error {
 	span := partitionlog.Span{Topic: p.Topic, Partition: p.Number, From: point.next, To: end}
 	wantsAny, err := partitionlog.Find(ctx, r.client, span, newReader(&r.cfg, p).wantsRecord)
 	if !wantsAny {
@@ -268,7 +273,9 @@ func (r *Runner) markDoubt(ctx context.Context, p pgmodel.Partition, point *resu
 
 // moveCheckpoint stores the checkpoint of a resumePoint, and removes the dead letters and waiting events that do not
 // fit it.
-func moveCheckpoint(ctx context.Context, session Session, p pgmodel.Partition, to resumePoint) (pgmodel.Checkpoint, error) {
+func moveCheckpoint(
+	ctx context.Context, session Session, p pgmodel.Partition, to resumePoint,
+) (pgmodel.Checkpoint, error) {
 	from, _ := session.Checkpoint()
 	batch := pgmodel.Batch{
 		Partition:  p,

@@ -26,7 +26,8 @@ func TestDeadLetterQuotesNoPersonalData(t *testing.T) {
 			w.newlyBlocked = map[event.StreamKey]int64{}
 			w.removals = map[event.StreamKey][]int64{}
 			w.batch.Events = []event.Recorded{{Envelope: event.Envelope{Stream: "a"}}}
-			if err := deadLetterRejected([]*worker{w}, Rejections(pgmodel.Reject(&w.batch.Events[0], cause))); err != nil {
+			if err := deadLetterRejected([]*worker{w},
+				Rejections(pgmodel.Reject(&w.batch.Events[0], cause))); err != nil {
 				t.Fatal(err)
 			}
 

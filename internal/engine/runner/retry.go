@@ -343,7 +343,9 @@ func (w *worker) removeDeadLetter(letter pgmodel.DeadLetter) {
 }
 
 // splitExpired splits dead letters by whether the log still contains their records. Only outcomes expire.
-func (w *worker) splitExpired(ctx context.Context, due []pgmodel.DeadLetter) (available, expired []pgmodel.DeadLetter, err error) {
+func (w *worker) splitExpired(
+	ctx context.Context, due []pgmodel.DeadLetter,
+) (available, expired []pgmodel.DeadLetter, err error) {
 	if w.partition.Source != pgmodel.Outcomes {
 		return due, nil, nil
 	}

@@ -82,7 +82,9 @@ func (r *Runner) Status() Status {
 		status.Partitions = append(status.Partitions, w.status())
 	}
 
-	slices.SortFunc(status.Partitions, func(a, b PartitionStatus) int { return comparePartitions(a.Partition, b.Partition) })
+	slices.SortFunc(status.Partitions, func(a, b PartitionStatus) int {
+		return comparePartitions(a.Partition, b.Partition)
+	})
 
 	// Stopped partitions are reported first, because the other reasons resolve themselves.
 	for _, partition := range status.Partitions {
